@@ -17,8 +17,8 @@ use crate::policies::decide::{Description, Policy, Slot};
 use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
 use crate::{
     Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
-    LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, RoundId, Seat, Settings, Settle, Stage,
-    StartTerm, State, Super, Term, Transfer, UpdateSupers,
+    LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, Seat, Settings, Settle, Stage, StartTerm,
+    State, Super, Term, Transfer, UpdateSupers,
 };
 
 mod native_policy;
@@ -197,20 +197,6 @@ pub fn partial_report(cluster: &ClusterId, open: OpenRound, seat: Seat, members:
     }
 }
 
-/// The part of a report that the first seat contributes, with these codes of round trips.
-pub fn seat_report(rtt: Vec<u16>) -> SeatReport {
-    SeatReport {
-        seat: Seat(0),
-        reported: true,
-        lag_ms: 0,
-        open_since_ms: 1,
-        refused: 0,
-        grace_until: RoundId(0),
-        load_rounds: 0,
-        rtt,
-    }
-}
-
 /// The merged report of the next round, in which only the first seat observed the queue. The guard has not evaluated
 /// it, so the round is trusted.
 pub fn report(state: &State, presence: impl FnMut(&NodeId) -> Presence) -> Report {
@@ -225,7 +211,9 @@ pub fn report(state: &State, presence: impl FnMut(&NodeId) -> Presence) -> Repor
         answered: column(|seen| u8::from(seen == Presence::Up)),
         data: vec![0; seen.len()],
         return_requests: Bits::zeros(seen.len()),
-        seats: vec![seat_report(seen.iter().map(|seen| if *seen == Presence::Up { 250 } else { 0 }).collect())],
+        seats: vec![SeatReport::flawless(
+            seen.iter().map(|seen| if *seen == Presence::Up { 250 } else { 0 }).collect(),
+        )],
         ..Report::default()
     }
 }

@@ -5,7 +5,9 @@ use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::random::Random;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::round::{GuardResult, Indexed, OpenRound, Presence, Report, SignedPartialReport, fact, rtt_code};
+use kernel::round::{
+    GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact, rtt_code,
+};
 use kernel::signed::Proof;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
@@ -217,7 +219,7 @@ impl SimulatedObserver {
         let mut seen = presence.iter().copied();
         let report = Report {
             facts: presence.iter().map(|seen| if *seen == Presence::Up { 0 } else { fact::ABSENT }).collect(),
-            seats: vec![testing::seat_report(partial.rtt.clone())],
+            seats: vec![SeatReport::flawless(partial.rtt.clone())],
             guard_result: GuardResult { partials: 1, trusted_up: u32::try_from(members)?, ..GuardResult::default() },
             ..testing::report(state, |_| seen.next().unwrap_or_default())
         };

@@ -129,10 +129,10 @@ impl Hot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::round::{Presence, fact};
+    use crate::round::{Presence, SeatReport, fact};
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::settlement::exceptions::Exception;
-    use crate::{Command, FeatureLevel, RowWrite, Settings, testing};
+    use crate::{Command, FeatureLevel, RowWrite, Settings};
 
     /// A cluster with the member A, whose super has reported.
     fn cluster() -> World {
@@ -154,7 +154,7 @@ mod tests {
         let mut settle = world.settlement(&SimulatedRound { down, unknown, ..SimulatedRound::default() });
         let (report, is_up) = (&mut settle.report, presence == Presence::Up);
         (report.pinged, report.facts) = (vec![is_up.into()], vec![if is_up { 0 } else { fact::ABSENT }]);
-        report.seats = vec![crate::round::SeatReport { open_since_ms, ..testing::seat_report(Vec::new()) }];
+        report.seats = vec![SeatReport { open_since_ms, ..SeatReport::flawless(Vec::new()) }];
         let writes = world.apply(Command::Settle(Box::new(settle))).writes;
         let record =
             writes.into_iter().find_map(|write| if let RowWrite::Round(row) = write { Some(row) } else { None });
@@ -208,11 +208,8 @@ mod tests {
         let seats = || (0..3).map(crate::Seat);
         meta.seats = seats().map(|seat| crate::round::SeatRow { seat, ..meta.seats[0].clone() }).collect();
         for failed in 0..=3 {
-            let of = |seat: crate::Seat| crate::round::SeatReport {
-                seat,
-                reported: seat.0 >= failed,
-                ..testing::seat_report(Vec::new())
-            };
+            let of =
+                |seat: crate::Seat| SeatReport { seat, reported: seat.0 >= failed, ..SeatReport::flawless(Vec::new()) };
             let report = Report { seats: seats().map(of).collect(), ..Report::default() };
             assert_eq!(SuperOutage::of(&report, &meta).is_some(), failed >= 2);
         }

@@ -297,6 +297,22 @@ pub struct SeatReport {
     pub rtt: Vec<u16>,
 }
 
+impl SeatReport {
+    /// The report of a simulated super in the first seat, which has always been open and on time.
+    pub const fn flawless(rtt: Vec<u16>) -> Self {
+        Self {
+            seat: Seat(0),
+            reported: true,
+            lag_ms: 0,
+            open_since_ms: 1,
+            refused: 0,
+            grace_until: RoundId(0),
+            load_rounds: 0,
+            rtt,
+        }
+    }
+}
+
 /// The merged report of all supers, from which the policies' inputs are built. Columns are in the order of the queue
 /// after the previous settlement.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]

@@ -296,7 +296,7 @@ impl World {
             term: self.term,
             pinged: vec![1; len],
             data: report.answered.iter().map(|up| 7 * u64::from(*up)).collect(),
-            seats: vec![SeatReport { open_since_ms: START_MS, grace_until, ..testing::seat_report(vec![900; len]) }],
+            seats: vec![SeatReport { open_since_ms: START_MS, grace_until, ..SeatReport::flawless(vec![900; len]) }],
             guard_result: GuardResult { causes: observed.causes, ..GuardResult::default() },
             ..report
         };

@@ -14,7 +14,7 @@ use crate::replay::simulation::{Decide, Rules};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{
     ClusterEvent, ClusterId, Command, CreateCluster, Digest, Effects, FeatureLevel, Genesis, Ip, Join, LogIndex, Mode,
-    NodeId, Operation, ProtocolVersion, RaiseLevel, RoundId, Seat, Settings, StartTerm, State, Super, Term,
+    NodeId, Operation, ProtocolVersion, RaiseLevel, RoundId, Settings, StartTerm, State, Super, Term,
 };
 
 const SUPER: NodeId = NodeId([0xff; 32]);
@@ -192,16 +192,7 @@ impl TraceCluster {
         }
         let column =
             |wanted: u8, value: u16| codes.iter().map(|code| if *code == wanted { value } else { 0 }).collect();
-        let seat = SeatReport {
-            seat: Seat(0),
-            reported: true,
-            lag_ms: 0,
-            open_since_ms: 1,
-            refused: 0,
-            grace_until: RoundId(0),
-            load_rounds: 0,
-            rtt: column(presence::UP, rtt_code(1)),
-        };
+        let seat = SeatReport::flawless(column(presence::UP, rtt_code(1)));
         let mut report = Report {
             round: settled.next(),
             term: state.meta.term,

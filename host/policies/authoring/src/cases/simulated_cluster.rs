@@ -12,8 +12,8 @@ use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
 use kernel::{
     AuthMethod, Chunk, ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
-    LogIndex, NodeId, Operate, Operation, Points, ProtocolVersion, RaiseLevel, Ready, Rejection, RoundId, RoundRecord,
-    Seat, Settings, Stage, StartTerm, State, Super, Term,
+    LogIndex, NodeId, Operate, Operation, Points, ProtocolVersion, RaiseLevel, Ready, Rejection, RoundRecord, Seat,
+    Settings, Stage, StartTerm, State, Super, Term,
 };
 use policy::samples::NOW_MS;
 use policy::{Admitted, engine_name};
@@ -218,6 +218,9 @@ impl SimulatedCluster {
         let mode = self.state.meta.settings.check_mode();
         let is_enforced = mode == CheckMode::Enforce;
         let members = letters.len();
+        let rtt = |(at, letter): &(usize, char)| {
+            if has_answered(*letter) { rtt_code(value_at(start.rtt_us.as_ref(), *at)) } else { 0 }
+        };
         Report {
             round: self.state.meta.settled.next(),
             term: self.state.meta.term,
@@ -247,23 +250,7 @@ impl SimulatedCluster {
             addresses: Vec::new(),
             excuses: None,
             return_requests: Bits::zeros(members),
-            seats: vec![SeatReport {
-                seat: Seat(0),
-                reported: true,
-                lag_ms: 0,
-                open_since_ms: 1,
-                refused: 0,
-                grace_until: RoundId(0),
-                load_rounds: 0,
-                rtt: letters
-                    .iter()
-                    .map(
-                        |(at, letter)| {
-                            if has_answered(*letter) { rtt_code(value_at(start.rtt_us.as_ref(), *at)) } else { 0 }
-                        },
-                    )
-                    .collect(),
-            }],
+            seats: vec![SeatReport::flawless(letters.iter().map(rtt).collect())],
             guard_result: GuardResult {
                 causes: if suspect { cause::MISSING } else { 0 },
                 partials: 1,

@@ -387,7 +387,7 @@ impl Player {
         let report = Report {
             pinged: vec![1; members],
             answered: vec![1; members],
-            seats: vec![SeatReport { lag_ms: 1, open_since_ms: 5, ..testing::seat_report(rtt) }],
+            seats: vec![SeatReport { lag_ms: 1, open_since_ms: 5, ..SeatReport::flawless(rtt) }],
             guard_result: GuardResult { causes: u8::from(self.draw.below(6) == 0), ..GuardResult::default() },
             ..report
         };

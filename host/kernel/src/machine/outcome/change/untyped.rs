@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{ChangeLogEntry, ChangeSubject, PolicyStep};
-use crate::{Digest, NodeId, RoundId};
+use crate::{NodeId, RoundId};
 
 pub(super) fn parse(change: &ChangeLogEntry) -> Option<ChangeSubject> {
     let (subject, suffix) = change.subject.split_once("; ").unwrap_or((&change.subject, ""));
@@ -68,7 +68,7 @@ fn policy_step(words: &[&str], suffix: &str) -> Option<PolicyStep> {
 
 /// `NodeId::parse` would also check that the key is valid, which takes too long for thousands of rows.
 fn key(word: &str) -> Option<NodeId> {
-    word.parse::<Digest>().ok().map(|digest| NodeId(digest.0))
+    NodeId::parse_unchecked(word).ok()
 }
 
 fn round(word: &str) -> Option<RoundId> {
