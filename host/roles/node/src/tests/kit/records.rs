@@ -19,9 +19,9 @@ use tokio::time::timeout;
 use validator::ValidatorPart;
 use validator::signer::ValidatorFaults;
 use wire::records::{RecordWithProof, record_with_proof};
-use wire::rejection::RejectionCode;
 
 use super::cluster::{TestCluster, operate};
+use super::requests::repeat;
 use super::{HANG, end};
 use crate::StartOptions;
 
@@ -107,16 +107,7 @@ pub async fn submit(node: &Node, body: &str) -> (Digest, u64) {
     let signature = author.sign(RECORD_TYPE, &payload);
     let record = Record::new(author.id(), payload, Some(signature));
     let digest = record.digest();
-    // A client repeats a record whose outcome is unknown. The cluster orders it only once.
-    let answer = timeout(HANG, async {
-        loop {
-            match part.ingress.submit(record.clone()).await {
-                Err(rejection) if matches!(rejection.code, RejectionCode::OutcomeUnknown) => {}
-                answer => return answer.unwrap(),
-            }
-        }
-    });
-    match answer.await.unwrap() {
+    match repeat(async || part.ingress.submit(record.clone()).await).await.unwrap() {
         OrderResult::At { sequence, .. } => (digest, sequence),
         OrderResult::Refused(reject) => panic!("{reject:?}"),
     }

@@ -4,12 +4,15 @@
 use std::fmt::Debug;
 
 use api::header::random_nonce;
+use api::problem::Code;
 use kernel::operator::idempotency::request_digest;
 use kernel::{Command, Digest, OperateOnce, Operation, Rejection, Reply, testing};
 use raft::{ChangeError, GroupError, RefusalCode};
+use serde_json::Value;
 use supernode::group::Group;
 use supernode::policy_manager::PolicyError;
 use tokio::time::{Instant, sleep};
+use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::HANG;
 use super::cluster::POLL;
@@ -38,6 +41,21 @@ impl RequestError for ChangeError {
 impl RequestError for PolicyError {
     fn is_temporary(&self) -> bool {
         matches!(self, Self::Group(error) if error.is_temporary())
+    }
+}
+
+impl RequestError for RecordRejection {
+    fn is_temporary(&self) -> bool {
+        matches!(self.code, RejectionCode::OutcomeUnknown)
+    }
+}
+
+/// The problem with which a route has answered.
+impl RequestError for Value {
+    fn is_temporary(&self) -> bool {
+        use Code::{NoLeader, NotCaughtUp, OutcomeUnknown, Quorum, Unreachable};
+        let code = self["code"].as_str().and_then(Code::parse);
+        matches!(code, Some(NoLeader | NotCaughtUp | OutcomeUnknown | Quorum | Unreachable))
     }
 }
 

@@ -21,17 +21,14 @@ async fn run_command(node: &Node, command: &str) -> Value {
         _ => panic!("unexpected advice: {command}"),
     };
     let router = App::new(node.context(), AdminAuth::with_token("secret")).router();
-    loop {
+    let send = async || {
         let request = Request::post(&path).header("authorization", "Bearer secret");
         let response = router.clone().oneshot(request.body(Body::from(body.to_string())).unwrap()).await.unwrap();
         let (head, body) = response.into_parts();
         let answer: Value = serde_json::from_slice(&body.collect().await.unwrap().to_bytes()).unwrap();
-        if head.status.is_success() {
-            return answer;
-        }
-        assert!(["not_caught_up", "unreachable", "quorum"].contains(&answer["code"].as_str().unwrap()), "{answer}");
-        tokio::time::sleep(POLL).await;
-    }
+        if head.status.is_success() { Ok(answer) } else { Err(answer) }
+    };
+    repeat(send).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -47,7 +44,7 @@ async fn after_the_advice_for_a_lost_disk_the_group_survives_another_failure() {
     let advice = supernode::empty_super_advice(lost.key.id(), &lost.config.grpc.to_string());
     let mut tolerances = Vec::new();
     for command in advice.split('`').skip(1).step_by(2) {
-        let answer = timeout(HANG, run_command(cluster.supers[leader].node(), command)).await.unwrap();
+        let answer = run_command(cluster.supers[leader].node(), command).await;
         tolerances.push(answer["failure_tolerance"].clone());
     }
     assert_eq!(tolerances[0], 0, "the lost replica does not answer, and the new one does not vote yet");
