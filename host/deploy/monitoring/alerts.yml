@@ -57,7 +57,7 @@ groups:
           severity: critical
         annotations:
           summary: "No super has a leader with a majority, so nothing is settled or changed."
-          description: "Start a majority again, and check the network between them. If they are lost for good, restore a backup (operations.md#back-up-and-restore)."
+          description: "Start a majority again, and check the network between them. If they are lost for good, restore the group (production.md#restore-the-group)."
       - alert: PingwardSuperSilent
         expr: |-
           max by (cluster, node, name) ((pingward_group_answers and on (cluster, instance) pingward_leading == 1)) == 0

@@ -25,6 +25,8 @@ pub fn a_group_returns_after_the_loss_of_its_majority() {
     operate(restored, &["cluster", "page", "--title", "Known to two"]);
     running.pop().unwrap().kill();
     let alert = wait_for(restored, AlertCode::NoMajority);
+    let silent = wait_for(restored, AlertCode::SuperSilent);
+    assert!(!silent.hint.contains("cluster remove"), "that command needs a majority: {silent:?}");
 
     // The tools answer from the local state, and blame no healthy process.
     for command in [["cluster", "members"], ["validators", "list"], ["statement", "status"]] {
@@ -45,6 +47,7 @@ pub fn a_group_returns_after_the_loss_of_its_majority() {
     // The supers join in any order.
     let warning = report.lines().find(|line| line.contains("may know more")).unwrap_or_default();
     assert!(output.status.success() && lost.iter().all(|site| warning.contains(&site.name)), "{report}");
+    assert!(report.contains("pingward cluster rejoin"), "{report}");
     assert!(run_err(&lost[0].folder, &["cluster", "rejoin"]).1.contains("nothing was changed"));
     let _restored = restored.start();
     assert_ne!(seal_record(&validators[3], "after"), before);

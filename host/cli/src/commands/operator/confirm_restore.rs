@@ -77,18 +77,21 @@ fn status_text(status: &RestoreStatus) -> String {
 
 pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     let mut lines =
-        vec![format!("the backup is of {}, the restore of {}", time(report.backup_ms), time(report.restored_ms))];
+        vec![format!("the state of {} was restored at {}", time(report.backup_ms), time(report.restored_ms))];
     lines.extend((!report.applied.is_empty()).then(|| "applied again:".into()));
     lines.extend(report.applied.iter().flat_map(|kind| kind_lines(kind, length)));
     lines.push("lost:".into());
     lines.extend(report.lost.iter().flat_map(|kind| kind_lines(kind, length)));
-    lines.push("  the rounds since the backup, with their strikes and uptime".into());
+    lines.push("  the rounds after that state, with their strikes and uptime".into());
     match report.recovered_until_ms {
         Some(until_ms) => lines.push(format!("  all that came after {}, where the super's files end", time(until_ms))),
         None => lines.extend(WITHOUT_FILES.map(String::from)),
     }
     if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {
         lines.push("the listed validators sign again; to object to one, run `pingward validators remove NODE`".into());
+    }
+    if report.applied.iter().any(|kind| kind.kind == Subject::Supers.name()) {
+        lines.push("each listed super returns only after `pingward cluster rejoin` in its folder".into());
     }
     let is_cut = report.applied.iter().chain(&report.lost).any(|kind| kind.count as usize > EXAMPLES);
     if length == Length::Short && is_cut {

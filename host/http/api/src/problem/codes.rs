@@ -384,8 +384,7 @@ codes! {
         "it has not received all log entries yet", "retry later; `pingward cluster members` shows how many are missing";
     Quorum "quorum" 409 "the group would lose its quorum",
         "too few voters answer, before or after the change",
-        "bring a voter back first; if a majority is lost permanently, run `pingward cluster backup --read local` on a \
-         remaining super and `pingward cluster restore` on an empty one";
+        "bring a voter back first; if the majority is lost for good, `pingward status` says how to restore the group";
     Invitation "invitation" 409 "the super does not join",
         "it is not empty, belongs to another cluster, or does not name this group",
         "give it an empty data_dir, the group's cluster.id, and supers of the group in cluster.supers";

@@ -108,9 +108,12 @@ impl Health {
         let mut all = Vec::new();
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
             let name = member.display_name();
+            let if_lost = match self.lost_majority() {
+                Some(_) => "it cannot be removed without a majority".to_owned(),
+                None => format!("if it is lost permanently, `pingward cluster remove {name}`"),
+            };
             let hint = format!(
-                "start it again; if it runs, its log says how to repair it; if it is lost permanently, `pingward cluster \
-                 remove {name}`. `pingward cluster members` shows all"
+                "start it again; if it runs, its log says how to repair it; {if_lost}. `pingward cluster members` shows all"
             );
             let alert =
                 AlertCode::SuperSilent.alert(format!("the super {name} at {} does not answer", member.address), hint);
