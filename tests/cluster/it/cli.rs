@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use cluster::kit::{
-    Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super, until,
+    Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super, stretched,
+    until,
 };
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::Value;
@@ -220,7 +221,11 @@ fn an_operator_writes_durations_and_sees_what_changes() {
         assert!(text.contains(expected), "{line}: {text}");
         text
     };
-    expect("cluster set guardrails.probation_rounds 2s", "guardrails.probation_rounds: 10 → 4 (5 s → 2 s)");
+    let [old_s, new_s] = [5, 2].map(stretched);
+    expect(
+        &format!("cluster set guardrails.probation_rounds {new_s}s"),
+        &format!("guardrails.probation_rounds: 10 → 4 ({old_s} s → {new_s} s)"),
+    );
     expect("cluster settings --changed", "round.interval_ms");
 
     let staged = expect("policy stage ban --policy-config {\"ban\":40} --config node.toml --wait", "→ 40 (");
@@ -232,7 +237,8 @@ fn an_operator_writes_durations_and_sees_what_changes() {
     expect("changes list --kind activation --config node.toml", "→ 40 (");
 
     let before = last_round(&site.api);
-    let ban: Value = serde_json::from_str(&expect("bans add f-1 --for 1m --reason test -o json", "until_ms")).unwrap();
+    let line = format!("bans add f-1 --for {}m --reason test -o json", stretched(1));
+    let ban: Value = serde_json::from_str(&expect(&line, "until_ms")).unwrap();
     assert!((before + 120..=last_round(&site.api) + 120).contains(&ban["until_round"].as_u64().unwrap()), "{ban}");
     expect("changes --node f-1 --config node.toml", "banned f-1");
     let (_, text) = run_err(&site.folder, &["bans", "add", "f-1", "--for", "90d", "--reason", "test"]);

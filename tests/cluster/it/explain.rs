@@ -1,6 +1,6 @@
 //! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
 
-use cluster::kit::{Site, get, run_err, run_ok, until, wait_for_standing, wait_until_paid};
+use cluster::kit::{Site, get, run_err, run_ok, stretched, until, wait_for_standing, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -15,8 +15,10 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let member = wait_until_paid(&site.api, "victim");
     let route = format!("/v1/nodes/{}", member["node"].as_str().unwrap());
     let explain = |arguments: &[&str]| run_ok(folder.path(), &[&["explain", "--api", &site.api], arguments].concat());
-    let limits = "warned after 2 rounds (2 s), suspended after 3 rounds (3 s) and banned after 5 rounds (5 s).";
-    until("the thresholds", || explain(&["steady"]).contains(limits).then_some(()));
+    let [warned, suspended, banned] =
+        [2, 3, 5].map(|rounds| format!("after {rounds} rounds ({} s)", stretched(rounds)));
+    let limits = format!("warned {warned}, suspended {suspended} and banned {banned}.");
+    until("the thresholds", || explain(&["steady"]).contains(&limits).then_some(()));
 
     // The stopped process reads its statuses when it continues.
     victim.signal(Signal::STOP);
