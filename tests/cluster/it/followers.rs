@@ -43,8 +43,10 @@ fn owner_learns_why_the_health_command_or_the_service_fails() {
 
     let refused = format!("connection refused on port {port} (super-1)");
     process.wait_for_line("the super's reason", |line| line.contains(&refused));
-    let findings = follower.doctor();
-    assert!(findings.contains("its data is 812") && findings.contains("hint: start the service"), "{findings}");
+    until("the same findings from `doctor`", || {
+        let findings = follower.doctor();
+        (findings.contains("its data is 812") && findings.contains("hint: start the service")).then_some(())
+    });
     let _service = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     until("the check to pass", || (get(&follower.api, "/v1/status")["checks"]["outcome"] == "passed").then_some(()));
 

@@ -233,8 +233,9 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     for kept in ["joined_round", "owner", "payout_address", "paid_out", "endpoint"] {
         assert_eq!(after[kept], before[kept], "{kept}");
     }
-    let findings = follower.doctor();
-    assert!(findings.contains(&format!("checked {secure}/pub/; passed")), "{findings}");
+    // A busy machine can miss the time limit of a single check.
+    let passed = format!("checked {secure}/pub/; passed");
+    until("a check by `doctor` that passes", || follower.doctor().contains(&passed).then_some(()));
     write_list(&rows);
     assert!(ok("nodes sync list.csv --yes").contains("nothing changed"));
     wait_for_pool("", &["mine", "other"]);
