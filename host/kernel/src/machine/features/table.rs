@@ -328,6 +328,10 @@ features! {
     WasiImports = 9,
     /// The moves of a listed member name its ban, although it serves the ban as a suspension.
     ListedBanMoves = 9,
+
+    // Release 0.11.0
+    /// An admin can add the sets of validators that were saved with an export.
+    ImportedSets = 10,
 }
 
 #[cfg(test)]
