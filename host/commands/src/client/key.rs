@@ -58,7 +58,15 @@ impl ApiClient {
         }
         let response = self.send_once(Method::GET, "/v1/whoami", None, &[], None).await?;
         let answer = parse_response(response.status().as_u16(), &collect(response).await?);
-        let wanted = answer.and_then(|answer| decode::<Wanted>(&answer)).ok().filter(|wanted| wanted.wants_key);
+        let wanted = match answer {
+            // The answers of earlier releases lack these fields.
+            Ok(answer) => decode::<Wanted>(&answer).ok().filter(|wanted| wanted.wants_key),
+            // The read may work without a token. The next one asks again, because the failure may not last.
+            Err(failure) => {
+                tracing::debug!(why = failure.message, "cannot find out whether the node wants a key's token");
+                return Ok(None);
+            }
+        };
         let token =
             wanted.map(|wanted| key_token(key, &wanted.cluster, wanted.time_ms.saturating_add(SIGNED_VALIDITY_MS)));
         *latest.lock() = Some((Instant::now(), token.clone()));
