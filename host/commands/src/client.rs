@@ -4,6 +4,7 @@
 mod body;
 mod change;
 mod connection;
+mod download;
 mod key;
 mod password;
 mod response;
@@ -20,11 +21,11 @@ use api::view::to_json;
 use body::{RequestBody, form};
 pub use change::is_outcome_unknown;
 use change::no_answer;
+pub use download::Download;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
 use http::uri::Authority;
 use http::{HeaderValue, Method, Response, StatusCode, Uri};
-use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use kernel::base::format::exact_duration;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
@@ -35,6 +36,7 @@ use password::basic_authorization;
 pub(crate) use password::without_password;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
+use rest::end_mark;
 use rest::input::NOTE_HEADER;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -336,18 +338,19 @@ impl ApiClient {
     }
 
     /// Opens a stream of server-sent events. Returns as soon as the node has accepted the request.
-    pub fn stream<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Incoming, Failure>> {
+    pub fn stream<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Download, Failure>> {
         Box::pin(async move {
             let location = self.location(&Method::GET, route);
             let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "text/event-stream")).await;
             let silent = |_| Err(Failure::new("no answer", "the node is overloaded or stopped: check its log"));
-            opened.unwrap_or_else(silent).map(Response::into_body).map_err(|failure| failure.at(location))
+            opened.unwrap_or_else(silent).map(Download::new).map_err(|failure| failure.at(location))
         })
     }
 
     /// Requests a route whose successful answer the caller reads as it arrives.
     async fn open(&self, route: &str, accept: &str) -> Result<Response<Incoming>, Failure> {
-        let response = self.send_request(Method::GET, route, None, accept).await?;
+        let headers = [(ACCEPT, accept), (end_mark::HEADER, "true")];
+        let response = self.send_with_headers(Method::GET, route, None, &headers).await?;
         let status = response.status();
         if status.is_success() {
             return Ok(response);
@@ -371,18 +374,11 @@ impl ApiClient {
                 for text in response.headers().get_all(NOTE_HEADER).iter().filter_map(|text| text.to_str().ok()) {
                     note(&format!("note: {}", printable(text)));
                 }
-                let (mut body, mut bytes) = (response.into_body(), 0);
-                while let Some(frame) = timeout(RESPONSE_TIMEOUT, body.frame()).await.map_err(stalled)? {
-                    let frame = frame.map_err(|error| {
-                        Failure::new(
-                            format!("the answer is incomplete: {error}"),
-                            "retry; the node's log may show the cause",
-                        )
-                    })?;
-                    if let Some(chunk) = frame.data_ref() {
-                        write_chunk(chunk)?;
-                        bytes += chunk.len() as u64;
-                    }
+                let mut body = Download::new(response);
+                let mut bytes = 0;
+                while let Some(chunk) = timeout(RESPONSE_TIMEOUT, body.next_chunk()).await.map_err(stalled)?? {
+                    write_chunk(&chunk)?;
+                    bytes += chunk.len() as u64;
                 }
                 Ok(bytes)
             };

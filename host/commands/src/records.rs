@@ -10,3 +10,4 @@ pub(crate) mod submission;
 pub mod submit;
 pub mod validators;
 pub mod verify;
+mod watch;

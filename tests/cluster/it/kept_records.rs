@@ -101,13 +101,13 @@ fn the_last_copy_leaves_only_by_force_and_an_export_brings_it_back() {
     assert!(alert.to_string().contains("no validator stores 3 sealed records"), "{alert}");
     let (follower, _follower) = start_follower(folder.path(), "follower", &site, "");
     let newer = seal_record(&follower, "d");
-    until("the newer record in the stream", || export(&follower).contains(&newer).then_some(()));
     wait_for(&follower, "/v1/status", "/records_missing", &json!(3));
     assert_eq!(get(&follower.api, "/v1/records")["complete"], false);
     assert!(follower.doctor().contains("lacks 3 sealed records"));
-    let warning =
-        run(&follower.folder, &words(&format!("record watch --after 0 --once --api {}", follower.api))).stderr;
-    assert!(String::from_utf8(warning).unwrap().contains("may be incomplete"));
+    let partial = run(&follower.folder, &words(&format!("record watch --after 0 --once --api {}", follower.api)));
+    let error = String::from_utf8(partial.stderr).unwrap();
+    assert!(!partial.status.success() && error.contains("lacks 3 records: sequences 1 to 3"), "{error}");
+    assert!(String::from_utf8(partial.stdout).unwrap().contains(&newer));
 
     // A backup that was cut off gives what it has. This one was saved as PowerShell saves it.
     let cut = format!("\u{feff}{}", backup[..backup.len() - 20].replace('\n', "\r\n"));
@@ -120,6 +120,9 @@ fn the_last_copy_leaves_only_by_force_and_an_export_brings_it_back() {
     assert!(run_err(&new.folder, &words("record import moved.jsonl")).1.contains("[not_imported]"));
     assert!(site.run_ok(&words("record accept-loss --reason gone")).contains("accepted the loss of 1 record"));
     until("the end of the alert", || copies_alert(&site).is_none().then_some(()));
+    let rest = run(&new.folder, &words(&format!("record watch --after 0 --once --api {}", new.api)));
+    let note = String::from_utf8(rest.stderr).unwrap();
+    assert!(rest.status.success() && note.contains("given up 1 record: sequence 3"), "{note}");
 
     fs::write(new.folder.join("all.jsonl"), &backup).unwrap();
     assert_eq!(new.run_ok(&words("record import all.jsonl")), "imported 1 record; the node had 2 already\n");

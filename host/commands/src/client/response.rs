@@ -73,10 +73,15 @@ fn own_hint(problem: &Value) -> Option<String> {
 /// The body of a successful answer, or the failure that an RFC 9457 problem describes.
 pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure> {
     let success = (200..300).contains(&status);
-    let body: Result<Value, _> = if bytes.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(bytes) };
+    let has_no_body = bytes.is_empty() && status != 200;
+    let body: Result<Value, _> = if has_no_body { Ok(Value::Null) } else { serde_json::from_slice(bytes) };
     let text = |value: &Value, name: &str| value.get(name).and_then(Value::as_str).map(printable);
     match body {
         Ok(body) if success => Ok(body),
+        Err(error) if success && error.is_eof() => Err(no_answer(
+            "the answer is incomplete: its JSON ends early".to_owned(),
+            "retry; the node's log may show the cause",
+        )),
         Ok(Value::Null) | Err(_) if status == 401 => Err(Failure::new(
             "a proxy asks for its own password, or refuses the one in the URL",
             "give https://USER:PASSWORD@HOST in --api, or in PINGWARD_API to hide it from other users",

@@ -8,14 +8,12 @@ use api::events::EventKind;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures_util::future::BoxFuture;
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
 use sentences::line;
 pub use sentences::{author, change_text};
 use serde_json::{Value, json};
 
 use crate::block_on;
-use crate::client::printable;
+use crate::client::{Download, printable};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
@@ -99,12 +97,12 @@ pub struct Event {
 
 /// Reads events from a stream.
 pub struct EventReader {
-    body: Incoming,
+    body: Download,
     parser: Parser,
 }
 
 impl EventReader {
-    pub fn new(body: Incoming) -> Self {
+    pub fn new(body: Download) -> Self {
         Self { body, parser: Parser::default() }
     }
 
@@ -118,22 +116,18 @@ impl EventReader {
             if let Some(event) = self.parser.event()? {
                 return Ok(Some(event));
             }
-            let frame = tokio::time::timeout(STREAM_TIMEOUT, self.body.frame()).await.map_err(|_| {
+            let chunk = tokio::time::timeout(STREAM_TIMEOUT, self.body.next_chunk()).await.map_err(|_| {
                 Failure::new(
                     format!("no data for {} s", STREAM_TIMEOUT.as_secs()),
                     "the node or the network may be down; retry",
                 )
             })?;
-            match frame {
-                None => return Ok(None),
-                Some(Ok(frame)) => {
-                    if let Ok(bytes) = frame.into_data() {
-                        self.parser.push(&bytes);
-                    }
-                }
-                Some(Err(error)) => {
+            match chunk? {
+                Some(bytes) => self.parser.push(&bytes),
+                None if self.parser.bytes.is_empty() => return Ok(None),
+                None => {
                     return Err(Failure::new(
-                        format!("the stream was interrupted: {error}"),
+                        "the answer is incomplete: it ends within an event",
                         "the node may have stopped; retry",
                     ));
                 }

@@ -1,27 +1,22 @@
-//! Commands for users' records: get and watch them, retry batches, and accept a loss.
+//! Commands for users' records: get them, retry batches, and accept a loss.
 
 use api::envelope::from_base64;
-use api::events::RecordsLaggedEvent;
-use api::kinds::LAGGED;
 use api::request::{Reason, RetryBody};
-use api::view::{CertificateView, Changed, RecordView, Status};
+use api::view::{CertificateView, Changed, RecordView};
 use clap::{Args, Subcommand};
 use http::Method;
-use kernel::IdPrefix;
-use kernel::base::plain;
 
 use super::import::Import;
 use super::list::List;
 use super::submit::Submit;
+use super::watch::Watch;
 use crate::block_on;
-use crate::client::{ApiClient, decode, printable};
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
-use crate::options::output::Format;
 use crate::options::resolve;
 use crate::options::values::{optional_reason, reason};
-use crate::read::events::{Event, EventReader};
-use crate::text::{field, note, pairs, pluralize, print_bytes, time};
+use crate::text::{field, pairs, pluralize, print_bytes, time};
 
 /// Submit, get and list records, which the validators sign
 #[derive(Debug, Subcommand)]
@@ -59,7 +54,7 @@ pub(super) fn body_of(record: &RecordView) -> Option<Vec<u8>> {
 }
 
 /// Why an answer has no body.
-fn without_body(record: &RecordView) -> &'static str {
+pub(super) fn without_body(record: &RecordView) -> &'static str {
     if record.state == "refused" { "not stored, because the record was refused" } else { "not stored by this node" }
 }
 
@@ -136,101 +131,6 @@ fn record_text(record: &RecordView) -> String {
         None => rows.push(("body", without_body(record).into())),
     }
     pairs(&rows)
-}
-
-/// Show records as they are sealed, until Ctrl-C
-///
-/// With --output json, each line has a record with its certificate, which `pingward verify` can check, and its `place`
-/// in the order in which records were sealed. To continue later, pass the last `place` to --after. `pingward record import`
-/// reads such lines.
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward record watch --api http://127.0.0.1:8081
-  pingward record watch --after 0 --once --output json > all.jsonl     all records that this node stores
-  pingward record watch --author 8a88e3dd…")]
-pub struct Watch {
-    /// Start after this `place` of --output json, which is not a sequence number; 0 starts with the oldest record that the node stores
-    #[arg(long, value_name = "PLACE")]
-    after: Option<String>,
-    /// Show only records of this author: its key, or at least 8 digits of it
-    #[arg(long, value_name = "KEY", value_parser = author)]
-    author: Option<IdPrefix>,
-    /// Exit after the existing records
-    #[arg(long, alias = "no-follow")]
-    once: bool,
-    #[command(flatten)]
-    source: ConnectionOptions,
-}
-
-impl Watch {
-    async fn run(self) -> Result<(), Failure> {
-        let api = self.source.node_api()?;
-        let mut query = vec![format!("follow={}", !self.once)];
-        query.extend(self.after.as_ref().map(|after| format!("after={after}")));
-        // The node selects by complete keys only.
-        let complete_author = self.author.as_ref().filter(|author| author.digits().len() == 64);
-        query.extend(complete_author.map(|author| format!("author={}", author.digits())));
-        let mut events = EventReader::new(api.stream(&format!("/v1/records/watch?{}", query.join("&"))).await?);
-        while let Some(Event { id, kind, data }) = events.next_event().await? {
-            if kind == LAGGED {
-                let RecordsLaggedEvent { ends_at, hint } = decode(&data)?;
-                note(&match ends_at {
-                    Some(end) => format!(
-                        "--after is beyond the last record, at {end}: the cluster was restored, or this node is behind"
-                    ),
-                    None => format!("records are missing here: {}", field(&hint)),
-                });
-                continue;
-            }
-            if let Some(author) = &self.author
-                && !decode::<RecordView>(&data)?.author.starts_with(author.digits())
-            {
-                continue;
-            }
-            crate::text::print(&match self.source.output.output {
-                Format::Json => format!("{}\n", serde_json::json!({ "place": id, "record": data })),
-                Format::Table => record_line(&decode(&data)?),
-            })?;
-        }
-        if self.once {
-            warn_if_incomplete(&api).await;
-            return Ok(());
-        }
-        Err(Failure::new("the node closed the stream", "the node is stopping: restart it, then continue with --after")
-            .at(api.address()))
-    }
-}
-
-/// An export of a node that lacks records must not pass for a complete one.
-async fn warn_if_incomplete(api: &ApiClient) {
-    let kept = api.read::<Status>("/v1/status").await.ok().and_then(|status| status.kept);
-    if let Some(why) = kept.and_then(|kept| kept.records_incomplete) {
-        note(&format!("this output may be incomplete: {}", printable(&why)));
-    }
-}
-
-fn author(text: &str) -> Result<IdPrefix, String> {
-    IdPrefix::parse(text).ok_or_else(|| format!("use the key, or at least {} digits of it", IdPrefix::MIN_DIGITS))
-}
-
-/// A sealed record as a line of text.
-fn record_line(record: &RecordView) -> String {
-    let reason = reason_of(record.certificate.as_ref());
-    let description = match body_of(record) {
-        _ if !reason.is_empty() => plain::line(reason).into_owned(),
-        Some(body) => match std::str::from_utf8(&body) {
-            Ok(text) if text.len() <= 80 => plain::line(text).into_owned(),
-            Ok(_) | Err(_) => pluralize(&body.len(), "byte", "bytes"),
-        },
-        None => without_body(record).into(),
-    };
-    let (digest, author) = (field(&record.digest), crate::text::short(&record.author));
-    let state = field(&record.state);
-    format!(
-        "{}  {:>8}  {digest}  {author}  {state:7}  {description}\n",
-        time(record.ordered_ms),
-        field(&record.sequence)
-    )
 }
 
 /// Retry batches that no quorum has signed, under the active signing policy

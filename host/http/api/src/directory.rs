@@ -70,6 +70,9 @@ pub struct ValidatorSet {
     /// The records that all these sets have sealed, without those that are given up. Nodes find their gaps with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sealed: Vec<RecordRange>,
+    /// The sealed records that are given up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up: Vec<RecordRange>,
 }
 
 /// The validator sets of an earlier cluster incarnation.
@@ -168,6 +171,7 @@ impl Directory {
                     })
                     .collect(),
                 sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
+                given_up: RecordRange::all_of(&state.given_up_records()),
             },
             ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
             closed: state.is_closed(),

@@ -4,7 +4,7 @@ use kernel::points::payout::Payout;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::view::{MemberChecks, StateView};
+use crate::view::{MemberChecks, RecordRange, StateView};
 
 kernel::named_enum! {
     /// The subject of an event.
@@ -270,13 +270,22 @@ pub struct LaggedEvent {
     pub hint: String,
 }
 
-/// The event `lagged` in a stream of records. It has one of the two fields.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// The event `lagged` in a stream of records. It has either `ends_at` or `hint`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RecordsLaggedEvent {
     /// The last position, if the client asked for a later one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ends_at: Option<String>,
-    /// What to do, if the node no longer stores some of the records.
+    /// What has happened, as a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
+    /// The same as a word, such as `deleted`, `given_up` or `missing`. Absent for a gap whose cause is not known yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// The records that are left out, if they are known; at most 1,000 ranges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<RecordRange>,
+    /// Whether the stream may lack records that were neither deleted on purpose nor given up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
 }

@@ -5,12 +5,13 @@
 //! nothing (HTML standard, section 9.2.6). Positions also follow when the stream skips what the client does not want.
 
 use std::borrow::Cow;
-use std::convert::Infallible;
+use std::io;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
+use tokio::sync::mpsc;
 use tokio_stream::Stream;
 
 /// Interval of keep-alive comments, so that proxies don't close an idle stream.
@@ -26,8 +27,38 @@ const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering")
 /// `no-transform` stops proxies that compress responses, because they buffer them too.
 const CACHING: &str = "no-cache, no-transform";
 
-/// An item of a stream.
-pub type Item = Result<Event, Infallible>;
+/// An item of a stream. An error aborts the response.
+pub type Item = io::Result<Event>;
+
+/// Ends a stream with an error when it is dropped, so that a client does not take a part for the whole.
+pub struct AbortGuard<T>(Option<(mpsc::OwnedPermit<T>, T)>);
+
+impl<T> AbortGuard<T> {
+    /// Creates a channel with one more slot, which the guard keeps for `error`.
+    pub fn channel(capacity: usize, error: T) -> (mpsc::Sender<T>, mpsc::Receiver<T>, Self) {
+        let (sender, receiver) = mpsc::channel(capacity + 1);
+        let slot = sender.clone().try_reserve_owned().expect("a new channel has a free slot");
+        (sender, receiver, Self(Some((slot, error))))
+    }
+
+    /// Lets the stream end normally.
+    pub fn disarm(&mut self) {
+        self.0 = None;
+    }
+}
+
+impl<T> Drop for AbortGuard<T> {
+    fn drop(&mut self) {
+        if let Some((slot, error)) = self.0.take() {
+            slot.send(error);
+        }
+    }
+}
+
+/// The last item of a stream that ends early.
+pub fn aborted() -> Item {
+    Err(io::Error::other("the stream ended early"))
+}
 
 /// The id of the last event that a client received before it reconnected. It takes precedence over a position in the
 /// query, because browsers reconnect with their first URL.

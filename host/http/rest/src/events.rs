@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use utoipa::IntoParams;
 
-use super::event_stream::{self, POSITION_INTERVAL};
+use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::metrics::Metrics;
 
@@ -78,9 +78,14 @@ pub async fn events(
         return Err(Problem::of(Code::TooManyStreams));
     };
     let subscription = app.context().events.subscribe(start, &kinds).ok_or_else(|| Problem::of(Code::Stopping))?;
-    let (sender, lines) = mpsc::channel(BUFFERED_EVENTS);
+    let (sender, lines, mut abort) = AbortGuard::channel(BUFFERED_EVENTS, event_stream::aborted());
     let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _permit: permit };
-    tokio::spawn(writer.run(subscription, query.follow.unwrap_or(true)));
+    let follow = query.follow.unwrap_or(true);
+    tokio::spawn(async move {
+        if writer.run(subscription, follow).await.is_ok() || follow {
+            abort.disarm();
+        }
+    });
     Ok(event_stream::respond(ReceiverStream::new(lines)))
 }
 
@@ -105,13 +110,7 @@ struct EventWriter {
 }
 
 impl EventWriter {
-    async fn run(self, subscription: Subscription, follow: bool) {
-        if self.send_all(subscription, follow).await.is_err() {
-            tracing::trace!("event stream client disconnected");
-        }
-    }
-
-    async fn send_all(&self, mut subscription: Subscription, follow: bool) -> Result<(), Disconnected> {
+    async fn run(self, mut subscription: Subscription, follow: bool) -> Result<(), Disconnected> {
         // `lagged` is part of the first event. If it came later, a client that loses its connection in between would
         // resume at the new position and never learn of the gap.
         let gap = subscription.skip_gap();
@@ -182,7 +181,7 @@ mod tests {
         let subscription = events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
         events.publish(EventKind::Round, 1, serde_json::json!({}));
         let began = tokio::time::Instant::now();
-        writer.run(subscription, true).await;
+        assert!(writer.run(subscription, true).await.is_err());
         assert_eq!((began.elapsed(), capacity.available_permits()), (READ_TIMEOUT, 1));
     }
 
@@ -201,7 +200,7 @@ mod tests {
             tokio::time::sleep(POSITION_INTERVAL * 5 / 2).await;
             events.close();
         };
-        tokio::join!(writer.run(subscription, true), publishing);
+        assert!(tokio::join!(writer.run(subscription, true), publishing).0.is_ok());
         let lines = ReceiverStream::new(lines).collect::<Vec<_>>().await;
         let body = event_stream::respond(tokio_stream::iter(lines)).into_body();
         let text = String::from_utf8(to_bytes(body, 1_000).await.unwrap().to_vec()).unwrap();

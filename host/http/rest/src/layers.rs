@@ -25,6 +25,7 @@ use super::access::token_headers::leaves_authorization_to_proxy;
 use super::capacity::RequestPermit;
 use super::compression;
 use super::cors::SubmissionOfAllowedPage;
+use super::end_mark;
 use super::unsent::Client;
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
@@ -140,12 +141,14 @@ async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: 
         }
         request.extensions_mut().insert(permit.clone());
     }
-    match tokio::time::timeout(app.response_timeout + compile_time, next.run(request)).await {
+    let wants_end_mark = end_mark::is_requested(&request);
+    let response = match tokio::time::timeout(app.response_timeout + compile_time, next.run(request)).await {
         // The response to a change is always sent, because the change has happened.
         Ok(response) if is_limited && is_read => app.capacity.unsent.admit(client, response).await.into_response(),
         Ok(response) => response,
         Err(_) => Problem::of(Code::OutcomeUnknown).into_response(),
-    }
+    };
+    if wants_end_mark { end_mark::append(response) } else { response }
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "`CatchPanicLayer` passes the panic by value")]

@@ -23,6 +23,7 @@ mod console;
 mod context;
 pub mod cors;
 mod directory;
+pub mod end_mark;
 mod event_stream;
 mod events;
 mod health;

@@ -7,7 +7,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use api::events::RecordsLaggedEvent;
 use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
 use api::view::{RecordView, to_json};
@@ -26,20 +25,24 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use utoipa::IntoParams;
 
 pub use self::position::{RecordPosition, end_of_batch};
-pub use self::source::{BATCHES_PER_PAGE, Page, Source, is_gap};
-use super::event_stream::{self, POSITION_INTERVAL};
+pub use self::remark::Remark;
+pub use self::source::{BATCHES_PER_PAGE, Page, Source, Start, is_gap};
+use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::App;
 use crate::records::parse_parameter;
 
 pub mod grpc;
 mod position;
+mod remark;
 mod source;
 
 /// Path of the route. The `layers` module leaves it out of the metric of response times.
 pub const ROUTE: &str = "/v1/records/watch";
 /// Maximum number of records buffered for one client.
 const BUFFERED_RECORDS: usize = 16;
+/// Time for a client to read why its stream has failed. Aborting a response discards its unsent bytes.
+const ABORT_DELAY: Duration = Duration::from_secs(1);
 
 /// Parameters of the stream.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
@@ -62,8 +65,10 @@ pub struct WatchQuery {
 /// RecordView. A client that reconnects with its last event id receives all later records that this node stores.
 ///
 /// An event `lagged` with `ends_at` means that the client's position is beyond the last record, which is at `ends_at`.
-/// The cluster was restored, or this node is behind. Without `ends_at`, it means that this node no longer stores some
-/// of the records after the client's position. On a super, the bodies of sealed records are null.
+/// Otherwise its `hint` says which records are left out. On a super, the bodies of sealed records are null.
+///
+/// With `after` and `follow=false`, the stream has the records that were sealed when it began. If the node may lack
+/// some, a last event `lagged` has `"incomplete":true`. A response that cannot reach its end is aborted.
 #[utoipa::path(get, path = "/v1/records/watch", tag = "records", params(WatchQuery),
     responses((status = 200, description = "A stream of sealed records", content_type = "text/event-stream", body = String)))]
 pub async fn watch(
@@ -106,12 +111,12 @@ trait StreamItem: Sized + Send + 'static {
     fn record(position: RecordPosition, record: &RecordView) -> Self;
     /// Moves the client's position without a record.
     fn position(position: RecordPosition) -> Option<Self>;
-    /// The error that ends the stream.
-    fn failed(problem: Problem) -> Option<Self>;
-    /// Reports that the client's position is beyond the end.
-    fn beyond_end(end: RecordPosition) -> Option<Self>;
-    /// Reports that records after the client's position are no longer stored.
-    fn gap() -> Option<Self>;
+    /// Says why the stream cannot continue.
+    fn failed(problem: &Problem) -> Self;
+    /// The error that ends a stream early.
+    fn aborted() -> Self;
+    /// No record follows a remark that `is_final`.
+    fn remark(remark: &Remark, is_final: bool) -> Option<Self>;
 }
 
 impl StreamItem for event_stream::Item {
@@ -131,23 +136,22 @@ impl StreamItem for event_stream::Item {
         Some(Ok(Line::default().id(position.to_string())))
     }
 
-    fn failed(_problem: Problem) -> Option<Self> {
-        None
+    fn failed(problem: &Problem) -> Self {
+        Ok(lagged(&Remark::Failed(problem.detail.clone())))
     }
 
-    // Neither event below has an id. A client that reconnects after one of them resumes at its old position, so that it
-    // cannot miss a record.
-
-    fn beyond_end(end: RecordPosition) -> Option<Self> {
-        let data = to_json(&RecordsLaggedEvent { ends_at: Some(end.to_string()), hint: None });
-        Some(Ok(Line::default().event(LAGGED).data(data.to_string())))
+    fn aborted() -> Self {
+        event_stream::aborted()
     }
 
-    fn gap() -> Option<Self> {
-        let hint = "this node no longer stores some of the records after your position; other nodes may have them";
-        let data = to_json(&RecordsLaggedEvent { ends_at: None, hint: Some(hint.into()) });
-        Some(Ok(Line::default().event(LAGGED).data(data.to_string())))
+    fn remark(remark: &Remark, _is_final: bool) -> Option<Self> {
+        Some(Ok(lagged(remark)))
     }
+}
+
+/// The event has no id. A client that reconnects after it resumes at its old position, so that it cannot miss a record.
+fn lagged(remark: &Remark) -> Line {
+    Line::default().event(LAGGED).data(to_json(&remark.event()).to_string())
 }
 
 /// Disconnects a client that stopped reading.
@@ -180,7 +184,7 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
     let WatchParams { after, author, follow } = params;
     let end = source.end();
     let ends_at = end.filter(|end| after.is_some_and(|after| after.is_after(*end)));
-    let (sender, items) = mpsc::channel(BUFFERED_RECORDS);
+    let (sender, items, mut abort) = AbortGuard::channel(BUFFERED_RECORDS, T::aborted());
     let closed = CancellationToken::new();
     let stream = Stream { ends_at, items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
     let read_timeout = app.response_timeout * 2 / 3;
@@ -190,8 +194,14 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
         let _permit = permit;
         let result = tokio::select! {
             result = writer.run(after, end, follow) => result,
-            () = node_stopped => Ok(()),
+            () = node_stopped => Err(EndReason::NodeStopped),
         };
+        // A stream of new records has no end that it could miss.
+        if result.is_ok() || follow && result != Err(EndReason::ReadFailed) {
+            abort.disarm();
+        }
+        drop(abort);
+
         // The channel is empty, but the transport may still have the last item. Wait until the client has read that
         // too.
         let stopped_reading =
@@ -211,6 +221,8 @@ enum EndReason {
     Disconnected,
     /// The client stopped reading.
     StoppedReading,
+    NodeStopped,
+    ReadFailed,
 }
 
 /// Writes the stream of one client. It ends when the client disconnects or stops reading, when reading records fails,
@@ -245,11 +257,16 @@ impl<T: StreamItem> StreamWriter<T> {
         end: Option<RecordPosition>,
         follow: bool,
     ) -> Result<(), EndReason> {
-        if let Some(start) = self.send_start(after, end, follow).await? {
-            self.send_records(start, follow).await?;
+        let slots = self.sender.capacity();
+        self.send_if_some(T::first(after.or(end))).await?;
+        match after {
+            _ if follow => self.follow(after, end).await?,
+            Some(after) => self.export(after).await?,
+            None => {}
         }
+
         // Wait for one more free slot at a time, so that a slow client has the full timeout for each record.
-        for free_slots in 1..=self.sender.max_capacity() {
+        for free_slots in 1..=slots {
             let permits = timeout(self.read_timeout, self.sender.reserve_many(free_slots))
                 .await
                 .map_err(|_| EndReason::StoppedReading)?;
@@ -264,21 +281,34 @@ impl<T: StreamItem> StreamWriter<T> {
         if reported.replace(position) == Some(position) {
             return Ok(());
         }
-        self.send_if_some(T::gap()).await
+        self.send_if_some(T::remark(&Remark::Gap, false)).await
     }
 
-    /// Sends the position at which the stream starts, and returns it. `None` if there is nothing to send after it.
-    async fn send_start(
-        &mut self,
-        after: Option<RecordPosition>,
-        end: Option<RecordPosition>,
-        follow: bool,
-    ) -> Result<Option<RecordPosition>, EndReason> {
-        self.send_if_some(T::first(after.or(end))).await?;
+    /// Passes on the result of a read, or tells the client why it has failed.
+    async fn or_fail<V>(&self, result: Result<V, Problem>) -> Result<V, EndReason> {
+        let problem = match result {
+            Ok(value) => return Ok(value),
+            Err(problem) => problem,
+        };
+
+        tracing::warn!(?problem, "closing record stream: reading records failed");
+        self.send(T::failed(&problem)).await?;
+        let _has_disconnected = timeout(ABORT_DELAY, self.sender.closed()).await;
+        Err(EndReason::ReadFailed)
+    }
+
+    async fn locate(&self, after: RecordPosition) -> Result<RecordPosition, EndReason> {
+        let start = self.or_fail(self.source.locate(after).await).await?;
+        if !start.is_certain {
+            self.send_if_some(T::remark(&Remark::UncertainStart, false)).await?;
+        }
+        Ok(start.after)
+    }
+
+    /// Sends the stored records after a position, if there is one, and then each new record.
+    async fn follow(&mut self, after: Option<RecordPosition>, end: Option<RecordPosition>) -> Result<(), EndReason> {
         let end = match end {
             Some(end) => end,
-            // The node has just started and has no records yet.
-            None if !follow => return Ok(None),
             None => {
                 let end = tokio::select! {
                     () = self.sender.closed() => return Err(EndReason::Disconnected),
@@ -290,10 +320,33 @@ impl<T: StreamItem> StreamWriter<T> {
                 end
             }
         };
-        if after.is_some_and(|after| after.is_after(end)) {
-            self.send_if_some(T::beyond_end(end)).await?;
+
+        let start = match after {
+            Some(after) => self.locate(after).await?,
+            None => end,
+        };
+        if start.is_after(end) {
+            self.send_if_some(T::remark(&Remark::BeyondEnd(end), false)).await?;
         }
-        Ok(Some(after.unwrap_or(end)))
+        self.send_records(start, true).await
+    }
+
+    /// Sends the records that are sealed by now, and then names those that are left out.
+    async fn export(&mut self, after: RecordPosition) -> Result<(), EndReason> {
+        let begun = self.source.begin_export().await;
+        self.or_fail(begun).await?;
+
+        let start = self.locate(after).await?;
+        if let Some(end) = self.source.end().filter(|end| start.is_after(*end)) {
+            return self.send_if_some(T::remark(&Remark::BeyondEnd(end), true)).await;
+        }
+        self.send_records(start, false).await?;
+
+        let remarks = self.source.finish_export(start).await;
+        for remark in self.or_fail(remarks).await? {
+            self.send_if_some(T::remark(&remark, true)).await?;
+        }
+        Ok(())
     }
 
     async fn send_records(&mut self, start: RecordPosition, follow: bool) -> Result<(), EndReason> {
@@ -307,15 +360,10 @@ impl<T: StreamItem> StreamWriter<T> {
                 self.send_if_some(T::position(position)).await?;
                 (sent, position_due) = (position, Instant::now() + POSITION_INTERVAL);
             }
-            let page = match self.source.page(position).await {
-                Ok(page) => page,
-                Err(problem) => {
-                    tracing::warn!(?problem, "closing record stream: reading records failed");
-                    return self.send_if_some(T::failed(problem)).await;
-                }
-            };
-            if let Some(Page { has_gap, records, last }) = page {
-                if has_gap {
+            let page = self.source.page(position).await;
+            if let Some(Page { has_gap, records, last }) = self.or_fail(page).await? {
+                // An export names its gaps at its end, with their causes.
+                if has_gap && follow {
                     self.send_gap(sent, &mut reported_gap).await?;
                 }
                 for (at, view) in records {
@@ -365,6 +413,18 @@ mod tests {
 
         fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition> {
             Box::pin(async { self.0.wait_for(Option::is_some).await.unwrap().unwrap() })
+        }
+
+        fn locate(&self, after: RecordPosition) -> crate::Answer<'_, Start> {
+            Box::pin(async move { Ok(Start::certain(after)) })
+        }
+
+        fn begin_export(&mut self) -> crate::Answer<'_, ()> {
+            Box::pin(async { Ok(()) })
+        }
+
+        fn finish_export(&mut self, _: RecordPosition) -> crate::Answer<'_, Vec<Remark>> {
+            Box::pin(async { Ok(vec![Remark::UncertainStart, Remark::Unconfirmed]) })
         }
 
         fn page(&mut self, _: RecordPosition) -> crate::Answer<'_, Option<Page>> {
@@ -417,12 +477,22 @@ mod tests {
 
     #[tokio::test]
     async fn a_position_beyond_the_end_is_reported() {
-        let (writer, mut items) = writer(3);
+        let (mut writer, mut items) = writer(3);
         let (after, end) = (end_of_batch(LogIndex(9)), end_of_batch(LogIndex(7)));
+        writer.source = Box::new(EmptySource(watch::channel(Some(end)).1));
         let reading = async { (next_text(&mut items).await, next_text(&mut items).await) };
         let (result, (first, second)) = tokio::join!(writer.run(Some(after), Some(end), false), reading);
         assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 9-4294967295\n\n"));
         assert_eq!(second, "event: lagged\ndata: {\"ends_at\":\"7-4294967295\"}\n\n");
+    }
+
+    #[tokio::test]
+    async fn an_export_over_grpc_that_may_lack_records_ends_with_an_error() {
+        let (sender, mut items) = mpsc::channel::<Result<wire::pb::WatchedRecord, tonic::Status>>(2);
+        let writer = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source: new_node().1 };
+
+        let (_, first) = tokio::join!(writer.run(Some(RecordPosition::OLDEST), None, false), items.recv());
+        assert_eq!(first.unwrap().unwrap_err().message(), Remark::Unconfirmed.text());
     }
 
     #[tokio::test]

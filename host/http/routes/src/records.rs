@@ -13,11 +13,11 @@ use base64::engine::general_purpose::STANDARD;
 use futures_util::future::BoxFuture;
 use kernel::records::filter::RecordFilter;
 use kernel::records::order::{Batch, BatchContents};
-use kernel::{ClusterId, Digest, IdPrefix, LogIndex};
+use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use rest::Answer;
 use rest::capacity::blocking;
 use rest::records::{PageRequest, RecordReader};
-use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
+use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
 use store::{Direction, Seek};
 use supernode::group::Group;
 
@@ -70,40 +70,100 @@ impl RecordReader for SuperApi {
     }
 
     fn source(&self) -> Box<dyn Source> {
-        Box::new(StateSource(self.part.group.clone()))
+        let group = self.part.group.clone();
+        let genesis = group.read(|state| state.meta.cluster.genesis);
+        Box::new(StateSource { group, genesis, export: None })
     }
 }
 
 /// Reads the state for a stream of records.
-struct StateSource(Group);
+struct StateSource {
+    group: Group,
+    genesis: Genesis,
+    export: Option<Export>,
+}
+
+/// The progress of an export, in log indexes of seals.
+struct Export {
+    end: LogIndex,
+    read_to: LogIndex,
+    has_gap: bool,
+    /// The number of records that an export from the oldest one has yet to read.
+    unread: u64,
+}
 
 impl StateSource {
     fn last_seal(&self) -> LogIndex {
-        self.0.read(|state| state.meta.records.sealed_at)
+        self.group.read(|state| state.meta.records.sealed_at)
+    }
+
+    fn position_after(&self, seal: LogIndex) -> RecordPosition {
+        end_of_batch(seal).within(self.genesis)
     }
 }
 
 impl Source for StateSource {
     fn end(&self) -> Option<RecordPosition> {
-        Some(end_of_batch(self.last_seal()))
+        Some(self.position_after(self.last_seal()))
     }
 
     fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition> {
-        Box::pin(async { end_of_batch(self.last_seal()) })
+        Box::pin(async { self.position_after(self.last_seal()) })
+    }
+
+    fn locate(&self, after: RecordPosition) -> Answer<'_, Start> {
+        let is_current = self.group.read(|state| {
+            state.validators.earlier.is_none() || state.record_index.seals.contains_key(&after.sealed_at)
+        });
+        let start = match after.genesis {
+            Some(_) => Start::certain(after),
+            None if after == RecordPosition::OLDEST => Start::certain(after),
+            None if is_current => Start::certain(after.within(self.genesis)),
+            None => Start::UNKNOWN,
+        };
+        Box::pin(async move { Ok(start) })
+    }
+
+    fn begin_export(&mut self) -> Answer<'_, ()> {
+        let (end, unread) = self.group.read(|state| (state.meta.records.sealed_at, state.sealed_records().len()));
+        self.export = Some(Export { end, read_to: LogIndex(0), has_gap: false, unread });
+        Box::pin(async { Ok(()) })
+    }
+
+    fn finish_export(&mut self, start: RecordPosition) -> Answer<'_, Vec<Remark>> {
+        let lacks_records = self.export.take().is_some_and(|export| match start.sealed_at {
+            LogIndex(0) => export.unread > 0,
+            start => export.has_gap || export.read_to.max(start) < export.end,
+        });
+        Box::pin(async move { Ok(if lacks_records { vec![Remark::Expired] } else { Vec::new() }) })
     }
 
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
-        let group = self.0.clone();
-        blocking(move || match after.earlier {
-            None => page_of_super(&group, after),
-            // A super has no records of an earlier incarnation.
-            Some(_) => Some(Page { has_gap: true, records: Vec::new(), last: end_of_batch(LogIndex(0)) }),
+        let group = self.group.clone();
+        Box::pin(async move {
+            let page = if after.genesis.is_none_or(|genesis| genesis == self.genesis) {
+                let after = after.within(self.genesis);
+                blocking(move || page_of_super(&group, after)).await?
+            } else {
+                // A super has no records of an earlier incarnation.
+                Some(Page { has_gap: true, records: Vec::new(), last: self.position_after(LogIndex(0)) })
+            };
+
+            if let (Some(export), Some(page)) = (&mut self.export, &page) {
+                if page.last.sealed_at > export.end {
+                    return Ok(None);
+                }
+                export.read_to = page.last.sealed_at;
+                export.has_gap |= page.has_gap;
+                export.unread = export.unread.saturating_sub(page.records.len() as u64);
+            }
+            Ok(page)
         })
     }
 
     fn wait_for_more(&mut self, after: RecordPosition) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            let mut applied = self.0.applied();
+            let mut applied = self.group.applied();
             while self.last_seal() <= after.sealed_at {
                 if applied.changed().await.is_err() {
                     return false;
@@ -223,7 +283,7 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
         let is_expired = |batch: &Batch| batch.records.is_empty() && after.sealed_at > LogIndex(0);
         let (mut batches, mut has_gap, mut last) = (Vec::new(), false, None);
         for (at, number) in seals {
-            last = Some(end_of_batch(*at));
+            last = Some(RecordPosition { genesis: after.genesis, ..end_of_batch(*at) });
             let Some(batch) = state.batches.get(number) else { continue };
             let previous = batch.sealed.as_ref().map_or(LogIndex(0), |sealed| sealed.previous);
             has_gap |= is_expired(batch) || is_gap(after, previous);
@@ -234,7 +294,7 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
     let last = last?;
     let mut records = Vec::new();
     for (at, batch) in &batches {
-        let views = batch.views().map(|(index, view)| (RecordPosition { index, ..end_of_batch(*at) }, view));
+        let views = batch.views().map(|(index, view)| (RecordPosition { index, sealed_at: *at, ..after }, view));
         records.extend(views.filter(|(position, _)| position.is_after(after)));
     }
     Some(Page { has_gap, records, last })

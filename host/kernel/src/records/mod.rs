@@ -18,6 +18,7 @@ mod authors;
 pub mod certificate;
 pub mod collector;
 pub mod copies;
+pub mod export;
 pub mod filter;
 pub mod order;
 pub mod owner_index;

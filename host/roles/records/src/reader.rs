@@ -70,6 +70,7 @@ impl RecordReader for RecordsPart {
             cluster: self.cluster.clone(),
             directory: self.directory.clone(),
             has_no_validators: self.has_no_validators.clone(),
+            export: None,
         })
     }
 }

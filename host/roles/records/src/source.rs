@@ -1,19 +1,29 @@
 //! Reads the stored records for a stream of the API.
 
+mod export;
+mod start;
+
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::directory::Directory;
+use api::problem::{Code, Problem};
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
 use kernel::{ClusterId, LogIndex};
 use rest::capacity::blocking;
-use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
+use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
 use rest::{Answer, store_failed};
 use store::{Records, StoreError};
 use tokio::sync::watch;
+use tokio::time::timeout;
 use wire::records::record_with_shared_proofs;
 
-use crate::sync::RecordSync;
+use self::export::Export;
+use crate::sync::{RecordSync, SyncMode};
+
+/// How long an export waits for a node that has just started to open its stores.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The store of a follower or validator.
 pub(crate) struct LocalStore {
@@ -26,11 +36,13 @@ pub(crate) struct LocalStore {
     /// The last directory that the node received.
     pub(crate) directory: watch::Receiver<Option<Arc<Directory>>>,
     pub(crate) has_no_validators: watch::Receiver<bool>,
+    pub(crate) export: Option<Export>,
 }
 
 impl Source for LocalStore {
     fn end(&self) -> Option<RecordPosition> {
-        self.end_index().map(end_of_batch)
+        let end = end_of_batch(self.end_index()?);
+        Some(RecordPosition { genesis: self.cluster.borrow().as_ref().map(|cluster| cluster.genesis), ..end })
     }
 
     fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition> {
@@ -44,13 +56,59 @@ impl Source for LocalStore {
         })
     }
 
+    fn locate(&self, after: RecordPosition) -> Answer<'_, Start> {
+        let sync = self.sync.borrow().clone();
+        Box::pin(async move {
+            match sync {
+                Some(sync) => read_stores(&sync, move |sync| start::locate(sync, after)).await,
+                None => Ok(Start::certain(after)),
+            }
+        })
+    }
+
+    fn begin_export(&mut self) -> Answer<'_, ()> {
+        Box::pin(async {
+            let opening = async {
+                while self.sync.borrow().is_none() && !*self.has_no_validators.borrow() {
+                    self.changed().await;
+                }
+            };
+            if timeout(OPEN_TIMEOUT, opening).await.is_err() {
+                return Err(Problem::new(Code::NotReady, "its stores are not open; `pingward status` says why"));
+            }
+
+            let sync = self.sync.borrow().clone();
+            if let Some(sync) = sync.filter(|sync| sync.mode() != SyncMode::OnRequest) {
+                self.export = Some(Export::begin(sync, self.sealed.clone()).await?);
+            }
+            Ok(())
+        })
+    }
+
+    fn finish_export(&mut self, start: RecordPosition) -> Answer<'_, Vec<Remark>> {
+        let mode = self.sync.borrow().as_ref().map(RecordSync::mode);
+        Box::pin(async move {
+            match (self.export.take(), mode) {
+                (Some(export), _) => export.finish(start).await,
+                (None, Some(SyncMode::OnRequest)) => Ok(vec![Remark::StoresNone]),
+                // The node has opened its stores during the export.
+                (None, Some(_)) => Ok(vec![Remark::Unconfirmed]),
+                (None, None) => Ok(Vec::new()),
+            }
+        })
+    }
+
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
         // Batches that are sealed from here on end the next wait.
         self.sealed.mark_unchanged();
         let sync = self.sync.borrow().clone();
         Box::pin(async move {
             let Some(sync) = sync else { return Ok(None) };
-            blocking(move || next_page(&sync, after)).await?.map_err(store_failed)
+            let page = read_stores(&sync, move |sync| next_page(sync, after)).await?;
+            Ok(match &mut self.export {
+                Some(export) => page.and_then(|page| export.admit(page)),
+                None => page,
+            })
         })
     }
 
@@ -92,6 +150,14 @@ impl LocalStore {
     }
 }
 
+async fn read_stores<T: Send + 'static>(
+    sync: &RecordSync,
+    read: impl FnOnce(&RecordSync) -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, Problem> {
+    let sync = sync.clone();
+    blocking(move || read(&sync)).await?.map_err(store_failed)
+}
+
 /// Waits for a change. A value whose sender is gone never changes.
 async fn changed<T>(value: &mut watch::Receiver<T>) {
     if value.changed().await.is_err() {
@@ -101,13 +167,10 @@ async fn changed<T>(value: &mut watch::Receiver<T>) {
 
 /// The next records after a position. After the last ones of an incarnation come those of the next one.
 fn next_page(sync: &RecordSync, after: RecordPosition) -> Result<Option<Page>, StoreError> {
-    let (incarnations, current) = (sync.incarnations(), sync.stores().current().genesis());
-    let start_of =
-        |genesis| RecordPosition { earlier: Some(genesis).filter(|it| *it != current), ..end_of_batch(LogIndex(0)) };
-    let is_oldest = after == start_of(current);
-    let named = incarnations.iter().position(|genesis| *genesis == after.earlier.unwrap_or(current));
-    for (index, genesis) in incarnations.iter().enumerate().skip(named.filter(|_| !is_oldest).unwrap_or(0)) {
-        let from = if Some(index) == named { after } else { start_of(*genesis) };
+    let incarnations = sync.incarnations();
+    let named = incarnations.iter().position(|genesis| after.genesis.is_none_or(|named| named == *genesis));
+    for (index, genesis) in incarnations.iter().enumerate().skip(named.unwrap_or(0)) {
+        let from = if Some(index) == named { after } else { RecordPosition::OLDEST }.within(*genesis);
         let Some(store) = sync.stores().get(*genesis) else { continue };
         if let Some(page) = page_of_store(&store, from)? {
             return Ok(Some(Page { has_gap: page.has_gap || named.is_none(), ..page }));
@@ -118,12 +181,13 @@ fn next_page(sync: &RecordSync, after: RecordPosition) -> Result<Option<Page>, S
 
 fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>, StoreError> {
     let position_of = |sealed_at, index| RecordPosition { sealed_at, index, ..after };
-    let mut batches = store.after(after.sealed_at, usize::MAX, BATCHES_PER_PAGE)?;
-    let has_gap = batches.first().is_some_and(|batch| is_gap(after, batch.previous));
     // A client that reconnects may have received only a part of the batch at `after`.
-    if after.index < u32::MAX {
-        batches.splice(0..0, store.sealed_at(after.sealed_at)?);
-    }
+    let begun = if after.index < u32::MAX { store.sealed_at(after.sealed_at)? } else { None };
+    let batches = match begun {
+        Some(batch) => vec![batch],
+        None => store.after(after.sealed_at, usize::MAX, BATCHES_PER_PAGE)?,
+    };
+    let has_gap = batches.first().is_some_and(|batch| is_gap(after, batch.previous));
     let Some(last) = batches.last().map(|batch| position_of(batch.log_index, u32::MAX)) else { return Ok(None) };
     let mut records = Vec::new();
     for batch in &batches {
@@ -162,8 +226,14 @@ mod tests {
         let ((cluster, cluster_rx), (sealed, sealed_rx)) = (watch::channel(None), watch::channel(LogIndex(0)));
         let ((directory, directory_rx), (no_validators, has_no_validators)) =
             (watch::channel(None), watch::channel(false));
-        let source =
-            LocalStore { sync, sealed: sealed_rx, cluster: cluster_rx, directory: directory_rx, has_no_validators };
+        let source = LocalStore {
+            sync,
+            sealed: sealed_rx,
+            cluster: cluster_rx,
+            directory: directory_rx,
+            has_no_validators,
+            export: None,
+        };
         (Node { _sync, cluster, sealed, directory, no_validators }, source)
     }
 
@@ -202,8 +272,8 @@ mod tests {
             node.directory.send_replace(directory(2, 40));
         };
         let (end, ()) = tokio::join!(source.wait_for_end(), sending);
-        assert_eq!(end, end_of_batch(LogIndex(40)));
+        assert_eq!(end, end_of_batch(LogIndex(40)).within(cluster(2).genesis));
         node.sealed.send_replace(LogIndex(41));
-        assert_eq!(source.end(), Some(end_of_batch(LogIndex(41))));
+        assert_eq!(source.end(), Some(end_of_batch(LogIndex(41)).within(cluster(2).genesis)));
     }
 }

@@ -6,6 +6,7 @@
 
 mod ask;
 mod follow;
+mod inventory;
 mod repair;
 mod stream;
 mod turn_delay;

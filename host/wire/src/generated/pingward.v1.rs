@@ -5785,7 +5785,8 @@ pub struct WatchRequest {
     /// Return only records of this author, 64 hex digits; empty = records of all authors.
     #[prost(string, tag = "2")]
     pub author: ::prost::alloc::string::String,
-    /// End the stream after the stored records. By default the stream continues as records are sealed.
+    /// End the stream after the stored records. By default the stream continues as records are sealed. With this field, the
+    /// status is OK only if the stream has reached its end, and the node lacked no record.
     #[prost(bool, tag = "3")]
     pub no_follow: bool,
 }
@@ -5884,7 +5885,7 @@ pub mod records_client {
             self
         }
         /// Streams sealed records with their proofs, in the order of their seals: first the stored ones after `after`, then
-        /// each new one. The same as `GET /v1/records/watch`. If the cluster was restored or this node is behind, `after` can
+        /// each new one. The same as `GET /v1/records/watch`. If this node is behind, `after` can
         /// be beyond the last record. The answer's metadata then has the last record's id as `pingward-ends-at`.
         pub async fn watch(
             &mut self,
@@ -5932,7 +5933,7 @@ pub mod records_server {
             + std::marker::Send
             + 'static;
         /// Streams sealed records with their proofs, in the order of their seals: first the stored ones after `after`, then
-        /// each new one. The same as `GET /v1/records/watch`. If the cluster was restored or this node is behind, `after` can
+        /// each new one. The same as `GET /v1/records/watch`. If this node is behind, `after` can
         /// be beyond the last record. The answer's metadata then has the last record's id as `pingward-ends-at`.
         async fn watch(
             &self,

@@ -75,6 +75,7 @@ pub(super) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (R
         sets: vec![SetEntry { version: 2, keys: keys.into() }],
         earlier: Vec::new(),
         sealed: Vec::new(),
+        given_up: Vec::new(),
     };
     let directory = Directory {
         cluster: cluster().to_string(),

@@ -16,7 +16,7 @@ use tonic::{Code, Request, Response, Status};
 use wire::pb;
 use wire::pb::records_server::{Records, RecordsServer};
 
-use super::{RecordPosition, RecordView, StreamItem, WatchParams, open_stream};
+use super::{RecordPosition, RecordView, Remark, StreamItem, WatchParams, open_stream};
 
 /// Maximum bytes of a request, which has a position and an author.
 const REQUEST_BYTES: usize = 1 << 10;
@@ -70,17 +70,17 @@ impl StreamItem for WatchItem {
         None
     }
 
-    fn failed(problem: Problem) -> Option<Self> {
-        Some(Err(status(&problem)))
+    fn failed(problem: &Problem) -> Self {
+        Err(status(problem))
     }
 
-    /// The response header `pingward-ends-at` has the position.
-    fn beyond_end(_end: RecordPosition) -> Option<Self> {
-        None
+    fn aborted() -> Self {
+        Err(Status::unavailable("the stream ended early; continue after the last record"))
     }
 
-    fn gap() -> Option<Self> {
-        None
+    /// A remark can only be the status, which ends the stream.
+    fn remark(remark: &Remark, is_final: bool) -> Option<Self> {
+        (is_final && remark.fails_export()).then(|| Err(Status::failed_precondition(remark.text())))
     }
 }
 

@@ -11,29 +11,39 @@ use crate::records::InIncarnation;
 /// The position of a record in the order of the seals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordPosition {
-    /// The cluster incarnation, unless it is the current one.
-    pub earlier: Option<Genesis>,
+    /// The cluster incarnation, which keeps the position valid after a restore. Before release 0.11.0, nodes left out
+    /// the incarnation that was current then.
+    pub genesis: Option<Genesis>,
     /// Log index at which its batch was sealed.
     pub sealed_at: LogIndex,
     /// Position in the batch, from 0.
     pub index: u32,
 }
 
-/// The position after all records of the batch that the current incarnation sealed at this log index.
+/// The position after all records of the batch that was sealed at this log index.
 pub const fn end_of_batch(at: LogIndex) -> RecordPosition {
-    RecordPosition { earlier: None, sealed_at: at, index: u32::MAX }
+    RecordPosition { genesis: None, sealed_at: at, index: u32::MAX }
 }
 
 impl RecordPosition {
-    /// Whether both are in the same incarnation, and this one is later.
+    /// The position before the records of all incarnations.
+    pub const OLDEST: Self = end_of_batch(LogIndex(0));
+
+    #[must_use]
+    pub const fn within(self, genesis: Genesis) -> Self {
+        Self { genesis: Some(genesis), ..self }
+    }
+
+    /// Whether both can be in the same incarnation, and this one is later.
     pub fn is_after(self, other: Self) -> bool {
-        self.earlier == other.earlier && (self.sealed_at, self.index) > (other.sealed_at, other.index)
+        self.genesis.is_none_or(|genesis| Some(genesis) == other.genesis)
+            && (self.sealed_at, self.index) > (other.sealed_at, other.index)
     }
 }
 
 impl fmt::Display for RecordPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        InIncarnation { earlier: self.earlier, position: format!("{}-{}", self.sealed_at, self.index) }.fmt(f)
+        InIncarnation { earlier: self.genesis, position: format!("{}-{}", self.sealed_at, self.index) }.fmt(f)
     }
 }
 
@@ -45,7 +55,7 @@ impl FromStr for RecordPosition {
         // A log index alone is the position after its whole batch: see `end_of_batch`.
         let (at, index) = position.split_once('-').unwrap_or((&position, "4294967295"));
         let index = index.parse().map_err(|_| ())?;
-        at.parse().map(|at| Self { earlier, sealed_at: LogIndex(at), index }).map_err(|_| ())
+        at.parse().map(|at| Self { genesis: earlier, sealed_at: LogIndex(at), index }).map_err(|_| ())
     }
 }
 
@@ -55,10 +65,10 @@ mod tests {
 
     #[test]
     fn a_position_parses_as_formatted_and_a_bare_number_means_a_whole_batch() {
-        let position = RecordPosition { earlier: None, sealed_at: LogIndex(7), index: 3 };
+        let position = RecordPosition { genesis: None, sealed_at: LogIndex(7), index: 3 };
         assert_eq!((position.to_string().as_str(), "7-3".parse()), ("7-3", Ok(position)));
         assert_eq!("7".parse(), Ok(end_of_batch(LogIndex(7))));
-        let earlier = RecordPosition { earlier: Some(Genesis([1; 16])), ..position };
+        let earlier = position.within(Genesis([1; 16]));
         assert_eq!(format!("{}:7-3", "01".repeat(16)).parse(), Ok(earlier));
         assert_eq!(earlier.to_string().parse(), Ok(earlier));
         for wrong in ["", "01:7-3", "-", "x", "7-", "7-x", "-3", "7-4294967296"] {

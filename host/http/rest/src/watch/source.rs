@@ -4,7 +4,7 @@ use api::view::RecordView;
 use futures_util::future::BoxFuture;
 use kernel::LogIndex;
 
-use super::RecordPosition;
+use super::{RecordPosition, Remark};
 use crate::Answer;
 
 /// Number of batches read at once per client: a batch with its views can take 4 MiB.
@@ -20,6 +20,23 @@ pub struct Page {
     pub last: RecordPosition,
 }
 
+/// Where a stream starts for a client's position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    pub after: RecordPosition,
+    /// `false` if the client may mean a later position.
+    pub is_certain: bool,
+}
+
+impl Start {
+    /// For a position that belongs to no known incarnation.
+    pub const UNKNOWN: Self = Self { after: RecordPosition::OLDEST, is_certain: false };
+
+    pub const fn certain(after: RecordPosition) -> Self {
+        Self { after, is_certain: true }
+    }
+}
+
 /// A super's state, or the store of another node.
 pub trait Source: Send + Sync {
     /// The position after which records are new. `None` if a node that has just started does not know it yet.
@@ -27,6 +44,15 @@ pub trait Source: Send + Sync {
 
     /// Waits until [`Self::end`] is known.
     fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition>;
+
+    /// Finds the incarnation of a client's position.
+    fn locate(&self, after: RecordPosition) -> Answer<'_, Start>;
+
+    /// Limits the pages to the records that are sealed by now.
+    fn begin_export(&mut self) -> Answer<'_, ()>;
+
+    /// After the last page of an export: what its pages have left out.
+    fn finish_export(&mut self, start: RecordPosition) -> Answer<'_, Vec<Remark>>;
 
     /// The next records after a position. `None` if there is nothing new.
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>>;

@@ -1,0 +1,193 @@
+//! `record watch`: prints records as they are sealed, or exports the existing ones.
+
+mod older_node;
+
+use api::events::RecordsLaggedEvent;
+use api::kinds::LAGGED;
+use api::view::RecordView;
+use clap::Args;
+use kernel::IdPrefix;
+use kernel::base::plain;
+use serde_json::{Value, json};
+
+use super::record::{body_of, reason_of, without_body};
+use crate::client::{ApiClient, decode, printable, query_parameters};
+use crate::failure::Failure;
+use crate::options::connection::ConnectionOptions;
+use crate::options::output::Format;
+use crate::read::events::{Event, EventReader};
+use crate::text::{field, note, pluralize, print, time};
+
+/// Continuing after the last line could skip a gap, or append to half a line.
+const RETRY_HINT: &str = "export again with the same --after, and replace this output";
+/// A node names each cause once.
+const MAX_FAULTS: usize = 8;
+
+/// Show records as they are sealed, until Ctrl-C
+///
+/// With --output json, each line has a record with its certificate, which `pingward verify` can check, and its `place`
+/// in the order in which records were sealed. To continue later, pass the last `place` to --after. `pingward record import`
+/// reads such lines.
+///
+/// With --after and --once, exit code 0 means that the output has every record that was sealed when the command began.
+/// Records that were deleted by storage limits or given up are named, and do not count.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record watch --api http://127.0.0.1:8081
+  pingward record watch --after 0 --once --output json > all.jsonl     all records that this node stores
+  pingward record watch --author 8a88e3dd…")]
+pub struct Watch {
+    /// Start after this `place` of --output json, which is not a sequence number; 0 starts with the oldest record that the node stores
+    #[arg(long, value_name = "PLACE")]
+    after: Option<String>,
+    /// Show only records of this author: its key, or at least 8 digits of it
+    #[arg(long, value_name = "KEY", value_parser = author)]
+    author: Option<IdPrefix>,
+    /// Exit after the existing records
+    #[arg(long, alias = "no-follow")]
+    once: bool,
+    #[command(flatten)]
+    source: ConnectionOptions,
+}
+
+impl Watch {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let api = self.source.node_api()?;
+        let mut printer = Printer {
+            watch: &self,
+            api: &api,
+            place: self.after.clone(),
+            printed: 0,
+            lacks_bodies: false,
+            has_end_mark: None,
+            faults: Vec::new(),
+        };
+        if self.once {
+            return printer.export().await;
+        }
+
+        printer.print_stream().await?;
+        Err(Failure::new("the node closed the stream", "the node is stopping: restart it, then continue with --after")
+            .at(api.address()))
+    }
+}
+
+/// Prints the records of a node, and remembers how far it got.
+struct Printer<'a> {
+    watch: &'a Watch,
+    api: &'a ApiClient,
+    /// All records up to this place are printed, or are not wanted.
+    place: Option<String>,
+    printed: u64,
+    lacks_bodies: bool,
+    /// `None` until a stream has begun.
+    has_end_mark: Option<bool>,
+    /// Why the output is not known to be whole.
+    faults: Vec<String>,
+}
+
+impl Printer<'_> {
+    async fn export(mut self) -> Result<(), Failure> {
+        let mut result = self.print_stream().await;
+        let Some(has_end_mark) = self.has_end_mark else { return result };
+        if result.is_ok() && !has_end_mark && self.place.is_some() && self.faults.is_empty() {
+            result = self.confirm_end().await;
+        }
+
+        if self.lacks_bodies {
+            self.faults.push("this node is a super, which lacks the bodies of sealed records".into());
+        }
+        let hint = if self.faults.is_empty() {
+            format!("check the node's log and the output's disk or pipe; then {RETRY_HINT}")
+        } else {
+            format!("choose a validator that misses none in `pingward validators list`; then {RETRY_HINT}")
+        };
+        // This includes a closed pipe, which is no failure for other commands.
+        if let Err(failure) = result {
+            self.faults.push(format!("records after place {} are missing: {}", field(&self.place), failure.message));
+        }
+        if self.faults.is_empty() {
+            return Ok(());
+        }
+
+        let count = pluralize(&self.printed, "record", "records");
+        let message = format!("the export of {count} is incomplete: {}", self.faults.join("; "));
+        Err(Failure::new(message, hint).at(self.api.address()).with("records", self.printed))
+    }
+
+    async fn print_stream(&mut self) -> Result<(), Failure> {
+        // The node selects by complete keys only.
+        let author = self.watch.author.as_ref().map(IdPrefix::digits).filter(|digits| digits.len() == 64);
+        let query = query_parameters(&[("after", &self.place), ("author", &author.map(Into::into))]);
+        let body = self.api.stream(&format!("/v1/records/watch?follow={}{query}", !self.watch.once)).await?;
+        self.has_end_mark = Some(body.has_end_mark());
+
+        let mut events = EventReader::new(body);
+        while let Some(Event { id, kind, data }) = events.next_event().await? {
+            if kind == LAGGED {
+                self.report(decode(&data)?);
+            } else if kind == "record" {
+                self.print_record(&id, &data)?;
+                self.place = Some(id);
+            }
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, event: RecordsLaggedEvent) {
+        let is_fault = event.incomplete || event.ends_at.is_some();
+        let text = printable(&match event.ends_at {
+            Some(end) => {
+                format!("--after is beyond the last record, at {end}: it is no `place`, or this node is behind")
+            }
+            None => field(&event.hint),
+        });
+
+        if self.watch.once && is_fault && self.faults.len() < MAX_FAULTS {
+            self.faults.push(text);
+        } else {
+            note(&format!("note: {text}"));
+        }
+    }
+
+    fn print_record(&mut self, place: &str, data: &Value) -> Result<(), Failure> {
+        let record: RecordView = decode(data)?;
+        if self.watch.author.as_ref().is_some_and(|author| !record.author.starts_with(author.digits())) {
+            return Ok(());
+        }
+
+        match self.watch.source.output.output {
+            Format::Json => {
+                self.lacks_bodies |= record.state == "signed" && record.body.is_none();
+                print(&format!("{}\n", json!({ "place": place, "record": data })))?;
+            }
+            Format::Table => print(&record_line(&record))?,
+        }
+        self.printed += 1;
+        Ok(())
+    }
+}
+
+fn author(text: &str) -> Result<IdPrefix, String> {
+    IdPrefix::parse(text).ok_or_else(|| format!("use the key, or at least {} digits of it", IdPrefix::MIN_DIGITS))
+}
+
+/// A sealed record as a line of text.
+fn record_line(record: &RecordView) -> String {
+    let reason = reason_of(record.certificate.as_ref());
+    let description = match body_of(record) {
+        _ if !reason.is_empty() => plain::line(reason).into_owned(),
+        Some(body) => match std::str::from_utf8(&body) {
+            Ok(text) if text.len() <= 80 => plain::line(text).into_owned(),
+            Ok(_) | Err(_) => pluralize(&body.len(), "byte", "bytes"),
+        },
+        None => without_body(record).into(),
+    };
+    let (digest, author) = (field(&record.digest), crate::text::short(&record.author));
+    let state = field(&record.state);
+    format!(
+        "{}  {:>8}  {digest}  {author}  {state:7}  {description}\n",
+        time(record.ordered_ms),
+        field(&record.sequence)
+    )
+}
