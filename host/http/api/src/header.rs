@@ -53,8 +53,7 @@ impl fmt::Display for BadRecord {
 impl Header {
     /// Builds a payload: this header, a newline and the body.
     pub fn payload(&self, body: &[u8]) -> Vec<u8> {
-        // Serializing text and numbers cannot fail.
-        let mut payload = serde_json::to_vec(self).unwrap_or_default();
+        let mut payload = crate::view::to_json_text(self).into_bytes();
         payload.push(b'\n');
         payload.extend_from_slice(body);
         payload

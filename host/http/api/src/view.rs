@@ -135,10 +135,17 @@ pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;
 pub use validators::{CopiesView, UnsealedView, ValidatorView, ValidatorsView};
 
+/// Why no value of a view fails to serialize. A `PathBuf` or a `u128` could, so a view has them as text.
+const ALWAYS_JSON: &str = "a view has only texts, numbers of up to 64 bits, lists, and maps with text keys";
+
 /// Converts a view to a JSON value.
 pub fn to_json<T: Serialize>(view: &T) -> Value {
-    // Views are plain structs with string keys, so serialising them cannot fail.
-    serde_json::to_value(view).unwrap_or(Value::Null)
+    serde_json::to_value(view).expect(ALWAYS_JSON)
+}
+
+/// Converts a view to one line of JSON, with its fields in the order of their declaration.
+pub fn to_json_text<T: Serialize>(view: &T) -> String {
+    serde_json::to_string(view).expect(ALWAYS_JSON)
 }
 
 /// The text; `None` if it is empty.

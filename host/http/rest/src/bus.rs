@@ -12,6 +12,7 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
 use api::events::EventKind;
+use api::view::to_json_text;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -73,11 +74,6 @@ impl PartialEq for Event {
     }
 }
 
-fn to_json(view: impl Serialize) -> String {
-    // Views are plain structs with string keys, so serialising them cannot fail.
-    serde_json::to_string(&view).unwrap_or_default()
-}
-
 /// Publishes events to readers. Clones share them.
 #[derive(Clone)]
 pub struct Events {
@@ -113,7 +109,7 @@ impl Events {
 
     /// Stores an event and notifies all readers. `data` must be an object with the field `time_ms`.
     pub fn publish(&self, kind: EventKind, time_ms: u64, data: impl Serialize) {
-        let json = to_json(data);
+        let json = to_json_text(&data);
         self.publish_lazily(kind, time_ms, Box::new(|| json));
     }
 

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use api::problem;
 use api::problem::{Code, Problem, ProblemTable};
-use api::view::{Check, Ready};
+use api::view::{Check, Ready, to_json};
 use axum::Json;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use serde_json::Value;
 
 use crate::App;
 
@@ -54,7 +53,5 @@ pub async fn readyz(State(app): State<App>) -> Result<Json<Ready>, Problem> {
     if why.is_empty() {
         return Ok(Json(Ready { ready: true, checks }));
     }
-    Err(Problem::new(Code::NotReady, why.join("; "))
-        .with("ready", false)
-        .with("checks", serde_json::to_value(checks).unwrap_or(Value::Null)))
+    Err(Problem::new(Code::NotReady, why.join("; ")).with("ready", false).with("checks", to_json(&checks)))
 }

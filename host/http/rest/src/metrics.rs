@@ -156,8 +156,9 @@ impl Series {
     /// All series as text.
     pub fn text(&self, format: Format) -> String {
         let mut text = String::new();
-        // Writing to a string does not fail.
-        let _ = encode_registry(&mut text, &self.process).and_then(|()| encode(&mut text, &self.node));
+        encode_registry(&mut text, &self.process)
+            .and_then(|()| encode(&mut text, &self.node))
+            .expect("writing to a string does not fail");
         format.convert(text)
     }
 }

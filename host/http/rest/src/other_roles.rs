@@ -17,7 +17,7 @@ use crate::health::DESCRIPTION;
 use crate::route_table::Operation;
 use crate::{App, Routes};
 
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 struct Description {
     paths: BTreeMap<String, BTreeMap<Method, Described>>,
 }
@@ -39,7 +39,8 @@ struct Described {
 
 /// Adds every described route that is not served, with the right that it has where it is served.
 pub(crate) fn add_refusals(served: Routes, app: &App) -> Routes {
-    static ALL: LazyLock<Description> = LazyLock::new(|| serde_json::from_str(DESCRIPTION).unwrap_or_default());
+    static ALL: LazyLock<Description> =
+        LazyLock::new(|| serde_json::from_str(DESCRIPTION).expect("openapi.json is generated from the routes"));
     let (mut router, mut operations) = (Router::new(), Vec::new());
     for (path, described) in &ALL.paths {
         for (method, Described { right }) in described {

@@ -1,5 +1,6 @@
 //! Responses with a body and the freshness of the data.
 
+use api::view::to_json_text;
 use axum::Json;
 use axum::body::Bytes;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -78,8 +79,7 @@ pub struct Rendered {
 
 impl Rendered {
     pub fn json(view: &impl Serialize) -> Self {
-        // Views are plain structs with string keys, so serialising them cannot fail.
-        Self { content_type: "application/json", bytes: serde_json::to_vec(view).unwrap_or_default().into() }
+        Self { content_type: "application/json", bytes: to_json_text(view).into() }
     }
 
     pub fn svg(image: String) -> Self {

@@ -37,7 +37,7 @@ pub fn to_vec(value: impl Encode<()>) -> Result<Vec<u8>, Error<Infallible>> {
 /// Like [`to_vec`], for values whose encoder cannot fail, such as derived ones. Product code uses no other writer,
 /// because each writer needs its own copy of every encoder.
 pub fn to_bytes(value: impl Encode<()>) -> Vec<u8> {
-    to_vec(value).unwrap_or_default()
+    to_vec(value).expect("our encoders fail only if their writer does, and a vector accepts all bytes")
 }
 
 /// A large type whose encoder and decoder are compiled only in this crate. Derived ones are generic, so every crate that

@@ -21,8 +21,7 @@ impl Hasher {
 
     /// The digest of all bytes.
     pub fn finish(self) -> Digest {
-        // A SHA-256 always has 32 bytes.
-        Digest(self.0.finish().as_ref().try_into().unwrap_or_default())
+        Digest(self.0.finish().as_ref().try_into().expect("a SHA-256 has 32 bytes"))
     }
 }
 

@@ -296,9 +296,8 @@ impl IdPrefix {
     }
 
     fn bounds(&self) -> [[u8; 32]; 2] {
-        // The digits were checked, so both texts are valid.
         [format!("{:0<64}", self.digits), format!("{:f<64}", self.digits)]
-            .map(|digits| from_hex(&digits).unwrap_or_default())
+            .map(|digits| from_hex(&digits).expect("`parse` accepts only up to 64 hex digits"))
     }
 }
 

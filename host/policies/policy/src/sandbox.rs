@@ -75,10 +75,9 @@ impl Engine {
         store.set_hostcall_fuel(usize::try_from(limits.output_bytes).unwrap_or(usize::MAX));
         let ticks = limits.deadline_ms.div_ceil(TICK.as_millis() as u64);
         store.set_epoch_deadline(ticks.saturating_add(1));
-        // Fails only without fuel metering, which is always on. If it failed, the guest would have no fuel and trap.
-        let _ = store.set_fuel(limits.fuel);
+        store.set_fuel(limits.fuel).expect("every engine meters fuel");
         let outcome = guest(&mut store);
-        let fuel = limits.fuel.saturating_sub(store.get_fuel().unwrap_or_default());
+        let fuel = limits.fuel.saturating_sub(store.get_fuel().expect("every engine meters fuel"));
         let guest = store.into_data();
         let result = match outcome {
             Ok(Ok(decision)) => Ok(decision),

@@ -15,6 +15,7 @@ use std::path::Path;
 
 use api::directory::Directory;
 use api::envelope::{Envelope, EnvelopeSignature};
+use api::view::to_json_text;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use config::input::{Limited, is_too_large};
@@ -253,8 +254,7 @@ impl NodeKey {
     }
 
     pub fn sign_directory(&self, directory: &Directory) -> Envelope {
-        // Serializing a directory cannot fail.
-        self.envelope(DIRECTORY_TYPE, &serde_json::to_vec(directory).unwrap_or_default())
+        self.envelope(DIRECTORY_TYPE, to_json_text(directory).as_bytes())
     }
 }
 

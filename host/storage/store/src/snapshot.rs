@@ -460,8 +460,9 @@ fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreEr
 }
 
 fn read_number(from: &mut SpoolReader<'_>) -> Result<usize, StoreError> {
-    let bytes = read_bytes(from, 4, 4)?;
-    Ok(bytes.try_into().map_or(0, u32::from_be_bytes) as usize)
+    let mut bytes = [0; 4];
+    from.read_exact(&mut bytes).map_err(not_a_snapshot)?;
+    Ok(u32::from_be_bytes(bytes) as usize)
 }
 
 fn read_bytes(from: &mut SpoolReader<'_>, len: usize, max: usize) -> Result<Vec<u8>, StoreError> {

@@ -72,7 +72,7 @@ impl Events {
             ClusterEvent::Changed(change) => {
                 let context = view::ChangeContext::read(std::slice::from_ref(change), state);
                 let entry = change.clone();
-                let write = move || super::to_json(view::ChangeView::of(&entry, &context));
+                let write = move || view::to_json_text(&view::ChangeView::of(&entry, &context));
                 self.publish_lazily(kind_of(change), change.now_ms, Box::new(write));
             }
             ClusterEvent::Owner { node, now_ms, change } => {

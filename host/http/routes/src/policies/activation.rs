@@ -3,7 +3,7 @@
 use api::kinds::Readiness;
 use api::problem::{Code, Problem};
 use api::request::{ActivateBody, Reason};
-use api::view::{EffectiveFrom, ReplicaView, replicas};
+use api::view::{EffectiveFrom, ReplicaView, replicas, to_json};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::policies::decide::Slot;
@@ -62,7 +62,7 @@ async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
     let summaries: Vec<String> = missing.iter().map(ReplicaView::summary).collect();
     let detail =
         format!("a majority of the supers must acknowledge the policy first; missing: {}", summaries.join("; "));
-    Some(Problem::new(Code::PolicyNotReady, detail).with("missing", serde_json::to_value(missing).ok()?))
+    Some(Problem::new(Code::PolicyNotReady, detail).with("missing", to_json(&missing)))
 }
 
 /// The slot whose paused moves were accepted.

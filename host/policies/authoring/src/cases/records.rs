@@ -81,7 +81,7 @@ impl Case {
         match &codes {
             Ok(codes) => {
                 differences.extend(self.batch_fault_differences(&faults));
-                let actual = verdicts(codes, &policy.description().reasons).unwrap_or_default();
+                let actual = verdicts(codes, &policy.description().reasons).expect("`judge` has checked the codes");
                 differences.extend(self.record_differences(&actual));
             }
             Err(fault) => differences.push(format!("a validator would abstain: {fault}")),

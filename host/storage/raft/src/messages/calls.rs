@@ -92,13 +92,12 @@ fn read_result(from: pb::forward_answer::Answer) -> Result<ProposeResult, Malfor
 
 fn write_result(from: &ProposeResult) -> pb::forward_answer::Answer {
     use pb::forward_answer::answer::What;
-    let encoded = match from {
-        Ok(Ok(reply)) => kernel::base::cbor::to_vec(reply).ok().map(What::Accepted),
-        Ok(Err(rejection)) => kernel::base::cbor::to_vec(rejection).ok().map(What::Refused),
-        Err(_) => None,
+    let what = match from {
+        Ok(Ok(reply)) => What::Accepted(kernel::base::cbor::to_bytes(reply)),
+        Ok(Err(rejection)) => What::Refused(kernel::base::cbor::to_bytes(rejection)),
+        Err(_) => What::Unknown(pb::forward_answer::Unknown {}),
     };
-    // A command whose result cannot be encoded was applied all the same.
-    pb::forward_answer::Answer { what: encoded.or(Some(What::Unknown(pb::forward_answer::Unknown {}))) }
+    pb::forward_answer::Answer { what: Some(what) }
 }
 
 pub(crate) fn read_index_answer(from: pb::ReadIndexAnswer) -> Result<LeaderAnswer<Option<RaftPlace>>, Malformed> {
