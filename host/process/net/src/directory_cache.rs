@@ -2,6 +2,7 @@
 //! it. The data folder has a copy, so the node can restart without a bootstrap node. See `protocol.md#identity`.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use wire::stagger::first_success;
 
 use crate::call::CallError;
 use crate::dial::Dialer;
+use crate::files::{replace_file, warn_unreadable};
 use crate::known_peers::{KnownPeers, SuperList};
 use crate::platform::{self, Platform};
 use crate::retry::RetryDelay;
@@ -73,17 +75,21 @@ impl DirectoryCache {
     /// Like [`Self::open`], with the clock and the network of `platform`.
     pub fn open_on(platform: Arc<dyn Platform>, dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
         let file = data_dir.map(|folder| folder.join(FILE));
-        let stored = file.as_ref().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
         let mut current = None;
-        if let Ok((directory, _)) = Directory::open(&stored)
+        let mut envelope = Vec::new();
+        if let Some(file) = &file
+            && let Ok((stored, directory)) = read_stored(file)
             && same_cluster_id(&directory.cluster, cluster_id)
         {
             // The addresses help even if the directory is from an earlier cluster incarnation.
             dialer.known.set_directory_supers(directory.super_addresses());
             let ours = dialer.known.cluster().map(|cluster| cluster.to_string());
             current = Some(directory).filter(|directory| ours.is_none_or(|ours| ours == directory.cluster));
+            if current.is_some() {
+                envelope = stored;
+            }
         }
-        let envelope = if current.is_some() { stored } else { Vec::new() };
+
         let inner = Inner {
             platform,
             dialer,
@@ -297,29 +303,48 @@ impl DirectoryCache {
 
 /// Stores a directory. Before the first one of an incarnation, the stored one gets a name of its own: it may be the only
 /// proof of the last validator sets before a restore.
-fn store(file: &Path, envelope: &[u8], first_of: Option<&ClusterId>) -> std::io::Result<()> {
-    if let Some(cluster) = first_of
-        && let Some((_, genesis)) = read_earlier(file, cluster)
-    {
-        std::fs::rename(file, file.with_file_name(format!("directory-{genesis}.json")))?;
+fn store(file: &Path, envelope: &[u8], first_of: Option<&ClusterId>) -> io::Result<()> {
+    if let Some(cluster) = first_of {
+        let suffix = match read_stored(file) {
+            Ok((_, stored)) => earlier_genesis(&stored, cluster).map(|genesis| genesis.to_string()),
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => None,
+            // The file may be intact, and readable once an operator has corrected its owner.
+            Err(_) => Some(format!("before-{}", cluster.genesis)),
+        };
+        if let Some(suffix) = suffix {
+            std::fs::rename(file, file.with_file_name(format!("directory-{suffix}.json")))?;
+        }
     }
-    crate::files::replace_file(file, envelope)
+
+    replace_file(file, envelope)
 }
 
-/// A stored directory with its genesis, if it belongs to another incarnation of this cluster.
-fn read_earlier(file: &Path, current: &ClusterId) -> Option<(Vec<u8>, Genesis)> {
-    let envelope = std::fs::read(file).ok()?;
-    let cluster: ClusterId = Directory::open(&envelope).ok()?.0.cluster.parse().ok()?;
-    (cluster.id == current.id && cluster.genesis != current.genesis).then_some((envelope, cluster.genesis))
+/// A stored envelope and its directory. Logs why an existing file cannot be used.
+fn read_stored(file: &Path) -> io::Result<(Vec<u8>, Directory)> {
+    let read = std::fs::read(file).and_then(|envelope| match Directory::open(&envelope) {
+        Ok((directory, _)) => Ok((envelope, directory)),
+        Err(error) => Err(io::Error::new(io::ErrorKind::InvalidData, error.to_string())),
+    });
+    read.inspect_err(|error| warn_unreadable(file, error))
+}
+
+/// The genesis of a directory, if it belongs to another incarnation of this cluster.
+fn earlier_genesis(directory: &Directory, current: &ClusterId) -> Option<Genesis> {
+    let cluster: ClusterId = directory.cluster.parse().ok()?;
+    (cluster.id == current.id && cluster.genesis != current.genesis).then_some(cluster.genesis)
 }
 
 /// The last signed directory of each earlier incarnation in a data folder; at most the [`ANCESTORS`] newest.
 pub fn earlier_directories(data_dir: &Path, current: &ClusterId) -> Vec<Vec<u8>> {
+    let entries = std::fs::read_dir(data_dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let mut files = entries.inspect_err(|error| warn_unreadable(data_dir, error)).unwrap_or_default();
+
     let is_directory = |name: &str| name == FILE || name.starts_with("directory-") && name.ends_with(".json");
-    let entries = std::fs::read_dir(data_dir).into_iter().flatten().flatten();
-    let mut files: Vec<_> = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_directory)).collect();
+    files.retain(|entry| entry.file_name().to_str().is_some_and(is_directory));
     files.sort_by_cached_key(|entry| std::cmp::Reverse(entry.metadata().and_then(|data| data.modified()).ok()));
-    let earlier = files.iter().filter_map(|entry| read_earlier(&entry.path(), current));
+
+    let stored = files.iter().filter_map(|entry| read_stored(&entry.path()).ok());
+    let earlier = stored.filter(|(_, directory)| earlier_genesis(directory, current).is_some());
     earlier.map(|(envelope, _)| envelope).take(ANCESTORS).collect()
 }
 
@@ -419,5 +444,22 @@ mod tests {
             assert!(matches!(refused, Err(DirectoryError::RemovedSigner(_))), "{refused:?}");
         }
         assert_eq!(known.cluster(), Some(cluster(1)));
+    }
+
+    #[test]
+    fn a_directory_that_cannot_be_read_is_not_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        let target = folder.path().join("target");
+        // Not even root can read a link to a folder as a file.
+        std::fs::create_dir(&target).unwrap();
+        std::os::unix::fs::symlink(&target, &file).unwrap();
+
+        store(&file, &signed(2, &[1]), Some(&cluster(2))).unwrap();
+
+        let first = signed(1, &[]);
+        std::fs::remove_dir(&target).unwrap();
+        std::fs::write(&target, &first).unwrap();
+        assert_eq!(earlier_directories(folder.path(), &cluster(2)), [first]);
     }
 }

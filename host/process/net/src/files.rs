@@ -92,6 +92,13 @@ pub fn create_draft(path: &Path) -> io::Result<(PathBuf, File)> {
     Ok((draft, file))
 }
 
+/// Logs why an optional file is not used, unless it does not exist.
+pub(crate) fn warn_unreadable(path: &Path, error: &io::Error) {
+    if error.kind() != io::ErrorKind::NotFound {
+        tracing::warn!(file = %path.display(), %error, "ignoring unreadable file");
+    }
+}
+
 fn sync_parent(path: &Path) -> io::Result<()> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(dir)?.sync_all()

@@ -19,8 +19,8 @@ const MAX_BYTES: u64 = 16 << 20;
 #[derive(Debug, Default)]
 pub struct JsonFile {
     path: Option<PathBuf>,
-    /// The JSON of the value that the file has.
-    stored: Vec<u8>,
+    /// The JSON of the value that the file has, if it is known.
+    stored: Option<Vec<u8>>,
     /// Whether the last write failed. A series of failures is logged once.
     is_failing: bool,
 }
@@ -30,23 +30,25 @@ impl JsonFile {
     pub fn open<T: Default + Serialize + DeserializeOwned>(path: Option<PathBuf>) -> (Self, T) {
         let value = path.as_deref().map_or_else(T::default, |path| {
             read(path).unwrap_or_else(|error| {
-                if error.kind() != io::ErrorKind::NotFound {
-                    tracing::warn!(file = %path.display(), %error, "ignoring unreadable file");
-                }
+                files::warn_unreadable(path, &error);
                 T::default()
             })
         });
-        (Self { path, stored: serde_json::to_vec(&value).unwrap_or_default(), is_failing: false }, value)
+        (Self { path, stored: serde_json::to_vec(&value).ok(), is_failing: false }, value)
     }
 
     /// Replaces the file atomically, if the value has changed.
     pub async fn store(&mut self, value: &(impl Serialize + Sync)) {
         let Some(path) = &self.path else { return };
-        let Some(json) = serde_json::to_vec(value).ok().filter(|json| *json != self.stored) else { return };
-        let target = path.clone();
-        let written = tokio::task::spawn_blocking(move || files::replace_file(&target, &json).map(|()| json)).await;
-        match written.unwrap_or_else(|error| Err(io::Error::other(error))) {
-            Ok(json) => (self.stored, self.is_failing) = (json, false),
+
+        let written = match serde_json::to_vec(value) {
+            Ok(json) if self.stored.as_ref() == Some(&json) => return,
+            Ok(json) => write(path.clone(), json).await,
+            Err(error) => Err(error.into()),
+        };
+
+        match written {
+            Ok(json) => (self.stored, self.is_failing) = (Some(json), false),
             Err(_) if self.is_failing => {}
             Err(error) => {
                 tracing::warn!(file = %path.display(), %error, "cannot write file; check its folder and the free disk space");
@@ -54,6 +56,10 @@ impl JsonFile {
             }
         }
     }
+}
+
+async fn write(path: PathBuf, json: Vec<u8>) -> io::Result<Vec<u8>> {
+    tokio::task::spawn_blocking(move || files::replace_file(&path, &json).map(|()| json)).await?
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> io::Result<T> {

@@ -210,10 +210,16 @@ impl KnownPeers {
         Ok(Self { path: Some(path), data: Arc::new(Mutex::new(data)), ..Self::in_memory() })
     }
 
-    /// A copy in memory of the file in a data folder; empty if the file is missing or invalid.
+    /// A copy in memory of the file in a data folder; empty if the file is missing or cannot be used.
     pub fn read_only(data_dir: &Path) -> Self {
-        let data = std::fs::read(data_dir.join(FILE)).ok().and_then(|bytes| KnownData::parse(&bytes).ok());
-        Self { data: Arc::new(Mutex::new(data.unwrap_or_default())), ..Self::in_memory() }
+        let path = data_dir.join(FILE);
+        let read = std::fs::read(&path).and_then(|bytes| KnownData::parse(&bytes).map_err(io::Error::other));
+        let data = read.unwrap_or_else(|error| {
+            files::warn_unreadable(&path, &error);
+            KnownData::default()
+        });
+
+        Self { data: Arc::new(Mutex::new(data)), ..Self::in_memory() }
     }
 
     /// Sets a token that is cancelled when the node must restart, because its cluster was restored from a backup.

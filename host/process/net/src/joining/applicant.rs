@@ -13,7 +13,7 @@ use wire::pb;
 use wire::stagger::first_success;
 
 use super::client::{SetupClient, SetupError, admit_request};
-use super::token::read_token;
+use super::token::{read_token, remove_token};
 use crate::dial::host_port;
 use crate::keys::NodeKey;
 use crate::known_peers::KnownPeers;
@@ -112,7 +112,7 @@ impl Application {
                 }
                 sleep(delay.after_failure()).await;
             }
-            let _missing = std::fs::remove_file(&self.token_file);
+            remove_token(&self.token_file);
         })
     }
 }

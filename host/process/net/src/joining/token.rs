@@ -1,19 +1,22 @@
 //! Join tokens as text: `pingward-ROLE.` and base64 of the content with a checksum.
 
-use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
+use std::{fmt, io};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use config::{PeerAddress, Role, input, parse_address};
 use kernel::{ClusterId, Digest};
+use parking_lot::Mutex;
 use wire::setup::TokenContent;
 
 use crate::dial::host_port;
 
 /// Maximum size of a file with a token.
 pub const TOKEN_BYTES: u64 = 16 << 10;
+/// How to replace a stored token that cannot be read.
+pub const UNUSABLE_TOKEN_HINT: &str = "run `pingward join TOKEN --no-run` as the node's user, or delete the file";
 /// The checksum detects a token that was cut or changed while it was copied.
 const CHECKSUM_BYTES: usize = 4;
 
@@ -48,9 +51,37 @@ pub fn new_secret() -> Result<Vec<u8>, getrandom::Error> {
     getrandom::fill(&mut secret).map(|()| secret)
 }
 
-/// Reads a stored token; `None` if the file is missing or has none.
+/// Reads a stored token; `None` if the file is missing.
+pub fn try_read_token(file: &Path) -> io::Result<Option<JoinToken>> {
+    match input::read_text(file, TOKEN_BYTES) {
+        Ok(text) => text.parse::<JoinToken>().map(Some).map_err(io::Error::other),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Like [`try_read_token`], but logs an error. A node reads the file for each attempt to join, so a repeated error is
+/// logged once.
 pub fn read_token(file: &Path) -> Option<JoinToken> {
-    input::read_text(file, TOKEN_BYTES).ok()?.parse().ok()
+    static LAST_ERROR: Mutex<Option<String>> = Mutex::new(None);
+
+    try_read_token(file).unwrap_or_else(|error| {
+        let text = error.to_string();
+        if LAST_ERROR.lock().replace(text.clone()) != Some(text) {
+            tracing::warn!(file = %file.display(), %error, hint = UNUSABLE_TOKEN_HINT, "ignoring the stored token");
+        }
+        None
+    })
+}
+
+/// Deletes the stored token of a node that has joined.
+pub fn remove_token(file: &Path) {
+    // A read-only disk also refuses to delete a file that does not exist.
+    if let Err(error) = std::fs::remove_file(file)
+        && file.exists()
+    {
+        tracing::warn!(file = %file.display(), %error, "cannot delete the used token; it may still admit others");
+    }
 }
 
 /// The secret of a follower's stored token. No other cluster than the token's own gets it.

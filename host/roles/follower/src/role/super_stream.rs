@@ -8,7 +8,7 @@ use kernel::round::Presence;
 use kernel::{ClusterId, Genesis, NodeId, RoundId, Standing};
 use net::dial;
 use net::dial::{DialError, SuperConnection};
-use net::joining::token::read_invitation;
+use net::joining::token::{read_invitation, remove_token};
 use net::known_peers::{KnownPeersError, RoundTiming, SuperList};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -217,7 +217,9 @@ impl SuperStream<'_> {
             tracing::debug!(address, interval_ms, "the super sent an update");
         } else {
             // A member needs no invitation, and its secret may still admit others.
-            let _missing = shared.settings.token_file.as_ref().map(std::fs::remove_file);
+            if let Some(file) = &shared.settings.token_file {
+                remove_token(file);
+            }
             let away = shared
                 .update_absence(super::absence::Absence::end)
                 .map(|away| format_duration(super::link::millis(away)));
