@@ -103,8 +103,11 @@ pub async fn run(
         let step = move || {
             let time_ms = (group.read(|state| state.meta.settings.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
             let warnings = look_ahead(&group, &policies, time_ms, |state, _, member| state.is_missing(member));
-            // The next write or request reports a failing disk.
-            let (record, before) = (store.round(warnings.round).ok().flatten(), Arc::clone(&latest.borrow()));
+            let record = store.round(warnings.round).unwrap_or_else(|error| {
+                tracing::warn!(round = warnings.round.0, %error, "cannot read a round for the warnings about pay");
+                None
+            });
+            let before = Arc::clone(&latest.borrow());
             let unpaid = record.map_or_else(|| before.unpaid.clone(), |record| before.unpaid.after(&record));
             let warnings = Arc::new(EarlyWarnings { unpaid, ..warnings });
             latest.send_replace(Arc::clone(&warnings));

@@ -283,9 +283,9 @@ pub fn dry_run(
         prepared.map(|prepared| prepared.with_limits(limits))
     };
     let until = Instant::now() + DRY_TIME;
-    let _is_complete = store.for_each_command(shadow.applied(), last, |index, command| {
+    let has_history = store.for_each_command(shadow.applied(), last, |index, command| {
         shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find));
         Instant::now() < until
     })?;
-    Ok(Some(shadow))
+    Ok(has_history.then_some(shadow))
 }

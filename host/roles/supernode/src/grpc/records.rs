@@ -199,7 +199,11 @@ impl RecordsService {
                             }
                             Err(error) => tracing::debug!(%node, %error, "cannot decode a message"),
                         },
-                        Ok(None) | Err(_) => break,
+                        Ok(None) => break,
+                        Err(error) => {
+                            tracing::debug!(%node, %error, "the stream of a validator failed");
+                            break;
+                        }
                     },
                 }
             }

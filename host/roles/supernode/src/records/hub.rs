@@ -224,8 +224,15 @@ impl Hub {
                     .is_some_and(|stream| needed.is_some_and(|feature| !stream.level.has(feature)));
                 let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
                 let readiness = PolicyReadiness { validator: node, policy, error };
-                if let Ok(Err(reject)) = group.propose(Command::PolicyReadiness(readiness)).await {
-                    tracing::debug!(%node, ?reject, "policy readiness of a validator rejected");
+                match group.propose(Command::PolicyReadiness(readiness)).await {
+                    Ok(Ok(_)) => {}
+                    Ok(Err(reject)) => tracing::debug!(%node, ?reject, "policy readiness of a validator rejected"),
+                    Err(error) => {
+                        tracing::debug!(%node, %error, "cannot write a validator's policy readiness to the log");
+                        if let Some(stream) = self.attached().get_mut(&node) {
+                            stream.repeat_policy(&policy);
+                        }
+                    }
                 }
             }
             FromValidator::Evidence(evidence) => self.report_equivocation(node, *evidence).await,

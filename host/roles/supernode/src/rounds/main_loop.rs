@@ -438,8 +438,10 @@ impl Supernode {
     pub(super) fn propose_detached(&self, task_name: &'static str, node: NodeId, command: Command) {
         let group = self.group.clone();
         self.tasks.spawn_connection(task_name, async move {
-            if let Ok(Err(reject)) = group.propose(command).await {
-                tracing::debug!(what = task_name, node = %node, ?reject, "command rejected");
+            match group.propose(command).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(reject)) => tracing::debug!(what = task_name, %node, ?reject, "command rejected"),
+                Err(error) => tracing::debug!(what = task_name, %node, %error, "cannot write a command to the log"),
             }
         });
     }

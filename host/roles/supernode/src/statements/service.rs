@@ -99,8 +99,13 @@ impl StatementsService {
             let Some(seal) = sealable.await? else { return Ok(()) };
             let (round, root) = (seal.signed.statement.round.0, seal.signed.statement.root);
             // Validators repeat their signatures in each round, so a failed proposal is retried then.
-            let Ok(Ok(_)) = self.group.propose(Command::SealStatement(Box::new(seal))).await else { return Ok(()) };
-            tracing::info!(round, %root, "statement sealed");
+            match self.group.propose(Command::SealStatement(Box::new(seal))).await {
+                Ok(Ok(_)) => tracing::info!(round, %root, "statement sealed"),
+                failure => {
+                    tracing::info!(round, ?failure, "statement not sealed; retrying in the next round");
+                    return Ok(());
+                }
+            }
         }
     }
 }

@@ -54,6 +54,11 @@ impl ValidatorStream {
             || self.send_setup(state) && self.send_policies(state) && self.send_batches(state) && self.send_seals(state)
     }
 
+    /// Includes a policy in the next updates. A validator reports its readiness only when it receives the policy.
+    pub(super) fn repeat_policy(&mut self, policy: &Digest) {
+        self.sent.policies.remove(policy);
+    }
+
     fn send(&self, message: ToValidator) -> bool {
         self.out.try_send(message).is_ok()
     }
