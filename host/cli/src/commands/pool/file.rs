@@ -41,8 +41,12 @@ impl PoolFile {
     }
 
     /// `None` if the file is missing, or is no list.
-    pub fn read(&self) -> Option<String> {
-        String::from_utf8(input::read_bytes(&self.path, FILE_BYTES).ok()?).ok()
+    pub fn read(&self) -> io::Result<Option<String>> {
+        match input::read_bytes(&self.path, FILE_BYTES) {
+            Ok(bytes) => Ok(String::from_utf8(bytes).ok()),
+            Err(error) if error.kind() == ErrorKind::NotFound || input::is_too_large(&error) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Replaces the file atomically. It keeps its mode, and its owner and group if this user may set them.
@@ -62,8 +66,12 @@ impl PoolFile {
     fn fill(&self, mut draft: &File, text: &str) -> io::Result<()> {
         draft.write_all(text.as_bytes())?;
         if let Some(old) = &self.metadata {
-            let _needs_membership = fchown(draft, None, Some(old.gid()));
-            let _needs_root = fchown(draft, Some(old.uid()), None);
+            let group = fchown(draft, None, Some(old.gid()));
+            let owner = fchown(draft, Some(old.uid()), None);
+            let is_public = old.mode() & 0o004 != 0;
+            if !is_public && let Err(error) = group.and(owner) {
+                tracing::warn!(%error, "the file gets another owner or group; check that its reader still has access");
+            }
         }
         let new_mode = || Permissions::from_mode(NEW_FILE_MODE);
         draft.set_permissions(self.metadata.as_ref().map_or_else(new_mode, Metadata::permissions))?;
@@ -117,7 +125,7 @@ mod tests {
         assert_eq!((mode(), std::fs::read_to_string(&link).unwrap().as_str()), (0o640, "second"));
         assert_eq!(io::read_to_string(reader).unwrap(), "one");
         assert_eq!(folder.read_dir().unwrap().count(), 1);
-        assert_eq!(PoolFile::find(&link).unwrap().read().unwrap(), "second");
+        assert_eq!(PoolFile::find(&link).unwrap().read().unwrap().unwrap(), "second");
     }
 
     #[test]
@@ -138,5 +146,16 @@ mod tests {
             let error = PoolFile::find(&dir.path().join(name)).err().unwrap();
             assert!(error.to_string().contains(expected), "{name}: {error}");
         }
+    }
+
+    #[test]
+    fn an_unreadable_file_is_not_a_missing_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("pool.conf");
+        let file = PoolFile::find(&path).unwrap();
+        assert_eq!(file.read().unwrap(), None);
+
+        std::fs::create_dir(&path).unwrap();
+        assert!(file.read().is_err());
     }
 }

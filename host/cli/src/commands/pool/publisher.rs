@@ -96,7 +96,8 @@ impl Publisher {
     pub fn update(&mut self, reading: Reading) -> Result<Update, Problem> {
         let update = self.write_list(reading);
         if let Err((obstacle, _)) = &update
-            && let Some(marked) = self.read().and_then(|text| marked_as_old(&text, obstacle.text()))
+            && let Ok(Some(text)) = self.read()
+            && let Some(marked) = marked_as_old(&text, obstacle.text())
         {
             // The caller reports the obstacle, which matters more.
             let _unmarked = self.write(&marked);
@@ -106,7 +107,8 @@ impl Publisher {
 
     fn write_list(&mut self, reading: Reading) -> Result<Update, Problem> {
         let pool = reading.map_err(|failure| (Obstacle::NoSuper, failure))?;
-        let own_text = self.read().filter(|text| is_own_file(text));
+        let old_text = self.read().map_err(|failure| (Obstacle::Unwritable, failure))?;
+        let own_text = old_text.filter(|text| is_own_file(text));
         let format = self.layout.format;
         let without_removed = || remainder(own_text.as_deref()?, format, &pool);
         if pool.state == PoolState::Off {
@@ -159,14 +161,19 @@ impl Publisher {
         problem
     }
 
-    fn read(&self) -> Option<String> {
-        PoolFile::find(&self.out).ok()?.read()
+    fn read(&self) -> Result<Option<String>, Failure> {
+        self.file()?.read().map_err(|error| {
+            Failure::new(
+                format!("cannot read {}: {error}", self.out.display()),
+                "let this user read the file, or delete it",
+            )
+        })
     }
 
     /// Returns whether the list has changed. A new comment needs no reload.
     fn write(&self, text: &str) -> io::Result<bool> {
         let file = PoolFile::find(&self.out)?;
-        let old = file.read();
+        let old = file.read()?;
         let is_changed = old.as_ref().is_none_or(|old| !has_same_list(old, text));
         if old.as_deref() != Some(text) {
             file.replace(text, is_changed && self.command.is_some())?;

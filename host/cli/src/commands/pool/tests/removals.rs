@@ -39,7 +39,7 @@ impl Cron {
     }
 
     fn text(&self) -> String {
-        self.publisher().file().unwrap().read().unwrap()
+        self.publisher().file().unwrap().read().unwrap().unwrap()
     }
 
     /// Returns the nodes in the file, and why its list is old.
