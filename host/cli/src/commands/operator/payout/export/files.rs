@@ -73,7 +73,7 @@ fn safe_files(path: &Path) -> io::Result<Vec<PathBuf>> {
         let sibling = path.with_file_name(entry?.file_name());
         let stem = sibling.file_stem().unwrap_or_default().to_string_lossy();
         let number = stem.rsplit_once('-').and_then(|(_, number)| number.parse::<usize>().ok());
-        if (sibling == path || number.is_some_and(|number| sibling == numbered(path, number))) && is_for_safe(&sibling)
+        if (sibling == path || number.is_some_and(|number| sibling == numbered(path, number))) && is_for_safe(&sibling)?
         {
             found.push(sibling);
         }
@@ -82,11 +82,18 @@ fn safe_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-fn is_for_safe(path: &Path) -> bool {
+/// An unreadable file is an error: if it remained of an earlier export, somebody could pay it with the new ones.
+fn is_for_safe(path: &Path) -> io::Result<bool> {
+    if !path.is_file() {
+        return Ok(false);
+    }
+
     let mut start = [0; SAFE_HEADER.len()];
-    path.is_file()
-        && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-        && start.as_slice() == SAFE_HEADER.as_bytes()
+    match File::open(path).and_then(|mut file| file.read_exact(&mut start)) {
+        Ok(()) => Ok(start.as_slice() == SAFE_HEADER.as_bytes()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+        Err(error) => Err(io::Error::new(error.kind(), format!("cannot read {}: {error}", path.display()))),
+    }
 }
 
 /// `safe.csv` becomes `safe-2.csv`.
