@@ -1,5 +1,6 @@
 //! Checks the modes and owners of a node's key, data folder and admin token, and its certificate.
 
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
@@ -66,13 +67,20 @@ fn check_key(config: &Config) -> Finding {
 }
 
 fn check_data(folder: &Path) -> Finding {
+    const HINT: &str = "run as the node's user, or correct node.data_dir";
+
     let existing = existing_folder(folder);
     if let Err(error) = access(existing, Access::WRITE_OK) {
         let detail = format!("cannot write to {}: {error}", existing.display());
-        return Finding::problem("data", detail, "run as the node's user, or correct node.data_dir");
+        return Finding::problem("data", detail, HINT);
     }
-    let Ok(entries) = folder.read_dir() else { return Finding::ok("data", "the first start creates the folder") };
-    let entries: Vec<_> = entries.flatten().collect();
+    let entries = match folder.read_dir().and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Finding::ok("data", "the first start creates the folder");
+        }
+        Err(error) => return Finding::problem("data", format!("cannot read {}: {error}", folder.display()), HINT),
+    };
     if let Some(mode) = open_mode(folder).filter(|_| !entries.is_empty()) {
         let finding = not_private("data", folder, mode, 0o700);
         // A folder such as /tmp must keep its mode.
@@ -110,4 +118,19 @@ fn not_private(check: &'static str, path: &Path, mode: u32, wanted: u32) -> Find
     let detail = format!("other users can access {} (mode {mode:04o})", path.display());
     let hint = format!("add --fix, which runs: chmod {wanted:o} {}", path.display());
     Finding { repair: Some((path.into(), wanted)), ..Finding::problem(check, detail, hint) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_data_folder_is_left_to_the_first_start() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().join("data");
+        assert_eq!(check_data(&data).verdict, Verdict::Ok);
+
+        std::fs::write(&data, "").unwrap();
+        assert_eq!(check_data(&data).verdict, Verdict::Problem);
+    }
 }

@@ -16,7 +16,7 @@ use net::connect::resolve;
 use net::dial::{free_port, host_port};
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
-use net::joining::token::read_invitation;
+use net::joining::token::{UNUSABLE_TOKEN_HINT, read_invitation, try_read_token};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use tokio::net::TcpListener;
@@ -47,6 +47,7 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
         return Ok(vec![Finding::problem("node", "the owner has retired this node, so it does not start", hint)]);
     }
     let (mut findings, mut supers) = (removed_supers(config, &known), known.supers());
+    findings.extend(unusable_token(config));
     let api = local_api(config)?;
     // A running node answers a call back with its own key, so the check needs that key.
     let running = timeout(NODE_TIMEOUT, Box::pin(check_running(config, &api, own_key.as_ref().map(NodeKey::id)))).await;
@@ -77,6 +78,12 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     let call_back = Some(port).filter(|_| can_answer && config.role != Role::Follower);
     findings.extend(check_supers(config, &key, &known, &supers, call_back).await);
     Ok(findings)
+}
+
+fn unusable_token(config: &Config) -> Option<Finding> {
+    let file = token_file(&config.data_dir);
+    let error = try_read_token(&file).err()?;
+    Some(Finding::warning("token", format!("cannot use {}: {error}", file.display()), UNUSABLE_TOKEN_HINT))
 }
 
 fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
@@ -124,13 +131,10 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
     findings.extend(status.group.as_ref().and_then(|group| group.backup).map(backup::check));
     if let Some(group) = &status.group
-        // Other reads would wait for a leader, and look like a node that hangs.
-        && let Ok(policies) = api.read("/v1/policies?read=local").await
+        && let Err(failure) = check_rules(config, api, &group.alerts, &mut findings).await
     {
-        findings.extend(earlier_failures(&policies, &group.alerts));
-        if let Ok(settings) = api.read("/v1/settings?read=local").await {
-            findings.extend(differences::check(config, &settings, &policies));
-        }
+        let detail = format!("cannot check the cluster's policies and settings: {}", failure.message);
+        findings.push(Finding::warning("node", detail, "see its log, and run this command again"));
     }
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
     let alerts = alerts.filter(|alert| alert.code != HistoryReach::ALERT_CODE);
@@ -141,6 +145,22 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.push(Finding::warning("version", detail, "restart the node to complete its upgrade"));
     }
     Some(findings)
+}
+
+/// Checks the policies and settings of a running super.
+async fn check_rules(
+    config: &Config,
+    api: &ApiClient,
+    alerts: &[Alert],
+    findings: &mut Vec<Finding>,
+) -> Result<(), Failure> {
+    // Other reads would wait for a leader, and look like a node that hangs.
+    let policies = api.read("/v1/policies?read=local").await?;
+    findings.extend(earlier_failures(&policies, alerts));
+
+    let settings = api.read("/v1/settings?read=local").await?;
+    findings.extend(differences::check(config, &settings, &policies));
+    Ok(())
 }
 
 /// Reports faults whose alert has ended. A policy that fails once per pay day has no alert for most of the time.

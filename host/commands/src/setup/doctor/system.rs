@@ -33,9 +33,10 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             Role::Follower | Role::Validator | Role::Bootstrap => 0,
         };
         let growth = (stored + BASE_BYTES).saturating_sub(disk_space::used_by(&config.data_dir).unwrap_or(0));
-        findings.extend(Space::of(folder).ok().map(|space| judge_space(space.free_bytes, growth)));
-        let flush = (config.role == Role::Super).then(|| time_flush(folder).ok()).flatten();
-        findings.extend(flush.map(|flush| judge_flush(flush, config.heartbeat_ms)));
+        findings.push(check_space(folder, growth));
+        if config.role == Role::Super {
+            findings.push(check_flush(folder, config.heartbeat_ms));
+        }
     }
     let (subject, limit) = match file_limit_of_running_node(config).await {
         Some(limit) => ("the running node", limit),
@@ -55,6 +56,26 @@ async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
     };
     tokio::time::timeout(ANSWER_TIMEOUT, api.download("/metrics", &mut collect)).await.ok()?.ok()?;
     String::from_utf8_lossy(&metrics).lines().find_map(|line| line.strip_prefix("process_max_fds ")?.parse().ok())
+}
+
+fn check_space(folder: &Path, growth: u64) -> Finding {
+    match Space::of(folder) {
+        Ok(space) => judge_space(space.free_bytes, growth),
+        Err(error) => {
+            let detail = format!("cannot measure the free space of {}: {error}", folder.display());
+            Finding::warning("disk", detail, "check it with `df`")
+        }
+    }
+}
+
+fn check_flush(folder: &Path, heartbeat_ms: u64) -> Finding {
+    match time_flush(folder) {
+        Ok(flush) => judge_flush(flush, heartbeat_ms),
+        Err(error) => {
+            let detail = format!("cannot write and flush a file in {}: {error}", folder.display());
+            Finding::problem("disk", detail, "run as the node's user; check the disk, its quota and its free inodes")
+        }
+    }
 }
 
 fn judge_space(free: u64, growth: u64) -> Finding {
@@ -133,5 +154,14 @@ mod tests {
         assert_eq!(verdict(Role::Super, 125_000, 65_536), Verdict::Warning);
         assert_eq!(verdict(Role::Super, 125_000, 127_280), Verdict::Ok);
         assert_eq!(verdict(Role::Follower, 125_000, 1_024), Verdict::Ok);
+    }
+
+    #[test]
+    fn a_disk_that_cannot_be_tested_is_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        let gone = folder.path().join("gone");
+
+        assert_eq!(check_space(&gone, 0).verdict, Verdict::Warning);
+        assert_eq!(check_flush(&gone, 50).verdict, Verdict::Problem);
     }
 }
