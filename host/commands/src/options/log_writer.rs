@@ -1,7 +1,7 @@
 //! Writes log lines on a separate thread, so that a slow reader of the log cannot block the node.
 //!
 //! Otherwise a closed terminal, a full disk or a stopped `less` could make a node miss rounds. Lines that cannot be
-//! written are dropped. If the queue is full, new lines are dropped too, and a later log line reports their number.
+//! written are dropped. If the queue is full, new lines are dropped too. A later log line reports both numbers.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -103,11 +103,16 @@ fn next_entry(queue: &Receiver<Entry>) -> Option<Entry> {
 }
 
 fn write(mut log: impl Write, queue: &Receiver<Entry>, dropped: &AtomicU64) {
+    let mut unwritten = 0_u64;
     while let Some(entry) = next_entry(queue) {
         match entry {
             Entry::Line(line) => {
-                // A line that cannot be written is dropped.
-                let _ = log.write_all(&line);
+                if log.write_all(&line).is_err() {
+                    unwritten += 1;
+                } else if unwritten > 0 {
+                    tracing::warn!(lines = unwritten, "log lines dropped: the log could not be written");
+                    unwritten = 0;
+                }
             }
             Entry::Flush(written) => {
                 // `finish` may have stopped waiting.
@@ -202,5 +207,33 @@ mod tests {
         }
         writer.finish();
         assert_eq!(*tries.lock().unwrap(), 3);
+    }
+
+    #[test]
+    fn a_log_that_works_again_reports_the_lines_that_it_lost() {
+        struct FailsTwice(u32);
+        impl Write for FailsTwice {
+            fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+                self.0 += 1;
+                if self.0 <= 2 { Err(io::ErrorKind::StorageFull.into()) } else { Ok(line.len()) }
+            }
+
+            fn flush(&mut self) -> io::Result<()> {
+                Ok(())
+            }
+        }
+
+        let (entries, queue) = sync_channel(4);
+        for _ in 0..4 {
+            entries.send(Entry::Line(b"line\n".into())).unwrap();
+        }
+        drop(entries);
+
+        let reports = tempfile::NamedTempFile::new().unwrap();
+        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(reports.reopen().unwrap()).finish();
+        tracing::subscriber::with_default(subscriber, || write(FailsTwice(0), &queue, &AtomicU64::new(0)));
+
+        let text = std::fs::read_to_string(reports.path()).unwrap();
+        assert!(text.lines().count() == 1 && text.contains("lines=2"), "{text}");
     }
 }
