@@ -197,10 +197,11 @@ fn file_name(path: &Path) -> String {
 
 fn only_trace_in(folder: &Path) -> Result<PathBuf, Failure> {
     let failed = |message: String| Failure::new(message, "name a CSV file in --trace").at(folder.display().to_string());
-    let entries = folder.read_dir().map_err(|error| failed(format!("the folder cannot be read: {error}")))?;
+    let entries = folder.read_dir().and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
+    let entries = entries.map_err(|error| failed(format!("the folder cannot be read: {error}")))?;
     let is_trace = |name: String| name.ends_with(".csv") && !name.ends_with(SNAPSHOTS_SUFFIX);
     let traces: Vec<PathBuf> =
-        entries.flatten().map(|entry| entry.path()).filter(|path| is_trace(file_name(path))).collect();
+        entries.iter().map(|entry| entry.path()).filter(|path| is_trace(file_name(path))).collect();
     match traces.as_slice() {
         [trace] => Ok(trace.clone()),
         _ => Err(failed(format!("the folder has {} traces instead of one", traces.len()))),

@@ -103,6 +103,12 @@ impl Failure {
         self.more.as_ref()?.get(name)
     }
 
+    /// Whether the node has refused the request itself, so that a repetition would get the same answer.
+    pub fn is_refusal(&self) -> bool {
+        let status = self.fact("status").and_then(Value::as_u64);
+        matches!(status, Some(400..500)) && !matches!(status, Some(408 | 429))
+    }
+
     /// Whether the API's error code is this one.
     pub fn has_code(&self, code: Code) -> bool {
         self.known_code() == Some(code)

@@ -29,6 +29,7 @@ mod demo;
 mod demo_screen;
 mod events;
 mod explain;
+mod failed_reads;
 mod followers;
 mod formats;
 mod guard;

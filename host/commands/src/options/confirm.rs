@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, stdin};
 use std::sync::OnceLock;
 
+use api::problem::Code;
 use clap::Args;
 
 use super::output::OutputOptions;
@@ -13,6 +14,8 @@ use crate::text::{is_yes, note, sentence, write_note};
 /// The question that nobody could answer. Its warning waits until the command has succeeded, because with
 /// `--output json` programs parse the standard error of a failure.
 static SKIPPED: OnceLock<String> = OnceLock::new();
+/// Why the effects of a change are unknown. This warning waits too.
+static NOT_PREVIEWED: OnceLock<String> = OnceLock::new();
 
 /// The `--yes` option.
 #[derive(Clone, Copy, Debug, Args)]
@@ -42,6 +45,25 @@ impl ConfirmOptions {
         Ok(())
     }
 
+    /// The super's preview of a change, or an empty one. A failed preview must not block an urgent change, but must not
+    /// pass for one without warnings either. So a person is asked, and the command ends with a warning.
+    pub fn accept_preview<T: Default>(self, preview: Result<T, Failure>) -> Result<T, Failure> {
+        let failure = match preview {
+            Ok(preview) => return Ok(preview),
+            // A super of an earlier release has no previews.
+            Err(failure) if failure.has_code(Code::UnknownRoute) => return Ok(T::default()),
+            Err(failure) => failure,
+        };
+
+        // After a refusal, such as that of an invalid value, the change fails for the same reason.
+        if self.is_asking() && !failure.is_refusal() {
+            self.ask(&format!("The effects of this change cannot be checked: {}. Continue?", failure.message))?;
+        }
+
+        NOT_PREVIEWED.get_or_init(|| failure.message);
+        Ok(T::default())
+    }
+
     /// Asks if standard input is a terminal. Without one, the command continues, and ends with a warning.
     pub fn ask(self, question: &str) -> Result<(), Failure> {
         if self.is_unattended() {
@@ -56,8 +78,11 @@ impl ConfirmOptions {
     }
 }
 
-/// Says so if the command has acted without an answer.
+/// Says so if the command has acted without a preview or an answer.
 pub(crate) fn warn_if_skipped() {
+    if let Some(why) = NOT_PREVIEWED.get() {
+        note(&format!("warning: the effects of this change were not checked: {why}"));
+    }
     if let Some(question) = SKIPPED.get() {
         note(&format!(
             "warning: done without asking, because there is no terminal; add --yes to confirm it:\n  {question}"

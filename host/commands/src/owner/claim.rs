@@ -89,7 +89,10 @@ impl Claim {
 /// Whether the node, or one of `nodes`, has a payout address, or the network makes payouts. In doubt, the owner is asked.
 async fn expects_payout(api: &ApiClient, node: Option<NodeId>, nodes: &[NodeView]) -> bool {
     let detail = match node {
-        Some(node) => api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok(),
+        Some(node) => match api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await {
+            Ok(detail) => Some(detail),
+            Err(_) => return true,
+        },
         None => None,
     };
     nodes.iter().chain(detail.as_ref().map(|detail| &detail.node)).any(|node| node.payout_address.is_some())

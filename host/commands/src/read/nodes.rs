@@ -116,10 +116,19 @@ impl Nodes {
             (Some(NodesChange::Remove(remove)), _) => remove.run().await,
             (None, Some(node)) => {
                 let (api, node) = self.source.locate(Some(&node)).await?;
-                // Only members have days, and only at a super of this release.
-                let days = api.read::<Days>(&format!("/v1/nodes/{node}/days")).await.ok();
-                let uptime = days.and_then(|days| days.total);
-                self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, uptime)).await
+                let days = api.read::<Days>(&format!("/v1/nodes/{node}/days")).await;
+                let (uptime, failure) = match days {
+                    Ok(days) => (days.total, None),
+                    // Only members have days, and only at a super of this release.
+                    Err(failure) if failure.is_refusal() => (None, None),
+                    Err(failure) => (None, Some(failure)),
+                };
+
+                self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, uptime)).await?;
+                if let Some(failure) = failure {
+                    note(&format!("warning: cannot read the node's daily uptime: {}", failure.message));
+                }
+                Ok(())
             }
             (None, None) => {
                 let is_plain = self.open.is_none() && self.sort.is_none() && !self.page.has_position();

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::text::{
-    NONE, duration_text, field, format_duration, pairs, pluralize, print, rounds, sentence, short, time,
+    NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, sentence, short, time,
 };
 use crate::{block_on, renaming};
 
@@ -40,8 +40,11 @@ impl Status {
         let output = self.source.output;
         if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {
             // The rows matter most when a super is in trouble, so they do not depend on this read.
-            if let Ok(summary) = api.read::<MemberSummary>("/v1/followers/summary?read=local").await {
-                print(&health_text(&summary.health))?;
+            match api.read::<MemberSummary>("/v1/followers/summary?read=local").await {
+                Ok(summary) => print(&health_text(&summary.health))?,
+                // The super is too old, or does not show the summary to this client.
+                Err(failure) if failure.is_refusal() => {}
+                Err(failure) => note(&format!("warning: cannot read the health of the network: {}", failure.message)),
             }
         }
         output.show(&status, status_text)

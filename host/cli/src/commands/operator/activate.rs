@@ -161,9 +161,8 @@ async fn has_waiting_edit(api: &ApiClient) -> Result<bool, Failure> {
 
 /// Lets the super try a stored policy, and asks if it warns.
 pub async fn confirm_swap(api: &ApiClient, slot: Slot, digest: &str, confirm: ConfirmOptions) -> Result<(), Failure> {
-    // A super of an earlier release lacks the route, and a failed rehearsal must not block an urgent change.
     let tried = api.read::<PolicyWarnings>(&format!("/v1/policies/{slot}/warnings?digest={digest}")).await;
-    let warnings = tried.unwrap_or_default().warnings;
+    let warnings = confirm.accept_preview(tried)?.warnings;
     if !warnings.is_empty() {
         note(warnings_text(&warnings).trim_end());
     }

@@ -107,7 +107,8 @@ impl Subject {
         if !failure.has_code(Code::UnknownPolicy) {
             return failure;
         }
-        let policies = api.read("/v1/policies").await.unwrap_or_default();
+        // Without the list, the hint would claim that nothing is staged.
+        let Ok(policies) = api.read("/v1/policies").await else { return failure };
         Failure { hint: Some(self.mismatch_hint(slot, &policies)), ..failure }
     }
 

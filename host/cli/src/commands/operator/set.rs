@@ -80,7 +80,8 @@ impl Set {
         let api = self.connection.operator_api()?;
         require_support(&api, key).await?;
         let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
-        let SettingsPreview { diff, warnings, note: all_clear } = preview(&api, &body).await;
+        let SettingsPreview { diff, warnings, note: all_clear } =
+            self.confirm.accept_preview(preview(&api, &body).await)?;
         if let Some(text) = all_clear {
             note(&format!("note: {}", field(&text)));
         }
@@ -116,11 +117,9 @@ async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The values that change, and the effects on members. Empty if the request fails: an older super does not
-/// have this route, and any other problem will also fail the change itself.
-async fn preview(api: &ApiClient, body: &SetBody) -> SettingsPreview {
-    let answer = api.send(Method::POST, "/v1/settings/preview", body).await;
-    answer.and_then(|answer| decode(&answer)).unwrap_or_default()
+/// The values that change, and the effects on members.
+async fn preview(api: &ApiClient, body: &SetBody) -> Result<SettingsPreview, Failure> {
+    decode(&api.send(Method::POST, "/v1/settings/preview", body).await?)
 }
 
 fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {
