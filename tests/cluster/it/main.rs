@@ -3,7 +3,6 @@
 //! They run side by side (`build.rs`). Tests that take minutes, or need a browser or a compiler, are in `slow`.
 #![allow(
     clippy::unwrap_used,
-    clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
     clippy::print_stderr,

@@ -2,7 +2,6 @@
 //! `.ci/run slow` does.
 #![allow(
     clippy::unwrap_used,
-    clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
     clippy::print_stderr,

@@ -2,7 +2,6 @@
 //! runs this test. `it/formats.rs` tests upgrades without an old program, with the data that earlier releases stored.
 #![allow(
     clippy::unwrap_used,
-    clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
     clippy::print_stderr,

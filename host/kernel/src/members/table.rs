@@ -173,7 +173,6 @@ impl<T: fmt::Debug> fmt::Debug for NodeTable<T> {
 impl<T> Index<&NodeId> for NodeTable<T> {
     type Output = T;
 
-    #[allow(clippy::expect_used, reason = "indexing panics as in the maps of the standard library; tests use it")]
     fn index(&self, node: &NodeId) -> &T {
         self.get(node).expect("the key has no row")
     }

@@ -153,7 +153,6 @@ impl Cache {
         tag
     }
 
-    #[allow(clippy::expect_used, reason = "HMAC takes keys of every length")]
     fn new_hmac(&self) -> Hmac<Sha256> {
         Hmac::new_from_slice(&self.key).expect("HMAC takes keys of every length")
     }

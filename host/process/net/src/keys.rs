@@ -224,7 +224,6 @@ impl NodeKey {
 
     /// Derives a secret for one purpose inside this node, such as authenticating its own files. It reveals nothing
     /// about the key or about secrets for other purposes.
-    #[allow(clippy::expect_used, reason = "HMAC accepts keys of every length")]
     pub fn derive(&self, purpose: &[u8]) -> [u8; 32] {
         let mut mac =
             Hmac::<Sha256>::new_from_slice(self.signing.as_bytes()).expect("HMAC accepts keys of every length");

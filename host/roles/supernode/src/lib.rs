@@ -38,13 +38,7 @@ pub mod shadow;
 mod start;
 pub mod statements;
 #[cfg(any(test, feature = "testing"))]
-#[allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "only tests use it"
-)]
+#[allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "only tests use it")]
 pub mod test_cluster;
 
 pub use part::SuperPart;
