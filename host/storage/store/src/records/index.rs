@@ -7,7 +7,7 @@
 //!
 //! Invariant: every stored sealed record is found, either in memory or in the index's table.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use kernel::records::sealed_batch::SealedBatch;
@@ -15,6 +15,7 @@ use kernel::{Digest, LogIndex, NodeId};
 use parking_lot::Mutex;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
+use super::rows;
 use super::view::{ALL, Key, Table, View};
 use crate::Direction;
 use crate::error::{StoreError, disk_error};
@@ -90,6 +91,14 @@ impl IndexKind {
         keys.flat_map(u64::to_be_bytes).collect()
     }
 
+    /// Batches with a number up to this one may have been pruned and stored again.
+    fn refilled_up_to(self, reader: &ReadTransaction) -> Result<u64, StoreError> {
+        let meta = reader.open_table(tables::RECORDS_META).map_err(disk_error)?;
+        let Some(row) = meta.get(rows::REFILLED_UP_TO.number).map_err(disk_error)? else { return Ok(0) };
+        let (seal, sequence): (u64, u64) = rows::REFILLED_UP_TO.decode(row.value())?;
+        Ok(if self == Self::Digests { seal } else { sequence })
+    }
+
     /// No stored batch has a number up to this one.
     pub(super) fn pruned_up_to(self, view: &View) -> Result<u64, StoreError> {
         let pruned = view.tally()?.pruned.0;
@@ -134,7 +143,7 @@ struct IndexBuffers {
     /// The entries that are being written, lowest first.
     writing: IndexBuffer,
     /// Batches whose entries are all written, but which are still listed as unindexed.
-    finished: VecDeque<u64>,
+    finished: BTreeSet<u64>,
     /// The last row that was checked for pruned batches; `None` before the first seal of this process run.
     checked_up_to: Option<IndexEntry>,
     /// The numbers of batches and records that were sealed since the last checkpoint.
@@ -145,14 +154,14 @@ struct IndexBuffers {
 #[derive(Debug, Default)]
 struct IndexBuffer {
     entries: BTreeSet<IndexEntry>,
-    batches: Vec<u64>,
+    batches: BTreeSet<u64>,
 }
 
 /// The changes that a checkpoint makes to the index.
 #[derive(Debug, Default)]
 pub(crate) struct IndexChanges {
     written: Option<IndexEntry>,
-    finished: usize,
+    finished: Vec<u64>,
     checked_up_to: Option<IndexEntry>,
 }
 
@@ -171,6 +180,36 @@ fn entries(batch: u64, keys: &[[u8; 8]]) -> Vec<IndexEntry> {
     entries.filter(|(key, ..)| *key != NO_KEY).collect()
 }
 
+/// The entries of one batch that the table lacks.
+fn unwritten(
+    mut entries: Vec<IndexEntry>,
+    table: &impl ReadableTable<IndexEntry, ()>,
+    is_refilled: bool,
+) -> Result<Vec<IndexEntry>, StoreError> {
+    // Pruning leaves arbitrary entries of a batch behind, so each one must be looked up.
+    if is_refilled {
+        let mut unwritten = Vec::new();
+        for entry in entries {
+            if table.get(entry).map_err(disk_error)?.is_none() {
+                unwritten.push(entry);
+            }
+        }
+        return Ok(unwritten);
+    }
+
+    // The lowest are written first, so a search spares most reads of a large table.
+    entries.sort_unstable();
+    let mut count = 0_usize;
+    let mut most = entries.len();
+    while let Some(entry) = entries.get(count.midpoint(most)).filter(|_| count < most) {
+        match table.get(entry).map_err(disk_error)? {
+            Some(_) => count = count.midpoint(most) + 1,
+            None => most = count.midpoint(most),
+        }
+    }
+    Ok(entries.split_off(count))
+}
+
 /// The range of entries that has all digests from `first` to `last`. It can have others with the same first eight bytes.
 pub(crate) fn entry_range(first: &Digest, last: &Digest) -> RangeInclusive<IndexEntry> {
     (digest_prefix(first), 0, 0)..=(digest_prefix(last), u64::MAX, u32::MAX)
@@ -181,6 +220,7 @@ impl Index {
     pub(crate) fn open(kind: IndexKind, buffer_records: usize, reader: &ReadTransaction) -> Result<Self, StoreError> {
         let mut buffers = IndexBuffers::default();
         let written = reader.open_table(kind.table()).map_err(disk_error)?;
+        let refilled_up_to = kind.refilled_up_to(reader)?;
         // The number of records in the collected batches, including those whose entries are written.
         let mut records = 0;
         for row in reader.open_table(kind.unindexed().1).map_err(disk_error)?.iter().map_err(disk_error)? {
@@ -192,23 +232,13 @@ impl Index {
             }
             // Skip entries that an earlier process run has written. Otherwise, a node that restarts often would always
             // write the same ones, and would never finish.
-            let mut unwritten = entries(at, prefixes);
-            unwritten.sort_unstable();
-            // The lowest are written first, so a search spares most reads of a large table.
-            let (mut count, mut most) = (0_usize, unwritten.len());
-            while let Some(entry) = unwritten.get(count.midpoint(most)).filter(|_| count < most) {
-                match written.get(entry).map_err(disk_error)? {
-                    Some(_) => count = count.midpoint(most) + 1,
-                    None => most = count.midpoint(most),
-                }
-            }
-            unwritten.drain(..count);
+            let unwritten = unwritten(entries(at, prefixes), &written, at <= refilled_up_to)?;
             if unwritten.is_empty() {
-                buffers.finished.push_back(at);
+                buffers.finished.insert(at);
                 continue;
             }
             buffers.collected.entries.extend(unwritten);
-            buffers.collected.batches.push(at);
+            buffers.collected.batches.insert(at);
             records += prefixes.len();
             // Continue with the oldest batches alone, as the earlier run did. If newer entries joined them at each
             // start, the highest ones would never be written, and their batches would stay unindexed.
@@ -243,8 +273,12 @@ impl Index {
         buffers.checked_up_to = buffers.checked_up_to.or(entries.first().copied());
         buffers.new_batches += 1;
         buffers.new_records += entries.len();
+
+        // A batch that was pruned can return. It must then stay unindexed until its entries are written again.
+        buffers.finished.remove(&at);
+        buffers.writing.batches.remove(&at);
         buffers.collected.entries.extend(entries);
-        buffers.collected.batches.push(at);
+        buffers.collected.batches.insert(at);
     }
 
     /// Whether enough records were sealed for a checkpoint.
@@ -261,13 +295,13 @@ impl Index {
             buffers.writing.entries.iter().take(records * WRITES_PER_RECORD).copied().collect();
         let finished: Vec<u64> = buffers.finished.iter().take(batches * 2 + MAX_FINISHED).copied().collect();
         drop(buffers);
-        let mut changes = IndexChanges { written: to_write.last().copied(), finished: finished.len(), checked_up_to };
+        let mut changes = IndexChanges { written: to_write.last().copied(), finished, checked_up_to };
         let mut table = transaction.open_table(self.kind.table()).map_err(disk_error)?;
         for entry in to_write.into_iter().filter(|(_, at, _)| *at > pruned) {
             table.insert(entry, ()).map_err(disk_error)?;
         }
         let mut unindexed = transaction.open_table(self.kind.unindexed().1).map_err(disk_error)?;
-        for at in finished {
+        for at in &changes.finished {
             unindexed.remove(at).map_err(disk_error)?;
         }
         if pruned > 0 && records > 0 {
@@ -285,7 +319,9 @@ impl Index {
     pub(crate) fn commit(&self, changes: &IndexChanges) {
         let mut buffers = self.buffers.lock();
         (buffers.checked_up_to, buffers.new_batches, buffers.new_records) = (changes.checked_up_to, 0, 0);
-        buffers.finished.drain(..changes.finished);
+        for at in &changes.finished {
+            buffers.finished.remove(at);
+        }
         if let Some(last) = changes.written {
             buffers.writing.entries = buffers.writing.entries.split_off(&last);
             buffers.writing.entries.remove(&last);

@@ -51,14 +51,9 @@ impl Records {
         Ok(self.disk.occupied_bytes() + self.files()?.segments.occupied_bytes()?)
     }
 
-    /// Accepts the pruned batches again, for a node that has no limits any more.
+    /// Accepts the pruned batches again. They then count as missing.
     pub fn forget_pruning(&self) -> Result<(), StoreError> {
-        self.change(|change| {
-            if std::mem::take(&mut change.tally.pruned) > LogIndex(0) {
-                change.remove(rows::DELETED_UP_TO);
-            }
-            Ok(())
-        })
+        self.change(|change| change.forget_pruning())
     }
 
     /// Whether the unused part of the sparse segments pays for a pass over all batches.
@@ -146,6 +141,18 @@ const fn is_sparse(end: End, used: u64) -> bool {
 }
 
 impl Change<'_> {
+    pub(super) fn forget_pruning(&mut self) -> Result<(), StoreError> {
+        let pruned = std::mem::take(&mut self.tally.pruned);
+        if pruned == LogIndex(0) {
+            return Ok(());
+        }
+
+        let deleted: u64 = self.view.value(rows::DELETED_UP_TO)?.unwrap_or(0);
+        let (seal, sequence): (u64, u64) = self.view.value(rows::REFILLED_UP_TO)?.unwrap_or((0, 0));
+        self.remove(rows::DELETED_UP_TO);
+        self.put(rows::REFILLED_UP_TO, &(seal.max(pruned.0), sequence.max(deleted)))
+    }
+
     fn drop_sealed(&mut self, at: LogIndex, head: &Head) -> Result<(), StoreError> {
         let key = Table::SealedLocations.key(at.0);
         let location: SealedLocation = self.view.required(key)?;

@@ -34,6 +34,8 @@ pub(crate) const REFUSED_BYTES: Key = Table::Meta.key(5);
 /// The last seals that the two passes of [`reindex`](super::reindex) have read. Each row is deleted when its pass ends.
 pub(crate) const COVERED_TO: Key = Table::Meta.key(6);
 pub(crate) const INDEXED_TO: Key = Table::Meta.key(7);
+/// The highest log index and the highest sequence number that were pruned, and that may have been stored again since.
+pub(crate) const REFILLED_UP_TO: Key = Table::Meta.key(8);
 
 /// The space of a batch's rows in the index and in its frames, without those of its records, in bytes.
 const BATCH_ROWS_BYTES: u64 = 720;

@@ -3,6 +3,7 @@
 mod cuts;
 mod migration;
 mod model;
+mod refill;
 mod search;
 mod segments;
 
