@@ -17,6 +17,7 @@ use crate::policies::approval::Approval;
 use crate::records::attempts::RenewAttempt;
 use crate::records::order::Order;
 use crate::records::past::RecordFacts;
+use crate::records::record_set::RecordSet;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
 use crate::supers::backup::RecordBackup;
@@ -163,6 +164,9 @@ pub enum Command {
     /// The validators know of past records that the state lacks.
     #[n(101)]
     AddRecordFacts(#[n(0)] Box<RecordFacts>),
+    /// A validator stores these given-up records again, so another loss of them raises an alert.
+    #[n(104)]
+    RecordsReturned(#[n(0)] RecordSet),
 }
 
 impl_codec!(Command);

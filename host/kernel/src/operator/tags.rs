@@ -48,6 +48,12 @@ impl State {
 
     /// The tag of the set of validators, with their names and addresses.
     pub fn validators_tag(&self) -> Digest {
+        // Validators with limits give up records all the time, which must not make an operator's request stale.
+        if self.has(Feature::ReturnedRecords) && self.validators.past.is_some() {
+            let mut validators = self.validators.clone();
+            validators.past = None;
+            return tag(4, &validators);
+        }
         tag(4, &self.validators)
     }
 

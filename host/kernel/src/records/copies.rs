@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 
 use super::past::{PastRecords, RecordFacts};
 use super::record_set::RecordSet;
+use super::retention::deleted_by_all;
 use super::validators::{Validator, least_quorum};
 use crate::{LogIndex, NodeId, State};
 
@@ -52,6 +53,8 @@ struct ValidatorCopy {
     in_flight: RecordSet,
     /// Whether it may store more than that.
     is_unknown: bool,
+    /// Whether it has never connected, and so has never had a copy.
+    is_new: bool,
     is_connected: bool,
 }
 
@@ -78,7 +81,10 @@ impl Copies {
         let has_past = state.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
         let copy = |row: &Validator| match reports.get(&row.node) {
             Some(report) => (row.node, ValidatorCopy::of(state, row.node, report, now_ms)),
-            None => (row.node, ValidatorCopy { is_unknown: row.has_connected || has_past, ..ValidatorCopy::default() }),
+            None => {
+                let is_unknown = row.has_connected || has_past;
+                (row.node, ValidatorCopy { is_unknown, is_new: !is_unknown, ..ValidatorCopy::default() })
+            }
         };
         let validators: BTreeMap<_, _> = state.validators.set.iter().map(copy).collect();
         // After a restore, the validators can have records that the state does not know.
@@ -105,11 +111,10 @@ impl Copies {
     /// `None` while it is unknown what the validator has.
     pub fn counts_of(&self, node: &NodeId) -> Option<ValidatorCounts> {
         let copy = self.validators.get(node).filter(|copy| !copy.is_unknown)?;
-        let wanted = self.sealed.clone().without(&self.excused()).without(&copy.deleted).without(&copy.in_flight);
-        Some(ValidatorCounts { stored: copy.stored.len(), missing: wanted.without(&copy.stored).len() })
+        Some(ValidatorCounts { stored: copy.stored.len(), missing: self.missing_on(copy).len() })
     }
 
-    /// The records that no validator stores, although none has deleted them. Nothing counts as lost while it is
+    /// The records that no validator stores, although one of them should. Nothing counts as lost while it is
     /// unknown what a validator has.
     pub fn lost(&self) -> RecordSet {
         if self.validators.values().any(|copy| copy.is_unknown) {
@@ -118,21 +123,23 @@ impl Copies {
         self.sealed.clone().without(&self.stored()).without(&self.excused())
     }
 
-    /// The records with at least one copy, but fewer than [`Self::wanted`]. A validator counts if it has deleted a
-    /// record by its limits, and if it is unknown what it has.
+    /// The records with at least one copy but fewer than [`Self::wanted`], which a validator lacks within its limits. A
+    /// validator counts as a copy while it is unknown what it has.
     pub fn scarce(&self) -> RecordSet {
         // Entry i has the records for which more than i validators count.
         let mut more_than = vec![RecordSet::default(); self.wanted()];
         for copy in self.validators.values() {
-            let mut carried =
-                if copy.is_unknown { self.sealed.clone() } else { copy.stored.clone().union(&copy.deleted) };
+            let mut carried = if copy.is_unknown { self.sealed.clone() } else { copy.stored.clone() };
             for level in &mut more_than {
                 let again = carried.clone().intersection(level);
                 *level = carried.union(level);
                 carried = again;
             }
         }
-        self.stored().without(&more_than.pop().unwrap_or_default())
+
+        let known = self.validators.values().filter(|copy| !copy.is_unknown);
+        let missing = known.fold(RecordSet::default(), |all, copy| all.union(&self.missing_on(copy)));
+        self.stored().intersection(&missing).without(&more_than.pop().unwrap_or_default())
     }
 
     /// The records that this validator has, or may have, and no other connected one stores.
@@ -146,15 +153,22 @@ impl Copies {
         others.fold(own, |own, (_, copy)| own.without(&copy.stored))
     }
 
-    /// What the state must remember, so that the count stays right when these validators have left.
+    /// What the state must remember, so that the count stays right when the validators or their limits change.
     pub fn facts(&self) -> RecordFacts {
-        let deleted = self.deleted().intersection(&self.sealed).without(&self.stored());
-        // As long as all validators report the deletion themselves, the log needs no entry for each deleted batch.
-        let reporting = self.validators.values().filter(|copy| copy.is_connected && !copy.is_unknown);
-        let given_up =
-            reporting.fold(RecordSet::default(), |all, copy| all.union(&deleted.clone().without(&copy.deleted)));
+        let given_up = self.deleted().intersection(&self.sealed).without(&self.stored());
         let past = PastRecords { sealed: self.sealed.clone(), given_up, ..PastRecords::default() };
         RecordFacts { sets: Vec::new(), past }
+    }
+
+    /// The given-up records that a validator stores again.
+    pub fn returned(&self) -> RecordSet {
+        let reporting = self.validators.values().filter(|copy| copy.is_connected && !copy.is_unknown);
+        reporting.fold(RecordSet::default(), |all, copy| all.union(&copy.stored)).intersection(&self.given_up)
+    }
+
+    fn missing_on(&self, copy: &ValidatorCopy) -> RecordSet {
+        let wanted = self.sealed.clone().without(&self.excused()).without(&copy.deleted);
+        wanted.without(&copy.in_flight).without(&copy.stored)
     }
 
     fn stored(&self) -> RecordSet {
@@ -162,7 +176,7 @@ impl Copies {
     }
 
     fn deleted(&self) -> RecordSet {
-        self.validators.values().fold(RecordSet::default(), |all, copy| all.union(&copy.deleted))
+        deleted_by_all(self.validators.values().filter(|copy| !copy.is_new).map(|copy| copy.deleted.clone()))
     }
 
     /// The records that have no copy on purpose.

@@ -7,11 +7,13 @@
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
 //! A batch that gets no quorum can have further [`attempts`]. Signers also sign their [`times`].
 //!
-//! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores.
+//! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores. [`retention`] says
+//! which records a node keeps, and [`absence`] why a record was not found.
 //!
 //! Invariant: the number and the records of a batch never change, so all honest validators compute the same root for an
 //! attempt, whichever super leads. A record is final only when a quorum of distinct validators has signed its batch.
 
+pub mod absence;
 pub mod attempts;
 pub mod author_facts;
 mod authors;
@@ -25,6 +27,7 @@ pub mod owner_index;
 pub mod past;
 pub mod record;
 pub mod record_set;
+pub mod retention;
 pub mod review;
 pub mod seal;
 pub mod sealed_batch;

@@ -430,6 +430,7 @@ pub(crate) const fn is_about_records(command: &Command) -> bool {
             | Command::ValidatorConnected(_)
             | Command::RenewAttempt(_)
             | Command::AddRecordFacts(_)
+            | Command::RecordsReturned(_)
             | Command::PolicyReadiness(_)
     )
 }

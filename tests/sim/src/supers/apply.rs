@@ -140,6 +140,7 @@ impl World {
             | Command::ValidatorConnected(_)
             | Command::RenewAttempt(_)
             | Command::AddRecordFacts(_)
+            | Command::RecordsReturned(_)
             | Command::SpotChecks(_)
             | Command::RecordBackup(_)
             | Command::PolicyReadiness(_)

@@ -37,6 +37,7 @@ impl Command {
             Self::SpotChecks(_) => "spot_checks",
             Self::RenewAttempt(_) => "renew_attempt",
             Self::AddRecordFacts(_) => "add_record_facts",
+            Self::RecordsReturned(_) => "records_returned",
             Self::RecordBackup(_) => "record_backup",
             Self::OperateOnce(_) => "operate_once",
         }
@@ -58,6 +59,7 @@ impl Command {
             Self::RecordBackup(_) => Feature::BackupTime,
             Self::RenewAttempt(_) => Feature::AttemptRenewal,
             Self::AddRecordFacts(_) => Feature::KeptRecords,
+            Self::RecordsReturned(_) => Feature::ReturnedRecords,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -165,6 +167,7 @@ impl Command {
             | Self::RecordBackup(_)
             | Self::RenewAttempt(_)
             | Self::AddRecordFacts(_)
+            | Self::RecordsReturned(_)
             | Self::AdjustTime(_) => return,
         };
         *via = Some(node);
@@ -217,6 +220,7 @@ impl Command {
             | Self::ValidatorConnected(_)
             | Self::RenewAttempt(_)
             | Self::AddRecordFacts(_)
+            | Self::RecordsReturned(_)
             | Self::PolicyReadiness(_) => {
                 return;
             }

@@ -332,6 +332,8 @@ features! {
     // Release 0.11.0
     /// An admin can add the sets of validators that were saved with an export.
     ImportedSets = 10,
+    /// Given-up records need copies again once a validator stores them, and are no part of the tag of the validators.
+    ReturnedRecords = 10,
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ fn a_signature_counts_as_a_copy_until_the_next_report() {
 fn records_beyond_the_limits_stay_excused_when_their_validators_are_replaced() {
     let mut world = sealed_world();
     let limited = report(3..=6, 1..=2);
-    let copies = count(&world, &[limited.clone(), limited.clone(), limited, stores(3..=6)]);
+    let copies = count(&world, &vec![limited; 4]);
     assert_eq!((copies.lost(), copies.scarce()), (set(NONE), set(NONE)));
     let replaced = vec![stores(3..=6); 4];
     assert_eq!(count(&world, &replaced).lost(), set(1..=2));
@@ -102,4 +102,29 @@ fn an_accepted_loss_ends_until_a_copy_returns() {
     assert_eq!(count(&world, &reports).lost(), set(NONE));
     reports[0] = stores(1..=6);
     assert_eq!(count(&world, &reports).scarce(), set(1..=2));
+
+    let tag = world.state.validators_tag();
+    let returned = count(&world, &reports).returned();
+    world.apply(Command::RecordsReturned(returned)).reply.unwrap();
+    assert_eq!(world.state.validators_tag(), tag);
+    reports[0] = stores(3..=6);
+    assert_eq!(count(&world, &reports).lost(), set(1..=2), "a second loss");
+}
+
+#[test]
+fn the_limit_of_one_validator_excuses_no_loss_of_another() {
+    let world = sealed_world();
+    let small = || report(5..=6, 1..=4);
+
+    let intact = count(&world, &[small(), small(), small(), stores(1..=6)]);
+    assert_eq!((intact.lost(), intact.scarce()), (set(NONE), set(NONE)));
+
+    let one_left = count(&world, &[small(), small(), stores(5..=6), stores(1..=6)]);
+    assert_eq!(one_left.scarce(), set(1..=4));
+
+    let emptied = count(&world, &[small(), small(), small(), report(5..=6, 1..=1)]);
+    assert_eq!((emptied.lost(), emptied.facts().past.given_up), (set(2..=4), set(1..=1)));
+
+    let silent = count(&world, &[small(), small(), small()]);
+    assert_eq!((silent.facts().past.given_up, silent.last_copies(&id(&key(4)))), (set(NONE), set(1..=4)));
 }

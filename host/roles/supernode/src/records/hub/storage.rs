@@ -82,9 +82,9 @@ impl Hub {
             if group.leadership().borrow().leader != Some(self.inner.node) {
                 continue;
             }
-            for facts in self.new_record_facts() {
+            for command in self.new_record_facts() {
                 // After any other failure, the next check proposes the facts again.
-                if let Ok(Err(rejection)) = group.propose(Command::AddRecordFacts(Box::new(facts))).await
+                if let Ok(Err(rejection)) = group.propose(command).await
                     && last_rejection.replace(rejection.clone()).as_ref() != Some(&rejection)
                 {
                     tracing::warn!(?rejection, "cannot store the validators' facts about past records");
@@ -93,7 +93,7 @@ impl Hub {
         }
     }
 
-    fn new_record_facts(&self) -> Vec<RecordFacts> {
+    fn new_record_facts(&self) -> Vec<Command> {
         let count_copies = self.copy_counter();
         let directories: Vec<_> =
             self.inner.storage.lock().values().flat_map(|storage| storage.directories.clone()).collect();
@@ -102,8 +102,22 @@ impl Hub {
                 return Vec::new();
             }
             let trusted = directories.into_iter().filter(|(signer, _)| state.vouches_for_sets(*signer));
-            let all = trusted.map(|(_, facts)| facts).chain([count_copies(state).facts()]);
-            all.filter_map(|facts| state.new_record_facts(facts)).collect()
+            let copies = count_copies(state);
+            let sealed = state.sealed_records();
+            // An old directory must not give up a record again that has returned since.
+            let without_known = |mut facts: RecordFacts| {
+                facts.past.given_up = facts.past.given_up.without(&sealed);
+                facts
+            };
+            let all = trusted.map(|(_, facts)| without_known(facts)).chain([copies.facts()]);
+            let new = all.filter_map(|facts| state.new_record_facts(facts));
+            let mut commands: Vec<_> = new.map(|facts| Command::AddRecordFacts(Box::new(facts))).collect();
+
+            let returned = copies.returned();
+            if state.has(Feature::ReturnedRecords) && !returned.is_empty() {
+                commands.push(Command::RecordsReturned(returned));
+            }
+            commands
         })
     }
 }

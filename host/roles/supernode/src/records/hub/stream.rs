@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use kernel::policies::decide::Slot;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::order::Batch;
+use kernel::records::past::PastRecords;
 use kernel::records::validators::Validators;
 use kernel::{Digest, FeatureLevel, LogIndex, State};
 use tokio::sync::mpsc;
@@ -33,6 +34,8 @@ pub(super) struct SentState {
     /// Identifies the last signing setup by the tag of the validator set, the version of the settings, the signing
     /// policies, and the index of the group's membership. A new setup makes the validator fetch the list of supers.
     setup: Option<(Digest, u64, BTreeSet<Digest>, LogIndex)>,
+    /// The past records at the last setup. After a change, the validator needs a new directory too.
+    past: Option<PastRecords>,
     policies: BTreeSet<Digest>,
     /// The unsealed batches that were sent, each with its attempt.
     batches: BTreeSet<(u64, u32)>,
@@ -68,10 +71,11 @@ impl ValidatorStream {
         let policies = signing_policies(state);
         let setup =
             Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
-        if self.sent.setup == setup {
+        if self.sent.setup == setup && self.sent.past == state.validators.past {
             return true;
         }
         self.sent.setup = setup;
+        self.sent.past.clone_from(&state.validators.past);
         self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
             validators: Validators { earlier: None, past: None, ..state.validators.clone() },
             quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
