@@ -65,7 +65,7 @@ impl<'s> Change<'s> {
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, key: Key) {
+    pub(crate) fn remove(&mut self, key: Key) {
         self.view.set(key, None);
         self.keys.insert(key);
     }

@@ -89,7 +89,7 @@ pub(super) fn decode_rows(start: End, rows: &[u8]) -> Result<Vec<RowChange>, Sto
 
 fn digest(start: End, bytes: &[u8]) -> [u8; DIGEST_BYTES] {
     let Digest(digest) = Digest::of_parts(&[&start.len.to_le_bytes(), &start.checksum.to_le_bytes(), bytes]);
-    digest.first_chunk().copied().unwrap_or_default()
+    *digest.first_chunk().expect("a frame has only a part of its digest")
 }
 
 #[cfg(test)]

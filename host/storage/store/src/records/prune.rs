@@ -7,11 +7,12 @@
 use std::sync::Arc;
 
 use kernel::LogIndex;
+use kernel::records::retention::{Edge, Limits};
 
 use super::Records;
 use super::change::Change;
 use super::index::IndexKind;
-use super::rows::{self, End, Head, Location, SealedLocation};
+use super::rows::{self, End, Head, LastPruned, Location, SealedLocation, Tally};
 use super::view::{ALL, Table, View};
 use crate::Direction;
 use crate::commit::begin;
@@ -49,6 +50,11 @@ impl Records {
     /// The space that the index and the segments take on their disk.
     pub(crate) fn occupied_bytes(&self) -> Result<u64, StoreError> {
         Ok(self.disk.occupied_bytes() + self.files()?.segments.occupied_bytes()?)
+    }
+
+    /// The newest pruned batch; `None` if there is none, or if a release before 0.11.0 has pruned it.
+    pub fn edge(&self) -> Result<Option<Edge>, StoreError> {
+        self.read(|view| view.edge(&view.tally()?))
     }
 
     /// Accepts the pruned batches again. They then count as missing.
@@ -105,13 +111,12 @@ impl Records {
         keep_bytes: Option<u64>,
         older_than_ms: Option<u64>,
     ) -> Result<bool, StoreError> {
+        let limits = Limits { bytes: keep_bytes, older_than_ms, ..Limits::default() };
         let (has_more, is_emptied) = self.change(|change| {
             let newest = change.view.last_up_to(Table::Heads, u64::MAX)?.map_or(0, |(key, _)| key.number);
             let (mut batches, mut has_more) = (0, false);
             while let Some((at, head)) = change.view.head_after(change.tally.pruned)? {
-                let is_expired = keep_bytes.is_some_and(|keep| change.tally.bytes > keep)
-                    || older_than_ms.is_some_and(|limit| head.ordered_ms < limit);
-                has_more = is_expired && (at.0 < newest || self.is_earlier);
+                has_more = !limits.keeps(change.tally.bytes, head.ordered_ms) && (at.0 < newest || self.is_earlier);
                 if !has_more || batches >= max_batches {
                     break;
                 }
@@ -140,6 +145,17 @@ const fn is_sparse(end: End, used: u64) -> bool {
     used < end.len / 2
 }
 
+impl View {
+    pub(super) fn edge(&self, tally: &Tally) -> Result<Option<Edge>, StoreError> {
+        let last: Option<LastPruned> = self.value(rows::LAST_PRUNED)?;
+        let Some(last) = last.filter(|last| last.at == tally.pruned) else { return Ok(None) };
+
+        // Dropping refused bodies makes the newer batches a little smaller, which is no reason to download this one.
+        let total_bytes = last.edge.total_bytes.max(tally.bytes.saturating_add(last.bytes));
+        Ok(Some(Edge { total_bytes, ..last.edge }))
+    }
+}
+
 impl Change<'_> {
     pub(super) fn forget_pruning(&mut self) -> Result<(), StoreError> {
         let pruned = std::mem::take(&mut self.tally.pruned);
@@ -165,6 +181,9 @@ impl Change<'_> {
         self.remove(Table::Heads.key(at.0));
         self.remove(Table::SealedByBatch.key(head.batch));
         self.remove(Table::Sequences.key(head.first_sequence));
+
+        let edge = Edge { total_bytes: self.tally.bytes, ordered_ms: head.ordered_ms };
+        self.put(rows::LAST_PRUNED, &LastPruned { at, bytes: head.bytes, edge })?;
         self.tally.pruned = at;
         self.tally.records = self.tally.records.saturating_sub(u64::from(head.count));
         self.tally.batches = self.tally.batches.saturating_sub(1);

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use kernel::records::order::BatchContents;
+use kernel::records::retention::Edge;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, Genesis, LogIndex};
 use minicbor::{Decode, Encode};
@@ -36,6 +37,8 @@ pub(crate) const COVERED_TO: Key = Table::Meta.key(6);
 pub(crate) const INDEXED_TO: Key = Table::Meta.key(7);
 /// The highest log index and the highest sequence number that were pruned, and that may have been stored again since.
 pub(crate) const REFILLED_UP_TO: Key = Table::Meta.key(8);
+/// See [`LastPruned`].
+pub(crate) const LAST_PRUNED: Key = Table::Meta.key(9);
 
 /// The space of a batch's rows in the index and in its frames, without those of its records, in bytes.
 const BATCH_ROWS_BYTES: u64 = 720;
@@ -49,7 +52,7 @@ pub(crate) struct Tally {
     /// Log index of the last seal before the first gap.
     #[n(0)]
     pub(crate) complete: LogIndex,
-    /// Log index of the latest seal that was pruned. Batches up to this seal are not stored again.
+    /// Log index of the latest seal that was pruned. Batches up to this seal are not stored until the limits rise.
     #[n(1)]
     pub(crate) pruned: LogIndex,
     /// The highest number of a sealed batch.
@@ -64,6 +67,19 @@ pub(crate) struct Tally {
     /// The space that sealed batches take with their indexes, in bytes.
     #[n(5)]
     pub(crate) bytes: u64,
+}
+
+/// The batch that was pruned last. Releases before 0.11.0 prune without writing this row.
+#[derive(Clone, Copy, Debug, Encode, Decode)]
+pub(crate) struct LastPruned {
+    #[n(0)]
+    pub(crate) at: LogIndex,
+    /// Its own space.
+    #[n(1)]
+    pub(crate) bytes: u64,
+    /// As it was when the batch was pruned.
+    #[n(2)]
+    pub(crate) edge: Edge,
 }
 
 /// The header of a sealed batch, without its records.
@@ -197,7 +213,7 @@ pub(crate) fn decode_signed_root(key: &[u8; 12], row: &[u8]) -> Result<Digest, S
 
 fn checksum(key: &[u8; 12], root: &[u8; 32]) -> [u8; SUM_BYTES] {
     let Digest(digest) = Digest::of_parts(&[key, root]);
-    digest.first_chunk().copied().unwrap_or_default()
+    *digest.first_chunk().expect("a digest is longer than a checksum")
 }
 
 /// Encodes a sealed batch.

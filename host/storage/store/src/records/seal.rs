@@ -84,8 +84,12 @@ impl Change<'_> {
             return Ok(SealResult::Conflict);
         }
         if at <= self.tally.pruned {
-            self.uncover(batch.sequences())?;
-            return Ok(SealResult::Pruned);
+            if self.view.edge(&self.tally)?.is_some() {
+                self.uncover(batch.sequences())?;
+                return Ok(SealResult::Pruned);
+            }
+            // An earlier release has pruned by unknown limits. The next pruning judges this batch by the present ones.
+            self.forget_pruning()?;
         }
         let contents = self.take_pending(batch)?;
         let encoded = match contents {

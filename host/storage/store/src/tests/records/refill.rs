@@ -4,6 +4,7 @@ use kernel::records::filter::RecordFilter;
 use kernel::records::sealed_batch::SealedBatch;
 
 use super::{batches_of, found, open_with_buffer};
+use crate::records::rows;
 use crate::{Disk, KEEP_SIGNED_ROOTS, Records, SealResult, Seek};
 
 fn seal(records: &Records, batch: &SealedBatch) -> SealResult {
@@ -42,4 +43,21 @@ fn refilled_records_are_found_after_a_restart() {
 
         assert_indexed(&open_with_buffer(&disk, 100), refilled);
     }
+}
+
+#[test]
+fn the_pruning_of_an_earlier_release_refuses_no_batch() {
+    let records = open_with_buffer(&Disk::memory(), 100);
+    let batches = batches_of(1, 1..=3);
+    records.seal(&batches, KEEP_SIGNED_ROOTS).unwrap();
+    records.prune(Some(0), None).unwrap();
+    assert_eq!(seal(&records, &batches[1]), SealResult::Pruned);
+
+    let removed = records.change(|change| {
+        change.remove(rows::LAST_PRUNED);
+        Ok(())
+    });
+    removed.unwrap();
+    assert_eq!(records.holdings().unwrap().deleted.len(), 2);
+    assert_eq!(seal(&records, &batches[1]), SealResult::New);
 }
