@@ -7,6 +7,7 @@ mod search;
 mod signing;
 
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER, RECORD_RANGES};
+use kernel::records::absence::Unsearched;
 use kernel::records::certificate::{Attestation, Proof, ProofError};
 use kernel::records::copies::Holdings;
 use kernel::records::order::OrderResult;
@@ -362,18 +363,31 @@ pub fn read_fetch_request(from: &pb::FetchRequest) -> Result<Digest, Malformed> 
     read_digest(&from.digest)
 }
 
-/// Writes the answer to a request for one record.
-pub fn write_fetch_answer(from: Option<&RecordWithProof>) -> pb::FetchAnswer {
-    use pb::fetch_answer::{Missing, What};
-    pb::FetchAnswer { what: Some(from.map_or(What::Missing(Missing {}), |found| What::Found(encode(found)))) }
+/// The answer to a request for one record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fetched {
+    Found(Box<RecordWithProof>),
+    /// Releases before 0.11.0 do not say what they could not search.
+    Missing(Option<Unsearched>),
 }
 
-/// Reads the answer to a request for one record.
-pub fn read_fetch_answer(from: pb::FetchAnswer) -> Result<Option<RecordWithProof>, Malformed> {
+pub fn write_fetch_answer(from: &Fetched) -> pb::FetchAnswer {
+    use pb::fetch_answer::{Missing, What};
+    let what = match from {
+        Fetched::Found(found) => What::Found(encode(found.as_ref())),
+        Fetched::Missing(unsearched) => What::Missing(Missing { unsearched: unsearched.as_ref().map(encode) }),
+    };
+    pb::FetchAnswer { what: Some(what) }
+}
+
+pub fn read_fetch_answer(from: pb::FetchAnswer) -> Result<Fetched, Malformed> {
     use pb::fetch_answer::What;
     match from.what.ok_or(Malformed("an empty answer"))? {
-        What::Found(bytes) => decode(&bytes, "a record that cannot be read").map(Some),
-        What::Missing(_) => Ok(None),
+        What::Found(bytes) => Ok(Fetched::Found(Box::new(decode(&bytes, "a record that cannot be read")?))),
+        What::Missing(missing) => {
+            let unsearched = missing.unsearched.map(|bytes| decode(&bytes, "ranges of records that cannot be read"));
+            Ok(Fetched::Missing(unsearched.transpose()?))
+        }
     }
 }
 

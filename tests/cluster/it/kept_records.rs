@@ -179,6 +179,76 @@ fn a_restore_without_the_old_files_loses_no_record_and_no_signer() {
     assert!(verify(&site, &export(&follower), &[]).starts_with("valid: 3 records"));
 }
 
+/// Waits until a node gives this status for a digest, and this reason for what a search by body leaves out.
+#[track_caller]
+fn wait_for_answer(node: &Site, (digest, body): (&str, &str), status: u16, missing: Option<&str>) {
+    until(&format!("{} to answer {status} and {missing:?}", node.name), || {
+        let record = request(&node.api, "GET", &format!("/v1/records/{digest}"), &[], b"").ok()?;
+        let page = try_get(&node.api, &format!("/v1/records?body={}", Digest::of(body.as_bytes())))?;
+        (record.status == status && page["missing"] == json!(missing) && page["complete"] == missing.is_none())
+            .then_some(())
+    });
+}
+
+#[test]
+fn every_node_tells_unknown_unreachable_and_deleted_records_apart() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let (archive, archive_process) = start_validator(folder.path(), "archive", &site, "");
+    let (small, _small) = start_validator(folder.path(), "small", &site, "[records]\nkeep_bytes = 1\n");
+    let (light, _light) = start_follower(folder.path(), "light", &site, "[records]\nkeep = \"none\"\n");
+    let [old, _] = ["old", "new"].map(|text| seal_record(&archive, text));
+    wait_for(&small, "/v1/records", "/records/0/sequence", &json!(2));
+    for node in [&archive, &small, &light] {
+        wait_for_answer(node, (&old, "old"), 200, None);
+        wait_for_answer(node, (&Digest::of(b"none").to_string(), "none"), 404, None);
+    }
+
+    archive_process.kill();
+    for node in [&small, &light] {
+        wait_for_answer(node, (&old, "old"), 503, Some("unreachable"));
+    }
+    fs::write(site.folder.join("old"), "old").unwrap();
+    let search = format!("record list --file old --api {}", light.api);
+    assert_eq!(run_err(&site.folder, &words(&search)).0, 1);
+
+    fs::remove_dir_all(archive.folder.join("data")).unwrap();
+    let _empty = archive.start();
+    wait_for(&site, "/v1/validators", "/copies/lost", &json!(1));
+    wait_for(&archive, "/v1/status", "/records_missing", &json!(1));
+    wait_for_answer(&light, (&old, "old"), 503, Some("unreachable"));
+
+    site.run_ok(&words("record accept-loss --reason gone"));
+    for node in [&archive, &small, &light] {
+        wait_for_answer(node, (&old, "old"), 410, Some("deleted"));
+    }
+    wait_until_complete(&archive, 1);
+    site.run_ok(&words(&search));
+}
+
+#[test]
+fn a_raised_limit_refills_a_node_from_the_validators() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let (archive, _archive) = start_validator(folder.path(), "archive", &site, "");
+    let limit = "[records]\nkeep_days = 9\nkeep_bytes = 1\n";
+    let nodes = [
+        start_validator(folder.path(), "small", &site, limit),
+        start_follower(folder.path(), "follower", &site, limit),
+    ];
+    for text in ["a", "b", "c"] {
+        seal_record(&archive, text);
+    }
+
+    for (node, process) in nodes {
+        wait_for(&node, "/v1/records", "/records/0/sequence", &json!(3));
+        process.stop();
+        node.edit_config("keep_bytes = 1\n", "keep_bytes = 1000000\n");
+        let _raised = node.start();
+        wait_until_complete(&node, 3);
+    }
+}
+
 #[test]
 fn a_refused_body_stays_on_the_validator() {
     let folder = tempfile::tempdir().unwrap();

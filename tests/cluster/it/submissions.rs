@@ -147,7 +147,7 @@ fn an_accepted_envelope_gives_its_record_after_its_expiry() {
     until("the super to forget the digest", || {
         seal_record(&validator, "a later record");
         let found = run(&super_folder, &["record", "get", digest, "--config", "node.toml"]);
-        String::from_utf8_lossy(&found.stderr).contains("unknown_record").then_some(())
+        String::from_utf8_lossy(&found.stderr).contains("unknown_record_here").then_some(())
     });
 
     let again = json_of(&validator, &submit("sent.json"));

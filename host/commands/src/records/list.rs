@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::view::RecordsPage;
+use api::view::{MissingRecords, RecordsPage};
 use clap::Args;
 use kernel::{Digest, NodeId};
 
@@ -59,11 +59,29 @@ impl List {
         ]);
         let api = self.source.with_level(self.source.connection.node_api()?);
         let answer = api.get(&(self.page.route("/v1/records")? + &query)).await?;
-        let none = if query.is_empty() { "no sealed records" } else { "no sealed record matches" };
+        let page: RecordsPage = decode(&answer)?;
+        let is_complete = page.complete != Some(false);
+
+        let none = match (query.is_empty(), is_complete) {
+            (true, _) => "no sealed records",
+            (false, true) => "no sealed record matches",
+            (false, false) => "no match among the records that could be searched",
+        };
         self.source.output().show(&answer, |page| table(page).text(none))?;
+
+        // A script must not take this for proof that no such record exists.
+        if !query.is_empty() && page.records.is_empty() && page.missing == Some(MissingRecords::Unreachable) {
+            let hint = "retry later, or ask a validator; `pingward validators list` shows which ones have all records";
+            return Err(
+                Failure::new("a matching record may exist, but some records cannot be reached", hint).at(api.address())
+            );
+        }
+
         if self.source.output().output == Format::Table {
             print_list_notes(&decode(&answer)?);
-            if decode::<RecordsPage>(&answer)?.complete == Some(false) {
+            if page.missing == Some(MissingRecords::Deleted) {
+                note("records that the cluster has deleted or given up are left out; an export may have them");
+            } else if !is_complete {
                 note("records may be missing here, because this node does not have all; a validator may have more");
             }
         }

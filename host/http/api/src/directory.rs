@@ -70,9 +70,13 @@ pub struct ValidatorSet {
     /// The records that all these sets have sealed, without those that are given up. Nodes find their gaps with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sealed: Vec<RecordRange>,
-    /// The sealed records that are given up.
+    /// The sealed records that all validators have deleted by their limits, or whose loss an admin has accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_up: Vec<RecordRange>,
+    /// The cluster's time without its unconfirmed jumps, ms since 1970. Nodes judge the age of records by it. Releases
+    /// before 0.11.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirmed_ms: Option<u64>,
 }
 
 /// The validator sets of an earlier cluster incarnation.
@@ -172,6 +176,7 @@ impl Directory {
                     .collect(),
                 sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
                 given_up: RecordRange::all_of(&state.given_up_records()),
+                confirmed_ms: Some(state.meta.confirmed_ms()),
             },
             ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
             closed: state.is_closed(),
@@ -265,8 +270,9 @@ impl Directory {
             Some(EarlierSets { genesis: parse_genesis(cluster)?, sets })
         };
         let sets = earlier.chain([(&self.cluster, &self.validators.sets)]).filter_map(sets_of).collect();
-        let (supers, sealed) = (self.super_keys(), RecordRange::to_set(&self.validators.sealed));
-        RecordFacts { sets, past: PastRecords { supers, sealed, ..PastRecords::default() } }
+        let given_up = RecordRange::to_set(&self.validators.given_up);
+        let sealed = RecordRange::to_set(&self.validators.sealed).union(&given_up);
+        RecordFacts { sets, past: PastRecords { supers: self.super_keys(), sealed, given_up } }
     }
 
     /// The keys of one version of the validator set of this cluster or an earlier incarnation, and its smallest possible

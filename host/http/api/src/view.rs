@@ -24,6 +24,7 @@ mod keys;
 mod label_table;
 mod ledger;
 mod lists;
+mod missing_records;
 mod node_detail;
 mod nodes;
 mod operators;
@@ -85,6 +86,7 @@ pub use lists::{
     FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows,
     SyncListBody, labels_of,
 };
+pub use missing_records::MissingRecords;
 pub use node_detail::{BanNow, NodeDetail};
 pub use nodes::{
     NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, last_success_ms, other_view,

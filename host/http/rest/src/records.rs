@@ -26,7 +26,7 @@ use crate::{Answer, App};
 
 /// The records of a node: those in a super's state, or those that a follower or validator stores.
 pub trait RecordReader: Sync {
-    /// The digests of this node's records that begin with these digits.
+    /// The digests of this node's records that begin with these digits. If there is none, the error says why.
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>>;
 
     fn get(&self, digest: Digest) -> Answer<'_, RecordView>;
@@ -93,7 +93,8 @@ pub struct PageRequest {
 /// until they are sealed.
 #[utoipa::path(get, path = "/v1/records/{digest}", operation_id = "one", tag = "records",
     params(("digest" = String, Path, description = "`sha256:` and 64 hex digits, or at least 8 of the digits")),
-    responses((status = 200, body = RecordView), (status = 404, description = "unknown_record")))]
+    responses((status = 200, body = RecordView), (status = 404, description = "unknown_record, unknown_record_here"),
+        (status = 410, description = "record_deleted"), (status = 503, description = "not_ready: the record may exist")))]
 pub async fn get_record(
     State(app): State<App>,
     text: Result<Path<String>, PathRejection>,
@@ -181,9 +182,6 @@ async fn find_digest(records: &dyn RecordReader, text: &str) -> Result<Digest, P
     })?;
     let digits = prefix.digits().to_owned();
     let found = records.complete(prefix).await?;
-    let unknown = || {
-        Problem::new(Code::UnknownRecord, format!("no record that is stored here begins with {digits}"))
-            .hint("use all 64 digits: the node then asks the validators")
-    };
+    let unknown = || Problem::of(Code::UnknownRecord);
     single(found, unknown, || (Code::BadPath, format!("several records begin with {digits}")))
 }

@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use api::view::{CertificateView, RecordView, RecordsPage, SinceView, header_text, signature_text};
+use api::view::{CertificateView, MissingRecords, RecordView, RecordsPage, SinceView, header_text, signature_text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::BoxFuture;
+use kernel::records::absence::Absence;
 use kernel::records::filter::RecordFilter;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
@@ -26,8 +27,14 @@ use crate::part::SuperApi;
 impl RecordReader for SuperApi {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
         let group = self.part.group.clone();
-        blocking(move || {
-            group.read(|state| state.record_index.digests.range(prefix.digests()).map(|(digest, _)| *digest).collect())
+        Box::pin(async move {
+            let found = blocking(move || {
+                group.read(|state| {
+                    state.record_index.digests.range(prefix.digests()).map(|(digest, _)| *digest).collect()
+                })
+            });
+            let found: BTreeSet<Digest> = found.await?;
+            if found.is_empty() { Err(self.not_found()) } else { Ok(found) }
         })
     }
 
@@ -46,7 +53,7 @@ impl RecordReader for SuperApi {
                 let failure = view.batch.and_then(|batch| self.part.hub.unsealed().remove(&batch));
                 view.unsealed_reason = failure.map(|failure| failure.reason);
             }
-            found.ok_or_else(|| Problem::of(Code::UnknownRecord))
+            found.ok_or_else(|| self.not_found())
         })
     }
 
@@ -74,6 +81,39 @@ impl RecordReader for SuperApi {
         let genesis = group.read(|state| state.meta.cluster.genesis);
         Box::new(StateSource { group, genesis, export: None })
     }
+}
+
+impl SuperApi {
+    fn not_found(&self) -> Problem {
+        Problem::of(match self.part.group.read(|state| absence(state, None)) {
+            Absence::NeverSealed => Code::UnknownRecord,
+            Absence::Deleted => Code::RecordDeleted,
+            Absence::Unreachable => Code::UnknownRecordHere,
+        })
+    }
+}
+
+/// What a super can say of a record that its state lacks, in its own incarnation or in all. It asks no validator.
+fn absence(state: &kernel::State, incarnation: Option<Genesis>) -> Absence {
+    // The validators may have more records of an earlier incarnation than the restored backup knew.
+    if incarnation.is_none() && state.validators.earlier.is_some() {
+        return Absence::Unreachable;
+    }
+
+    // The counts mostly decide, which spares a pass over all batches.
+    let given_up = state.given_up_records();
+    match state.meta.records.sequence.saturating_sub(state.record_index.digests.len() as u64) {
+        0 => return Absence::NeverSealed,
+        forgotten if forgotten > given_up.len() => return Absence::Unreachable,
+        _ => {}
+    }
+
+    let genesis = state.meta.cluster.genesis;
+    let mut forgotten = state.sealed_records().within(genesis);
+    for batch in state.batches.values().filter(|batch| !batch.records.is_empty()) {
+        forgotten.remove(genesis, batch.sequences());
+    }
+    Absence::of(forgotten, &given_up, &[])
 }
 
 /// Reads the state for a stream of records.
@@ -215,7 +255,7 @@ impl BatchSnapshot {
 /// A page of the records that a super still has in its state.
 fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
     let PageRequest { incarnation, filter, seek, limit } = request;
-    let (stored, seek, oldest_ms, has_earlier, batches) = group.read(|state| {
+    let (stored, seek, oldest_ms, absence, batches) = group.read(|state| {
         let with_records = || state.batches.values().filter(|batch| !batch.records.is_empty());
         let (oldest, last) = (with_records().next(), state.meta.records.sequence);
         let stored = oldest.map_or(last.saturating_add(1), |oldest| oldest.first_sequence)..=last;
@@ -242,8 +282,7 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
         if seek.direction() == Direction::Backward {
             batches.reverse();
         }
-        let has_earlier = incarnation.is_none() && state.validators.earlier.is_some();
-        (stored, seek, oldest.map(|batch| batch.ordered_ms), has_earlier, batches)
+        (stored, seek, oldest.map(|batch| batch.ordered_ms), absence(state, incarnation), batches)
     });
     let views = batches.iter().flat_map(|snapshot| {
         snapshot.views().filter(|(at, _)| is_wanted(&snapshot.batch, *at, seek, &filter)).map(|(_, view)| view)
@@ -255,7 +294,8 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
         previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
         since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
         ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
-        complete: Some(*stored.start() == 1 && !has_earlier),
+        complete: Some(absence == Absence::NeverSealed),
+        missing: MissingRecords::of(absence),
         records,
     }
 }

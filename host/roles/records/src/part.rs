@@ -84,15 +84,18 @@ impl RecordsPart {
     /// Why this node may lack sealed records within its limits.
     pub(crate) fn incompleteness(&self) -> Option<String> {
         let sync = self.sync.borrow().clone()?;
-        match sync.missing_here().map(|missing| missing.len()) {
-            Some(count @ 1..) => {
-                Some(format!("this node lacks {}", pluralize(&count, "sealed record", "sealed records")))
-            }
-            Some(0) if sync.is_current() => None,
-            Some(0) | None => {
-                Some("this node has not caught up with a validator, so it may lack the newest records".into())
-            }
+        let missing = match sync.stores().holdings() {
+            Ok(own) => sync.missing(&own).len(),
+            Err(error) => return Some(format!("this node cannot read its records: {error}")),
+        };
+
+        if missing > 0 {
+            return Some(format!("this node lacks {}", pluralize(&missing, "sealed record", "sealed records")));
         }
+        if !sync.is_current() {
+            return Some("this node has not caught up with a validator, so it may lack the newest records".into());
+        }
+        None
     }
 
     /// `None` while the cluster has no records. Fails if their file is not open, because an empty answer would be wrong.

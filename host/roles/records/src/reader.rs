@@ -1,10 +1,10 @@
 //! Reads the stored records for the API.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use api::problem::{Code, Problem};
-use api::view::{RecordView, RecordsPage, SinceView};
+use api::view::{MissingRecords, RecordView, RecordsPage, SinceView};
+use kernel::records::absence::{Absence, Unsearched};
 use kernel::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix};
 use rest::capacity::blocking;
@@ -15,7 +15,6 @@ use store::{Direction, Seek, StoreError};
 use wire::records::{RecordQuery, RecordWithProof, SearchPage};
 
 use crate::RecordsPart;
-use crate::search::merge_pages;
 use crate::source::LocalStore;
 use crate::sync::{AskError, RecordSync};
 
@@ -25,32 +24,46 @@ const PAGE_BYTES: usize = 8 << 20;
 impl RecordReader for RecordsPart {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
         Box::pin(async move {
-            let stores = self.readable()?.map(|sync| sync.stores().all()).unwrap_or_default();
-            let read =
-                blocking(move || stores.iter().map(|store| store.digests_with(&prefix)).collect::<Result<Vec<_>, _>>());
-            Ok(read.await?.map_err(store_failed)?.into_iter().flatten().collect())
+            let sync = self.searchable()?;
+            let read = blocking(move || {
+                let (found, own) = sync.with_unsearched(|| {
+                    sync.stores().all().iter().map(|store| store.digests_with(&prefix)).collect::<Result<Vec<_>, _>>()
+                })?;
+                Ok::<_, StoreError>((found, sync.absence(&own, [])))
+            });
+            let (found, absence) = read.await?.map_err(store_failed)?;
+
+            let found: BTreeSet<Digest> = found.into_iter().flatten().collect();
+            match absence {
+                _ if !found.is_empty() => Ok(found),
+                Absence::NeverSealed => Err(Problem::of(Code::UnknownRecord)),
+                Absence::Deleted => Err(Problem::of(Code::RecordDeleted)),
+                Absence::Unreachable => {
+                    Err(Problem::new(Code::UnknownRecordHere, "no record that is stored here begins with these digits")
+                        .hint("use all 64 digits: the node then asks the validators"))
+                }
+            }
         })
     }
 
     fn get(&self, digest: Digest) -> Answer<'_, RecordView> {
         Box::pin(async move {
-            let sync = self.readable()?.ok_or_else(|| Problem::of(Code::UnknownRecord))?;
+            let sync = self.searchable()?;
             if let Some(found) = find_stored(self, digest).await? {
                 return Ok(RecordView::of(&found));
             }
-            let why = match sync.fetch(digest, Duration::ZERO).await {
-                Ok(Some(found)) => return Ok(RecordView::of(&found)),
-                Ok(None) => return Err(Problem::of(Code::UnknownRecord)),
-                Err(why) => why,
+            let answers = match sync.fetch_or_explain(digest).await {
+                Ok(found) => return Ok(RecordView::of(&found)),
+                Err(answers) => answers,
             };
-            let detail = format!("it is not stored here, and fetching it from a validator failed: {why}");
-            // The only validator has nobody to ask, and a node that may not read will never know more.
-            let is_final =
-                matches!(&why, AskError::Call(error) if error.is_denied()) || self.incompleteness().is_none();
-            if is_final {
-                return Err(Problem::new(Code::UnknownRecord, detail));
-            }
-            Err(Problem::new(Code::NotReady, detail).hint("the record may exist: retry later, or ask another node"))
+
+            // The record may have arrived while the validators were asked.
+            let again =
+                blocking(move || match sync.with_unsearched(|| sync.stores().find(&digest)).map_err(store_failed)? {
+                    (Some(found), _) => Ok(RecordView::of(&found)),
+                    (None, own) => Err(not_found(&sync, &own, &answers)),
+                });
+            again.await?
         })
     }
 
@@ -58,7 +71,14 @@ impl RecordReader for RecordsPart {
         Box::pin(async move {
             match self.readable()? {
                 Some(sync) => Listing::new(sync, request)?.page().await,
-                None => Ok(RecordsPage { complete: Some(*self.has_no_validators.borrow()), ..RecordsPage::default() }),
+                None if *self.has_no_validators.borrow() => {
+                    Ok(RecordsPage { complete: Some(true), ..RecordsPage::default() })
+                }
+                None => Ok(RecordsPage {
+                    complete: Some(false),
+                    missing: Some(MissingRecords::Unreachable),
+                    ..RecordsPage::default()
+                }),
             }
         })
     }
@@ -73,6 +93,43 @@ impl RecordReader for RecordsPart {
             export: None,
         })
     }
+}
+
+impl RecordsPart {
+    /// Fails with the answer for any record, if the node has no stores yet.
+    fn searchable(&self) -> Result<RecordSync, Problem> {
+        match self.readable()? {
+            Some(sync) => Ok(sync),
+            None if *self.has_no_validators.borrow() => Err(Problem::of(Code::UnknownRecord)),
+            None => Err(unreachable("no super has told this node about the validators yet")),
+        }
+    }
+}
+
+/// The answer for a record that neither this node nor a validator has sent.
+fn not_found(sync: &RecordSync, own: &Unsearched, answers: &[Result<Unsearched, AskError>]) -> Problem {
+    let absence = sync.absence(own, answers.iter().flatten().cloned());
+    sync.refresh_after(absence);
+
+    match (absence, answers.iter().find_map(|answer| answer.as_ref().err())) {
+        (Absence::NeverSealed, _) => Problem::of(Code::UnknownRecord),
+        (Absence::Deleted, _) => Problem::of(Code::RecordDeleted),
+        (Absence::Unreachable, None) => unreachable(
+            "it is not stored here, and the validators lack records; `pingward validators list` counts them",
+        ),
+        (Absence::Unreachable, Some(why)) => {
+            let detail = format!("it is not stored here, and fetching it from a validator failed: {why}");
+            // A node that may not read gains nothing by a retry.
+            if matches!(why, AskError::Call(error) if error.is_denied()) {
+                return Problem::new(Code::UnknownRecordHere, detail).hint("ask a member or a validator");
+            }
+            unreachable(&detail)
+        }
+    }
+}
+
+fn unreachable(detail: &str) -> Problem {
+    Problem::new(Code::NotReady, detail).hint("the record may exist: retry later, or ask another node")
 }
 
 /// Finds a record in this node's stores.
@@ -112,11 +169,11 @@ impl Listing {
             Some(seek) => seek.map(|cursor| (cursor.earlier.map_or(last, |it| self.index_of(it)), cursor.position)),
         };
         let is_backward = seek.direction() == Direction::Backward;
-        let SearchPage { mut records, has_more, is_complete } =
+        let (SearchPage { mut records, has_more, .. }, absence) =
             self.search(*seek.key(), is_backward, self.request.limit).await?;
         let is_at_an_end = matches!(seek, Seek::Before((_, u64::MAX)) | Seek::After((0, 0)));
         let has_more_behind = match records.first().filter(|_| !is_at_an_end) {
-            Some(first) => self.search(self.position_of(first), !is_backward, 0).await?.has_more,
+            Some(first) => self.search(self.position_of(first), !is_backward, 0).await?.0.has_more,
             None => false,
         };
         let (mut has_newer, mut has_older) = (has_more, has_more_behind);
@@ -131,7 +188,8 @@ impl Listing {
             previous: records.first().filter(|_| has_older).map(|found| self.cursor_of(found)),
             since: since_ms.map(|time_ms| SinceView { round: None, time_ms }),
             ends_at: (is_beyond && records.is_empty()).then(|| last_stored.to_string()),
-            complete: Some(is_complete),
+            complete: Some(absence == Absence::NeverSealed),
+            missing: MissingRecords::of(absence),
             records: records.iter().map(RecordView::of).collect(),
         })
     }
@@ -142,40 +200,44 @@ impl Listing {
         (start, sequence): Position,
         is_backward: bool,
         limit: usize,
-    ) -> Result<SearchPage, Problem> {
+    ) -> Result<(SearchPage, Absence), Problem> {
         let mut order: Vec<_> = self.incarnations.iter().copied().enumerate().collect();
         order.retain(|(index, _)| if is_backward { *index <= start } else { *index >= start });
         if is_backward {
             order.reverse();
         }
-        let (mut all, mut bytes) = (SearchPage { is_complete: true, ..SearchPage::default() }, 0);
+
+        let mut all = SearchPage::default();
+        let mut least_certain = Absence::NeverSealed;
+        let mut bytes = 0;
         for (index, genesis) in order {
             let edge = if is_backward { u64::MAX } else { 0 };
             let from = if index == start { sequence } else { edge };
             let limit = if bytes > PAGE_BYTES { 0 } else { limit - all.records.len() };
             let query = RecordQuery { genesis, filter: self.request.filter, from, is_backward, limit };
-            let page = self.search_incarnation(query).await?;
+            let (page, absence) = self.search_incarnation(query).await?;
             bytes += page.records.iter().map(RecordWithProof::bytes).sum::<usize>();
             all.records.extend(page.records);
-            all.is_complete &= page.is_complete;
+            least_certain = least_certain.max(absence);
             if page.has_more {
                 all.has_more = true;
                 break;
             }
         }
-        Ok(all)
+
+        self.sync.refresh_after(least_certain);
+        Ok((all, least_certain))
     }
 
-    async fn search_incarnation(&self, query: RecordQuery) -> Result<SearchPage, Problem> {
+    async fn search_incarnation(&self, query: RecordQuery) -> Result<(SearchPage, Absence), Problem> {
         let sync = self.sync.clone();
         let own = blocking(move || sync.search_store(&query, PAGE_BYTES)).await?.map_err(store_failed)?;
         // Without a filter, the list shows what this node stores.
-        if own.is_complete || query.filter == RecordFilter::default() {
-            return Ok(own);
+        let mut others = Vec::new();
+        if !own.is_complete && query.filter != RecordFilter::default() {
+            others = self.sync.search_validators(&query).await;
         }
-        let mut pages = vec![own];
-        pages.extend(self.sync.search_validators(&query).await);
-        Ok(merge_pages(&query, pages))
+        Ok(self.sync.join_pages(&query, own, others))
     }
 
     /// When the oldest stored record of the list was ordered, and the last stored sequence number of its last incarnation.

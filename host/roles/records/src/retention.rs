@@ -1,13 +1,19 @@
-//! Retention of sealed records. A node deletes its oldest records, of whichever incarnation, when all of them exceed a
-//! limit of bytes or days. A validator also drops the bodies of refused records.
+//! Applies the kernel's [rule of retention](kernel::records::retention) to a node's stores, and drops the bodies of
+//! refused records.
 
+use std::cmp::Reverse;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::directory::{Directory, VALID_MS};
 use config::RecordsConfig;
 use futures_util::future::BoxFuture;
+use kernel::records::retention::Limits;
 use net::cluster_time::system_time_ms;
+use parking_lot::Mutex;
 use store::{Records, StoreError};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -15,57 +21,58 @@ use crate::stores::RecordStores;
 
 /// Time between two checks. A check that finds nothing reads a few rows.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const DAY_MS: u64 = 24 * 3_600_000;
 /// A refused body stays this long after its order, so that its author can check the refusal, ms.
 const REFUSED_BODY_MS: u64 = 3_600_000;
 /// The oldest refused bodies go earlier if all of them take more than this.
 const REFUSED_BODY_BYTES: u64 = 64 << 20;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RetentionLimits {
-    /// Maximum size in bytes; `None` = no limit.
+/// The source of a node's present limits. The default has none.
+#[derive(Clone, Debug, Default)]
+pub struct Retention {
     bytes: Option<u64>,
-    /// Maximum age in days since the record was ordered; `None` = no limit.
     days: Option<u64>,
+    /// It has the cluster's confirmed time.
+    directory: Option<watch::Receiver<Option<Arc<Directory>>>>,
+    /// Held while the limits are applied, because each store's share depends on the others.
+    applying: Arc<Mutex<()>>,
 }
 
-impl RetentionLimits {
-    /// The limits in a config.
-    pub const fn of(config: &RecordsConfig) -> Self {
-        Self { bytes: nonzero(config.keep_bytes), days: nonzero(config.keep_days) }
-    }
-
-    /// Deletes records beyond the limits. `now_ms` is ms since 1970.
-    pub fn prune(self, stores: &RecordStores, now_ms: u64) -> Result<(), StoreError> {
-        let all = stores.all();
-        let stores: Vec<&Records> = all.iter().map(Arc::as_ref).collect();
-        for (store, keep_bytes) in stores.iter().zip(self.shares(&stores)?) {
-            store.drop_refused_bodies(REFUSED_BODY_BYTES, now_ms.saturating_sub(REFUSED_BODY_MS))?;
-            while store.prune(keep_bytes, self.older_than(now_ms))? {}
+impl Retention {
+    pub fn new(config: &RecordsConfig, directory: watch::Receiver<Option<Arc<Directory>>>) -> Self {
+        Self {
+            bytes: nonzero(config.keep_bytes),
+            days: nonzero(config.keep_days),
+            directory: Some(directory),
+            applying: Arc::default(),
         }
-        Ok(())
     }
 
-    /// The bytes that each store may keep; the current one is the last. Newer incarnations are served first.
-    fn shares(self, stores: &[&Records]) -> Result<Vec<Option<u64>>, StoreError> {
-        let Some(limit) = self.bytes else { return Ok(vec![None; stores.len()]) };
-        // Each store's place in time, and its bytes. The current one is the newest, whatever the clocks said.
-        let mut sizes = Vec::new();
-        for (index, store) in stores.iter().enumerate() {
-            sizes.push(((index + 1 == stores.len(), store.oldest_ms()?, index), store.totals()?.bytes));
+    fn time_ms(&self) -> Option<u64> {
+        let directory = self.directory.as_ref()?.borrow().clone()?;
+        certain_time_ms(&directory, system_time_ms())
+    }
+
+    fn limits(&self) -> Limits {
+        Limits::new(self.bytes, self.days, self.time_ms())
+    }
+
+    /// Applies the present limits.
+    pub(crate) fn apply(&self, stores: &RecordStores) -> Result<(), StoreError> {
+        // The share of a failed store is unknown, and its failure must not keep the others from storing.
+        if stores.all().iter().any(|store| store.must_reopen()) {
+            return Ok(());
         }
-        let newer_bytes = |place| sizes.iter().filter(|(other, _)| *other > place).map(|(_, bytes)| bytes).sum();
-        Ok(sizes.iter().map(|(place, _)| Some(limit.saturating_sub(newer_bytes(*place)))).collect())
+
+        let _applying = self.applying.lock();
+        apply_limits(stores, self.limits())
     }
 
-    /// Deletes records beyond the limits, and returns their disk space. After a failure the node can reopen and use
-    /// the files, so the error is only logged.
-    pub(crate) fn shrink(self, earlier: &mut [Records], current: &mut Records) {
-        let shares = self.shares(&earlier.iter().chain([&*current]).collect::<Vec<_>>()).unwrap_or_default();
-        for (store, keep_bytes) in earlier.iter_mut().chain([current]).zip(shares) {
-            // A node whose limits are gone copies the records again that it has deleted.
-            let forgotten = if self.bytes.or(self.days).is_none() { store.forget_pruning() } else { Ok(()) };
-            match forgotten.and_then(|()| store.shrink(keep_bytes, self.older_than(system_time_ms()))) {
+    /// Applies the present limits at a start, and returns disk space. If one store cannot be compacted, the others
+    /// still are.
+    pub(crate) fn shrink(&self, earlier: &mut [Records], current: &mut Records) -> Result<(), StoreError> {
+        let mut limits = self.limits();
+        for store in newest_first(current, earlier.iter_mut())? {
+            match accept_again(store, limits).and_then(|()| store.shrink(limits.bytes, limits.older_than_ms)) {
                 Ok(0) => {}
                 Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the files of records"),
                 Err(error) => {
@@ -73,39 +80,88 @@ impl RetentionLimits {
                     tracing::warn!(%error, reopened, "cannot compact the files of records");
                 }
             }
+            limits = limits.left_by(store.totals()?.bytes, store.edge()?);
         }
+        Ok(())
+    }
+}
+
+/// The time that has certainly passed, ms since 1970. This machine's clock can only delay a deletion: the directory may
+/// be from before an operator has set the cluster's time back, or from a release that confirms no time.
+fn certain_time_ms(directory: &Directory, clock_ms: u64) -> Option<u64> {
+    let confirmed_ms = directory.validators.confirmed_ms.unwrap_or(directory.time_ms);
+    // By a clock that starts in 1970, all deleted records would be young again.
+    if clock_ms.saturating_add(VALID_MS) < confirmed_ms {
+        return None;
+    }
+    Some(confirmed_ms.min(clock_ms))
+}
+
+/// Deletes the batches beyond the limits, and accepts deleted ones again if they fit.
+fn apply_limits(stores: &RecordStores, mut limits: Limits) -> Result<(), StoreError> {
+    let all = stores.all();
+    let earlier = all.iter().rev().skip(1).map(Arc::as_ref);
+    for store in newest_first(stores.current().as_ref(), earlier)? {
+        accept_again(store, limits)?;
+        while store.prune(limits.bytes, limits.older_than_ms)? {}
+        limits = limits.left_by(store.totals()?.bytes, store.edge()?);
+    }
+    Ok(())
+}
+
+fn accept_again(store: &Records, limits: Limits) -> Result<(), StoreError> {
+    if limits.wants_back(store.edge()?) { store.forget_pruning() } else { Ok(()) }
+}
+
+/// The order in which the stores share the byte limit. The current one is the newest, whatever the clocks said.
+fn newest_first<S: Deref<Target = Records>>(
+    current: S,
+    earlier: impl Iterator<Item = S>,
+) -> Result<Vec<S>, StoreError> {
+    let mut dated = Vec::new();
+    for store in earlier {
+        let deleted_ms = store.edge()?.map(|edge| edge.ordered_ms);
+        dated.push((store.oldest_ms()?.or(deleted_ms), store));
     }
 
-    fn older_than(self, now_ms: u64) -> Option<u64> {
-        self.days.map(|days| now_ms.saturating_sub(days.saturating_mul(DAY_MS)))
-    }
+    dated.sort_by_key(|(time_ms, store)| Reverse((*time_ms, store.genesis())));
+    Ok([current].into_iter().chain(dated.into_iter().map(|(_, store)| store)).collect())
+}
 
-    /// Prunes until `stop`. In between, it indexes the records that an earlier release has stored.
-    pub fn run(self, stores: RecordStores, stop: CancellationToken) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            let pruning = async {
-                loop {
-                    let stores = stores.clone();
-                    let step = tokio::task::spawn_blocking(move || {
-                        // The task that reopens a failed store logs the failure.
-                        if stores.all().iter().any(|store| store.must_reopen()) {
-                            return Ok(false);
-                        }
-                        self.prune(&stores, system_time_ms())?;
-                        stores.all().iter().try_fold(false, |has_more, store| Ok(store.index_more()? | has_more))
-                    });
-                    let step: Result<Result<bool, StoreError>, _> = step.await;
-                    match step {
-                        Ok(Ok(true)) => continue,
-                        Ok(Err(error)) => tracing::error!(%error, "cannot delete or index sealed records"),
-                        Ok(Ok(false)) | Err(_) => {}
-                    }
-                    sleep(CHECK_INTERVAL).await;
+fn drop_refused_bodies(stores: &RecordStores, time_ms: Option<u64>) -> Result<(), StoreError> {
+    let older_than_ms = time_ms.map_or(0, |time_ms| time_ms.saturating_sub(REFUSED_BODY_MS));
+    stores.all().iter().try_for_each(|store| store.drop_refused_bodies(REFUSED_BODY_BYTES, older_than_ms))
+}
+
+/// Applies the limits until `stop`. In between, it indexes the records that an earlier release has stored.
+pub fn run(stores: RecordStores, stop: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let pruning = async {
+            loop {
+                let stores = stores.clone();
+                match tokio::task::spawn_blocking(move || step(&stores)).await {
+                    Ok(Ok(true)) => continue,
+                    Ok(Ok(false)) => {}
+                    Ok(Err(error)) => tracing::error!(%error, "cannot delete or index sealed records"),
+                    Err(error) => tracing::error!(%error, "deleting or indexing sealed records panicked"),
                 }
-            };
-            stop.run_until_cancelled(pruning).await;
-        })
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(pruning).await;
+    })
+}
+
+/// Returns whether more records wait to be indexed.
+fn step(stores: &RecordStores) -> Result<bool, StoreError> {
+    // The task that reopens a failed store logs the failure.
+    if stores.all().iter().any(|store| store.must_reopen()) {
+        return Ok(false);
     }
+
+    drop_refused_bodies(stores, stores.retention().time_ms())?;
+    stores.retention().apply(stores)?;
+    stores.all().iter().try_fold(false, |has_more, store| Ok(store.index_more()? | has_more))
 }
 
 const fn nonzero(number: u64) -> Option<u64> {
@@ -114,14 +170,16 @@ const fn nonzero(number: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use api::directory::ValidatorSet;
     use kernel::records::certificate::Verdict;
     use kernel::records::sealed_batch::SealedBatch;
     use kernel::{Genesis, LogIndex};
-    use store::{Disk, KEEP_SIGNED_ROOTS};
+    use store::{Disk, KEEP_SIGNED_ROOTS, SealResult};
 
     use super::*;
     use crate::testing::{GENESIS, batch};
 
+    const DAY_MS: u64 = 24 * 3_600_000;
     const EARLIER: [Genesis; 2] = [Genesis([9; 16]), Genesis([2; 16])];
 
     fn open() -> RecordStores {
@@ -141,8 +199,71 @@ mod tests {
         stores.get(genesis).unwrap().totals().unwrap().batches
     }
 
-    fn limits(keep_days: u64, keep_bytes: u64) -> RetentionLimits {
-        RetentionLimits::of(&RecordsConfig { keep_days, keep_bytes, ..RecordsConfig::default() })
+    fn byte_limit(bytes: u64) -> Limits {
+        Limits::new(Some(bytes), None, None)
+    }
+
+    fn deleted(stores: &RecordStores) -> u64 {
+        stores.holdings().unwrap().deleted.len()
+    }
+
+    #[test]
+    fn no_single_wrong_clock_advances_the_time() {
+        // The super's clock has jumped to day 500.
+        let day = |confirmed: Option<u64>, clock: u64| {
+            let directory = Directory {
+                cluster: "lab".into(),
+                version: 1,
+                time_ms: 500 * DAY_MS,
+                supers: Vec::new(),
+                validators: ValidatorSet { confirmed_ms: confirmed.map(|day| day * DAY_MS), ..ValidatorSet::default() },
+                ancestors: Vec::new(),
+                closed: false,
+            };
+            certain_time_ms(&directory, clock * DAY_MS).map(|time_ms| time_ms / DAY_MS)
+        };
+        assert_eq!([100, 500, 98, 0].map(|clock| day(Some(100), clock)), [Some(100), Some(100), Some(98), None]);
+        assert_eq!([497, 900].map(|clock| day(None, clock)), [Some(497), Some(500)]);
+    }
+
+    #[test]
+    fn without_the_time_no_record_expires_or_returns() {
+        let stores = open();
+        fill(&stores, GENESIS, [1, 2, 9 * DAY_MS]);
+        let now = Some(10 * DAY_MS);
+        for (days, time_ms, expected) in [(2, None, 0), (2, now, 2), (20, None, 2), (9, now, 2), (20, now, 0)] {
+            apply_limits(&stores, Limits::new(None, Some(days), time_ms)).unwrap();
+            assert_eq!(deleted(&stores), expected, "{days} days at {time_ms:?}");
+        }
+    }
+
+    #[test]
+    fn a_raised_limit_lets_records_return_once() {
+        let stores = open();
+        fill(&stores, GENESIS, 0..20);
+        let whole = stores.totals().unwrap().bytes;
+        apply_limits(&stores, byte_limit(whole / 4)).unwrap();
+
+        let raised = whole / 2 + whole / 40;
+        let stores = stores.with_retention(Retention { bytes: Some(raised), ..Retention::default() });
+        let older: Vec<_> = (1..=16).map(|number| batch(GENESIS, number, 1)).collect();
+        let results = stores.seal_within_limits(stores.current(), &older).unwrap();
+        assert_eq!(results[9..11], [SealResult::Pruned, SealResult::New]);
+
+        apply_limits(&stores, byte_limit(raised)).unwrap();
+        assert_eq!((batches(&stores, GENESIS), deleted(&stores)), (10, 10));
+    }
+
+    #[test]
+    fn an_earlier_incarnation_does_not_get_the_space_at_the_edge() {
+        let stores = open();
+        fill(&stores, EARLIER[0], [1]);
+        stores.current().seal(&[1, 2].map(|number| batch(GENESIS, number, 50)), KEEP_SIGNED_ROOTS).unwrap();
+        let limits = byte_limit(stores.current().totals().unwrap().bytes - 1);
+        for _ in 0..2 {
+            apply_limits(&stores, limits).unwrap();
+            assert_eq!(deleted(&stores), 51);
+        }
     }
 
     #[test]
@@ -151,7 +272,7 @@ mod tests {
         fill(&stores, EARLIER[0], [1, 20]);
         fill(&stores, GENESIS, [10, 10 + DAY_MS, 10 + 5 * DAY_MS]);
         for (days, left) in [(2, [1, 2]), (3, [0, 1]), (100, [0, 1])] {
-            limits(2, 0).prune(&stores, 11 + days * DAY_MS).unwrap();
+            apply_limits(&stores, Limits::new(None, Some(2), Some(11 + days * DAY_MS))).unwrap();
             let found = [EARLIER[0], GENESIS].map(|genesis| batches(&stores, genesis));
             assert_eq!(found, left, "after {days} days; the newest batch of the current incarnation always stays");
         }
@@ -163,9 +284,9 @@ mod tests {
         let all = [EARLIER[0], EARLIER[1], GENESIS];
         (0..).zip(all).for_each(|(at, genesis)| fill(&stores, genesis, 100 * at..100 * at + 20));
         let before = stores.totals().unwrap();
-        limits(0, 0).prune(&stores, u64::MAX).unwrap();
+        apply_limits(&stores, Limits::default()).unwrap();
         assert_eq!(stores.totals().unwrap(), before);
-        limits(0, before.bytes / 2).prune(&stores, 1).unwrap();
+        apply_limits(&stores, byte_limit(before.bytes / 2)).unwrap();
         let left = all.map(|genesis| batches(&stores, genesis));
         assert!(matches!(left, [0, 9..=10, 20]) && stores.totals().unwrap().bytes <= before.bytes / 2, "{left:?}");
         assert_eq!(stores.holdings().unwrap().deleted.len(), 60 - left.iter().sum::<u64>());
@@ -177,8 +298,8 @@ mod tests {
         let refused =
             SealedBatch { verdicts: vec![Verdict::Refused("no".into()), Verdict::Signed], ..batch(GENESIS, 1, 2) };
         stores.current().seal(std::slice::from_ref(&refused), KEEP_SIGNED_ROOTS).unwrap();
-        for (age_ms, has_body) in [(REFUSED_BODY_MS, true), (REFUSED_BODY_MS + 1, false)] {
-            limits(0, 0).prune(&stores, refused.ordered_ms + age_ms).unwrap();
+        for (age_ms, has_body) in [(None, true), (Some(REFUSED_BODY_MS), true), (Some(REFUSED_BODY_MS + 1), false)] {
+            drop_refused_bodies(&stores, age_ms.map(|age_ms| refused.ordered_ms + age_ms)).unwrap();
             let stored = stores.current().sealed_at(LogIndex(1)).unwrap().unwrap();
             assert_eq!(stored.records.iter().map(|it| it.whole().is_some()).collect::<Vec<_>>(), [has_body, true]);
         }
@@ -189,7 +310,8 @@ mod tests {
         let (stores, stop) = (open(), CancellationToken::new());
         fill(&stores, GENESIS, 0..1);
         let bytes = stores.totals().unwrap().bytes * 10;
-        let running = tokio::spawn(limits(0, bytes).run(stores.clone(), stop.clone()));
+        let stores = stores.with_retention(Retention { bytes: Some(bytes), ..Retention::default() });
+        let running = tokio::spawn(run(stores.clone(), stop.clone()));
         fill(&stores, GENESIS, 0..100);
         while stores.totals().unwrap().bytes > bytes {
             sleep(CHECK_INTERVAL).await;

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use kernel::LogIndex;
+use kernel::records::absence::Absence;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::Proofs;
 use store::{Records, Seek, StoreError};
@@ -18,63 +19,91 @@ const INDEX_WAIT: Duration = Duration::from_secs(2);
 impl RecordSync {
     /// Searches this node's store. The page ends once its records and proofs have about `max_bytes`. It reads the disk.
     pub fn search_store(&self, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
-        let Some(store) = self.stores().get(query.genesis) else {
-            return Ok(SearchPage { is_complete: self.has_all_for(query, None, None)?, ..SearchPage::default() });
-        };
-        let (mut is_indexed, start) = (query.filter.author.is_none() && query.filter.body.is_none(), Instant::now());
-        while !is_indexed && start.elapsed() < INDEX_WAIT {
-            is_indexed = !store.index_more()?;
-        }
-        let (mut page, mut bytes) = (SearchPage::default(), 0);
-        let (mut proofs, mut first_beyond) = (None::<(LogIndex, Proofs)>, None);
-        let seek = if query.is_backward { Seek::Before(query.from) } else { Seek::After(query.from) };
-        store.search(&query.filter, seek, &mut |batch, position| {
-            if page.records.len() >= query.limit || bytes > max_bytes {
-                first_beyond = Some(batch.first_sequence().saturating_add(position.into()));
-                return ControlFlow::Break(());
-            }
-            proofs.take_if(|(at, _)| *at != batch.log_index);
-            let (_, proofs) = proofs.get_or_insert_with(|| (batch.log_index, batch.proofs()));
-            if let Some(found) = record_with_shared_proofs(batch, proofs, position) {
-                bytes += found.bytes();
-                page.records.push(found);
-            }
-            ControlFlow::Continue(())
+        let (mut page, mut unsearched) = self.with_unsearched(|| match self.stores().get(query.genesis) {
+            Some(store) => read_page(&store, query, max_bytes),
+            None => Ok(SearchPage { is_complete: true, ..SearchPage::default() }),
         })?;
-        page.has_more = first_beyond.is_some();
-        page.is_complete = is_indexed && self.has_all_for(query, Some(&store), first_beyond)?;
+
+        if !page.is_complete {
+            unsearched.records.insert(query.genesis, 1..=u64::MAX);
+        } else if let Some(store) = self.stores().get(query.genesis) {
+            unsearched.records = unsearched.records.without(&before_period(&store, query)?);
+        }
+
+        page.is_complete = span_of(query, &page).intersection(&unsearched.records).is_empty();
+        page.unsearched = Some(unsearched);
         Ok(page)
     }
 
-    /// Whether this node has every sealed record that a search would have found before the sequence number `until`.
-    fn has_all_for(
+    /// Joins this node's page with those of other validators, and says why no further record is on it.
+    pub(crate) fn join_pages(
         &self,
         query: &RecordQuery,
-        store: Option<&Records>,
-        until: Option<u64>,
-    ) -> Result<bool, StoreError> {
-        let own = self.stores().holdings()?;
-        let mut lacking = self.missing(&own);
-        let oldest_ms = store.map(Records::oldest_ms).transpose()?.flatten();
-        // The deleted records are older than the stored ones.
-        if oldest_ms.zip(query.filter.from_ms).is_none_or(|(oldest_ms, from_ms)| from_ms <= oldest_ms) {
-            lacking = lacking.union(&own.deleted);
+        mut own: SearchPage,
+        mut pages: Vec<SearchPage>,
+    ) -> (SearchPage, Absence) {
+        let mut unsearched = own.unsearched.take().expect("`search_store` sets it");
+        let answers: Vec<_> = pages.iter_mut().filter_map(|page| page.unsearched.take()).collect();
+
+        pages.insert(0, own);
+        let merged = merge_pages(query, pages);
+        unsearched.records = unsearched.records.intersection(&span_of(query, &merged));
+        (merged, self.absence(&unsearched, answers))
+    }
+}
+
+/// The page is complete if all stored records are indexed.
+fn read_page(store: &Records, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
+    let (mut is_indexed, start) = (query.filter.author.is_none() && query.filter.body.is_none(), Instant::now());
+    while !is_indexed && start.elapsed() < INDEX_WAIT {
+        is_indexed = !store.index_more()?;
+    }
+    let (mut page, mut bytes) = (SearchPage::default(), 0);
+    let mut proofs = None::<(LogIndex, Proofs)>;
+    let seek = if query.is_backward { Seek::Before(query.from) } else { Seek::After(query.from) };
+    store.search(&query.filter, seek, &mut |batch, position| {
+        if page.records.len() >= query.limit || bytes > max_bytes {
+            page.has_more = true;
+            return ControlFlow::Break(());
         }
-        if !self.is_current() && query.genesis == self.stores().current().genesis() {
-            let newest = store.map(Records::totals).transpose()?.and_then(|totals| totals.last_sequence);
-            lacking.insert(query.genesis, newest.unwrap_or(0).saturating_add(1)..=u64::MAX);
+        proofs.take_if(|(at, _)| *at != batch.log_index);
+        let (_, proofs) = proofs.get_or_insert_with(|| (batch.log_index, batch.proofs()));
+        if let Some(found) = record_with_shared_proofs(batch, proofs, position) {
+            bytes += found.bytes();
+            page.records.push(found);
         }
-        let searched = if query.is_backward {
-            until.unwrap_or(0)..=query.from.saturating_sub(1)
-        } else {
-            query.from.saturating_add(1)..=until.unwrap_or(u64::MAX)
-        };
-        Ok(RecordSet::of(query.genesis, searched).intersection(&lacking).is_empty())
+        ControlFlow::Continue(())
+    })?;
+    page.is_complete = is_indexed;
+    Ok(page)
+}
+
+/// The records that are older than all stored ones, if the query's period begins after those.
+fn before_period(store: &Records, query: &RecordQuery) -> Result<RecordSet, StoreError> {
+    let Some(from_ms) = query.filter.from_ms else { return Ok(RecordSet::default()) };
+    let first = store.totals()?.first_sequence.unwrap_or(0);
+    let older = RecordSet::of(query.genesis, 1..=first.saturating_sub(1)).union(&store.holdings()?.deleted);
+
+    if store.oldest_ms()?.is_some_and(|oldest_ms| oldest_ms < from_ms) { Ok(older) } else { Ok(RecordSet::default()) }
+}
+
+/// The records that a page answers for. The next page begins after its last record.
+pub(crate) fn span_of(query: &RecordQuery, page: &SearchPage) -> RecordSet {
+    let mut end = if query.is_backward { 0 } else { u64::MAX };
+    if page.has_more {
+        let Some(last) = page.records.last() else { return RecordSet::default() };
+        end = last.proof.sequence();
+    }
+
+    if query.is_backward {
+        RecordSet::of(query.genesis, end..=query.from.saturating_sub(1))
+    } else {
+        RecordSet::of(query.genesis, query.from.saturating_add(1)..=end)
     }
 }
 
 /// Joins the answers of several nodes to one query. Each may have records that the others lack.
-pub(crate) fn merge_pages(query: &RecordQuery, pages: Vec<SearchPage>) -> SearchPage {
+fn merge_pages(query: &RecordQuery, pages: Vec<SearchPage>) -> SearchPage {
     // The rank of a record in the direction of the query.
     let rank = |sequence: u64| sequence.abs_diff(query.from);
     let (mut all, mut known_to) = (BTreeMap::new(), u64::MAX);
@@ -110,7 +139,7 @@ mod tests {
         let page = |numbers: &[u64], has_more, is_complete| {
             let records =
                 numbers.iter().filter_map(|number| record_with_proof(&batch(GENESIS, *number, 1), 0)).collect();
-            SearchPage { records, has_more, is_complete }
+            SearchPage { records, has_more, is_complete, unsearched: None }
         };
         let merge = |from, is_backward, limit, pages| {
             let query = RecordQuery { genesis: GENESIS, filter: RecordFilter::default(), from, is_backward, limit };

@@ -8,13 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kernel::records::copies::Holdings;
+use kernel::records::record_set::RecordSet;
+use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, Genesis};
 pub use open::has_files;
 use parking_lot::Mutex;
-use store::{Disk, RecordTotals, Records, StoreError};
+use store::{Disk, KEEP_SIGNED_ROOTS, RecordTotals, Records, SealResult, StoreError};
 use wire::records::{RecordWithProof, record_with_proof};
 
-use crate::retention::RetentionLimits;
+use crate::retention::Retention;
 
 /// The open stores of a node. Clones share them.
 #[derive(Clone, Debug)]
@@ -25,22 +27,26 @@ pub struct RecordStores {
     earlier: Arc<Mutex<BTreeMap<Genesis, Arc<Records>>>>,
     /// Held while a store is created, which must not block the readers.
     creating: Arc<Mutex<()>>,
+    retention: Retention,
 }
 
 impl RecordStores {
     /// Opens the stores in a data folder, and applies the limits.
-    pub async fn open(folder: &Path, genesis: Genesis, limits: RetentionLimits) -> Result<Self, StoreError> {
+    pub async fn open(folder: &Path, genesis: Genesis, retention: Retention) -> Result<Self, StoreError> {
         let path = folder.to_owned();
         let opening = tokio::task::spawn_blocking(move || {
             let mut current = open::current(&path, genesis)?;
-            let mut earlier = open::all_earlier(&path);
-            limits.shrink(&mut earlier, &mut current);
+            let mut earlier = open::all_earlier(&path)?;
+            // The running node reopens a failed store, and applies the limits again.
+            if let Err(error) = retention.shrink(&mut earlier, &mut current) {
+                tracing::warn!(%error, "cannot apply the limits to the stored records");
+            }
             for records in earlier.iter().chain([&current]) {
                 if let Err(error) = records.verify_in_background() {
                     tracing::warn!(%error, "cannot verify the stored records; each is verified when it is read");
                 }
             }
-            Ok(Self::new(Some(path), current, earlier))
+            Ok(Self::new(Some(path), current, earlier).with_retention(retention))
         });
         opening.await.map_err(|error| StoreError::CannotOpen { path: folder.into(), source: error.into() })?
     }
@@ -52,7 +58,52 @@ impl RecordStores {
 
     fn new(folder: Option<PathBuf>, current: Records, earlier: Vec<Records>) -> Self {
         let earlier = earlier.into_iter().map(|records| (records.genesis(), Arc::new(records))).collect();
-        Self { folder, current: Arc::new(current), earlier: Arc::new(Mutex::new(earlier)), creating: Arc::default() }
+        Self {
+            folder,
+            current: Arc::new(current),
+            earlier: Arc::new(Mutex::new(earlier)),
+            creating: Arc::default(),
+            retention: Retention::default(),
+        }
+    }
+
+    #[must_use]
+    pub fn with_retention(self, retention: Retention) -> Self {
+        Self { retention, ..self }
+    }
+
+    pub(crate) const fn retention(&self) -> &Retention {
+        &self.retention
+    }
+
+    /// Stores checked batches in one of these stores. A batch counts as new only if the present limits keep it.
+    pub(crate) fn seal_within_limits(
+        &self,
+        store: &Records,
+        batches: &[SealedBatch],
+    ) -> Result<Vec<SealResult>, StoreError> {
+        self.retention.apply(self)?;
+        let mut results = store.seal(batches, KEEP_SIGNED_ROOTS)?;
+        self.retention.apply(self)?;
+
+        let pruned_to = store.totals()?.pruned_to;
+        for (batch, result) in batches.iter().zip(&mut results) {
+            if *result == SealResult::New && batch.log_index <= pruned_to {
+                *result = SealResult::Pruned;
+            }
+        }
+        Ok(results)
+    }
+
+    /// The records that a release before 0.11.0 has deleted. Only a download shows whether they fit the present limits.
+    pub(crate) fn deleted_by_unknown_limits(&self) -> Result<RecordSet, StoreError> {
+        let mut deleted = RecordSet::default();
+        for store in self.all() {
+            if store.edge()?.is_none() {
+                deleted = deleted.union(&store.holdings()?.deleted);
+            }
+        }
+        Ok(deleted)
     }
 
     pub const fn current(&self) -> &Arc<Records> {

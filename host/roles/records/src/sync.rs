@@ -4,6 +4,7 @@
 //! A follower gets new batches by [`follow`]ing one validator, and a validator gets them from the leader. Beside that,
 //! both [`repair`] their gaps, and [`ask`] validators for what a client wants meanwhile.
 
+mod absence;
 mod ask;
 mod follow;
 mod inventory;
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::directory::Directory;
+use api::directory::{Directory, ValidatorSet};
 use api::view::RecordRange;
 pub use ask::AskError;
 use config::PeerAddress;
@@ -74,14 +75,18 @@ pub struct RecordSync {
 
 #[derive(Default)]
 struct SyncState {
-    /// What the validators together had when they were last asked.
+    /// What any validator stored, and what all of them had deleted, when they were last asked.
     offered: Holdings,
+    /// The offered records that the directory listed as given up at that time.
+    returned: RecordSet,
     /// Whether new batches arrive as they are sealed.
     is_current: bool,
     /// Until when this node is known to have had all batches of its validator, in the cluster's time, ms since 1970.
     current_until_ms: Option<u64>,
     /// Whether a validator has refused this node's key, and none has accepted it since.
     is_refused: bool,
+    /// When a search last requested a newer directory.
+    refreshed: Option<std::time::Instant>,
 }
 
 /// Why a batch or a record from elsewhere was not accepted.
@@ -143,12 +148,34 @@ impl RecordSync {
         self.gap.notify_one();
     }
 
-    /// The sealed records that a node with these holdings is known to lack, within its limits. Records that the
-    /// validators have deleted by their limits do not count.
+    /// The sealed records that a node with these holdings is known to lack, without the [deleted](Self::deleted) ones.
     pub fn missing(&self, own: &Holdings) -> RecordSet {
-        let sealed = self.directory.borrow().as_ref().map(|it| RecordRange::to_set(&it.validators.sealed));
-        let Holdings { stored, deleted, as_of: _ } = &self.state.lock().offered;
-        sealed.unwrap_or_default().without(deleted).union(stored).without(&own.stored).without(&own.deleted)
+        self.sealed().without(&own.stored).without(&self.deleted(own))
+    }
+
+    /// The sealed records that a node with these holdings lacks on purpose: they are beyond its limits, or given up.
+    pub fn deleted(&self, own: &Holdings) -> RecordSet {
+        self.given_up().union(&own.deleted).without(&own.stored)
+    }
+
+    /// All records that the supers or the validators have reported as sealed.
+    fn sealed(&self) -> RecordSet {
+        let listed = self.listed(|validators| &validators.sealed).union(&self.given_up());
+        listed.union(&self.state.lock().offered.stored)
+    }
+
+    /// The records that no validator stores or wants.
+    fn given_up(&self) -> RecordSet {
+        let listed = self.listed(|validators| &validators.given_up);
+        let state = self.state.lock();
+        listed.union(&state.offered.deleted).without(&state.returned)
+    }
+
+    fn listed(&self, ranges: fn(&ValidatorSet) -> &Vec<RecordRange>) -> RecordSet {
+        match self.directory.borrow().as_ref() {
+            Some(directory) => RecordRange::to_set(ranges(&directory.validators)),
+            None => RecordSet::default(),
+        }
     }
 
     /// The records that this node is known to lack; `None` if it stores none, or cannot read its stores.
@@ -249,7 +276,16 @@ impl RecordSync {
     fn store(&self, batches: &[SealedBatch]) -> Result<Vec<SealResult>, AcceptError> {
         let Some(genesis) = batches.first().map(SealedBatch::genesis) else { return Ok(Vec::new()) };
         let store = self.stores.get_or_create(genesis)?;
-        let results = store.seal(batches, KEEP_SIGNED_ROOTS)?;
+
+        // A follower's stream leaves the pruning to the periodic check, which spares each batch a second write.
+        let newest = store.newest_seal()?;
+        let are_newest = genesis == self.cluster.genesis && batches.iter().all(|batch| batch.log_index > newest);
+        let results = if self.mode == SyncMode::Follower && are_newest {
+            store.seal(batches, KEEP_SIGNED_ROOTS)?
+        } else {
+            self.stores.seal_within_limits(&store, batches)?
+        };
+
         if genesis == self.cluster.genesis {
             let new = batches.iter().zip(&results).filter(|(_, result)| **result == SealResult::New);
             self.feed.publish(new.map(|(batch, _)| batch.clone()), store.complete_to()?);

@@ -27,7 +27,7 @@ use turns::Turns;
 use wire::message::Malformed;
 use wire::pb;
 use wire::pb::keeper_server::Keeper;
-use wire::records::{self, RecordWithProof, SealedPart, Wanted};
+use wire::records::{self, Fetched, RecordWithProof, SealedPart, Wanted};
 
 use super::readers::Readers;
 use super::signer::Signer;
@@ -110,9 +110,9 @@ impl RecordServer {
         self.readers.check(node).await
     }
 
-    async fn find(&self, digest: Digest) -> Result<Option<RecordWithProof>, Status> {
-        let stores = self.sync.stores().clone();
-        tokio::task::spawn_blocking(move || stores.find(&digest)).await.map_err(read_failed)?.map_err(read_failed)
+    async fn find(&self, digest: Digest) -> Result<Fetched, Status> {
+        let sync = self.sync.clone();
+        tokio::task::spawn_blocking(move || sync.fetch_stored(digest)).await.map_err(read_failed)?.map_err(read_failed)
     }
 }
 
@@ -197,29 +197,33 @@ impl RecordServer {
         let wait = Duration::from_millis(request.wait_ms).min(MAX_FETCH_WAIT);
         let deadline = Instant::now() + wait;
         let mut has_waited = false;
-        let mut found = loop {
+        let mut fetched = loop {
             let mut new_batches = self.signer.feed().subscribe();
-            if let Some(found) = self.find(digest).await? {
-                break Some(found);
+            let stored = self.find(digest).await?;
+            if matches!(stored, Fetched::Found(_)) {
+                break stored;
             }
             // If too many fetches are waiting, answer at once. The client can retry.
-            let Ok(_permit) = self.fetch_permits.try_acquire() else { break None };
+            let Ok(_permit) = self.fetch_permits.try_acquire() else { break stored };
             has_waited = true;
             match self.stop.run_until_cancelled(timeout_at(deadline, new_batches.wait_for(digest))).await {
-                Some(Ok(Some(found))) => break Some(found),
+                Some(Ok(Some(found))) => break Fetched::Found(Box::new(found)),
                 Some(Ok(None)) => {}
-                Some(Err(_)) | None => break None,
+                Some(Err(_)) | None => break stored,
             }
         };
-        if has_waited && found.is_some() {
-            self.readers.check(node).await?;
+
+        if let Fetched::Found(found) = &mut fetched {
+            if has_waited {
+                self.readers.check(node).await?;
+            }
+            if request.takes_withheld {
+                found.withhold_if_refused();
+            } else if found.record.whole().is_none() || found.genesis() != self.cluster.genesis {
+                // An earlier release can verify only whole records of the current incarnation.
+                fetched = Fetched::Missing(None);
+            }
         }
-        if request.takes_withheld {
-            found.iter_mut().for_each(RecordWithProof::withhold_if_refused);
-        } else {
-            // An earlier release can verify only whole records of the current incarnation.
-            found.take_if(|found| found.record.whole().is_none() || found.genesis() != self.cluster.genesis);
-        }
-        Ok(Response::new(records::write_fetch_answer(found.as_ref())))
+        Ok(Response::new(records::write_fetch_answer(&fetched)))
     }
 }

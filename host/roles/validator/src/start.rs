@@ -20,7 +20,7 @@ use net::tasks::{infallible, run_until};
 use net::{announce, disk_space, tls};
 use policy::{Compiler, Engine};
 use records::feed::SealedFeed;
-use records::retention::RetentionLimits;
+use records::retention::{self, Retention};
 use records::stores::RecordStores;
 use records::submit::Ingress;
 use records::sync::{RecordSync, SyncMode};
@@ -66,7 +66,8 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let dialer = open_dialer(&base, folder)?;
     let directory_cache = DirectoryCache::open(dialer.clone(), &config.cluster_id, folder);
     let cluster = learn_cluster(&base, &dialer.known, &directory_cache).await?;
-    let stores = open_records(&base, options.records, folder, &cluster).await?;
+    let retention = Retention::new(&config.records, directory_cache.directory());
+    let stores = open_records(&base, options.records, folder, &cluster, retention).await?;
     let feed = SealedFeed::default();
     feed.publish([], stores.current().complete_to()?);
 
@@ -138,12 +139,15 @@ async fn open_records(
     disk: Option<Disk>,
     folder: Option<&Path>,
     cluster: &ClusterId,
+    retention: Retention,
 ) -> anyhow::Result<RecordStores> {
     let Some(folder) = folder else {
-        return Ok(RecordStores::on_disk(&disk.unwrap_or_else(Disk::memory), cluster.genesis)?);
+        return Ok(
+            RecordStores::on_disk(&disk.unwrap_or_else(Disk::memory), cluster.genesis)?.with_retention(retention)
+        );
     };
     base.startup_router.set_waiting_for("the validator is verifying its records");
-    let opened = RecordStores::open(folder, cluster.genesis, RetentionLimits::of(&base.config.records)).await;
+    let opened = RecordStores::open(folder, cluster.genesis, retention).await;
     opened.map_err(|error| disk_space::explain(error, folder))
 }
 
@@ -171,7 +175,7 @@ impl Startup<'_> {
         let stores = self.sync.stores();
         let recovering = recovery::keep_open(stores.clone(), folder, options.restart.clone(), tasks.draining());
         tasks.spawn("the disk of records", infallible(recovering));
-        let pruning = RetentionLimits::of(&config.records).run(stores.clone(), tasks.draining());
+        let pruning = retention::run(stores.clone(), tasks.draining());
         tasks.spawn("limiting stored records", infallible(pruning));
         tasks.spawn("fetching missing batches", infallible(self.sync.clone().run(tasks.draining())));
         RecordsPart {

@@ -3254,8 +3254,12 @@ pub struct FetchAnswer {
 }
 /// Nested message and enum types in `FetchAnswer`.
 pub mod fetch_answer {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-    pub struct Missing {}
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Missing {
+        /// The records that the validator could not search, in CBOR. Releases before level 10 send none.
+        #[prost(bytes = "vec", optional, tag = "1")]
+        pub unsearched: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum What {
         /// The record, its proof, and the time when it was ordered.

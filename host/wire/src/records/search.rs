@@ -1,6 +1,7 @@
 //! A search for records that a node passes to a validator.
 
 use kernel::Genesis;
+use kernel::records::absence::Unsearched;
 use kernel::records::filter::RecordFilter;
 use minicbor::{Decode, Encode};
 
@@ -50,6 +51,9 @@ pub struct SearchPage {
     /// Whether the node has all sealed records that could be on this page.
     #[n(2)]
     pub is_complete: bool,
+    /// Releases before 0.11.0 do not send it.
+    #[n(3)]
+    pub unsearched: Option<Unsearched>,
 }
 
 pub fn write_search_request(cluster: &str, query: &RecordQuery) -> pb::SearchRequest {

@@ -74,8 +74,7 @@ pub(super) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (R
         set: Vec::new(),
         sets: vec![SetEntry { version: 2, keys: keys.into() }],
         earlier: Vec::new(),
-        sealed: Vec::new(),
-        given_up: Vec::new(),
+        ..ValidatorSet::default()
     };
     let directory = Directory {
         cluster: cluster().to_string(),

@@ -230,8 +230,14 @@ codes! {
         "this node is attached to no super, or none answers",
         "`pingward status` of this node shows why; the same request can be sent again";
     UnknownRecord "unknown_record" 404 "there is no such record",
-        "no record with this digest was ordered, it is not sealed yet, or it is no longer stored",
+        "no record with this digest was ordered, or it is not sealed yet",
         "check the digest; if the record may not be sealed yet, ask a super: other nodes know only sealed records";
+    UnknownRecordHere "unknown_record_here" 404 "this node cannot tell whether the record exists",
+        "the node knows only some of the records, and cannot ask the validators; a super forgets a record when it expires",
+        "ask a validator or a follower, with all 64 digits of the digest";
+    RecordDeleted "record_deleted" 410 "the record is not among those that the cluster keeps",
+        "if it was sealed, all validators have deleted it by their limits, or an admin has accepted its loss",
+        "check the digest, and look for the record in an export; if it may not be sealed yet, ask a super";
     UnknownBatch "unknown_batch" 404 "there is no such batch",
         "the batch does not exist or is sealed", "`pingward validators list` shows the batches that are stuck";
     StaleSet "stale_set" 409 "the set of validators changed",

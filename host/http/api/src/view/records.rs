@@ -248,6 +248,9 @@ pub struct RecordsPage {
     /// Releases before 0.10.0 do not send it.
     #[serde(default)]
     pub complete: Option<bool>,
+    /// Why the page is not complete. Releases before 0.11.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing: Option<super::MissingRecords>,
     /// Value of `after` for the next page; null on the last one.
     pub next: Option<String>,
     /// Value of `before` for the previous page, which has older records; absent on the oldest one.

@@ -9,7 +9,7 @@ use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use net::tasks::infallible;
 use records::feed::SealedFeed;
-use records::retention::RetentionLimits;
+use records::retention::{self, Retention};
 use records::stores::{self, RecordStores};
 use records::submit::Ingress;
 use records::sync::{RecordSync, SyncMode};
@@ -70,7 +70,8 @@ pub(super) fn start_records(
     let stored_for = dialer.known.cluster().filter(|_| folder.is_some_and(stores::has_files));
     let folder = folder.map(Path::to_path_buf);
     let (records_folder, restart) = (folder.clone(), base.options.restart.clone());
-    let (stores_all, retention) = (config.records.keep, RetentionLimits::of(&config.records));
+    let stores_all = config.records.keep;
+    let retention = Retention::new(&config.records, directory_cache.directory());
     let (directory, stale, spawner) = (directory_cache.directory(), directory_cache.stale(), tasks.clone());
     tasks.spawn("storing records", async move {
         let cluster_id = match stored_for {
@@ -91,7 +92,7 @@ pub(super) fn start_records(
         if stores_all {
             let recovering = recovery::keep_open(stores.clone(), records_folder, restart, draining.clone());
             spawner.spawn("the disk of records", infallible(recovering));
-            spawner.spawn("limiting stored records", infallible(retention.run(stores, draining.clone())));
+            spawner.spawn("limiting stored records", infallible(retention::run(stores, draining.clone())));
             spawner.spawn("following records", infallible(record_sync.run(draining.clone())));
         }
         // The channels must stay open as long as the node runs.
@@ -107,14 +108,14 @@ async fn open_records(
     given_disk: Option<Disk>,
     folder: Option<&Path>,
     genesis: Genesis,
-    limits: RetentionLimits,
+    retention: Retention,
     failure: &watch::Sender<Option<String>>,
 ) -> (RecordStores, LogIndex) {
     loop {
         let opened = match (&given_disk, folder) {
             (Some(disk), _) => RecordStores::on_disk(disk, genesis),
             (None, Some(folder)) => {
-                let mut opening = std::pin::pin!(RecordStores::open(folder, genesis, limits));
+                let mut opening = std::pin::pin!(RecordStores::open(folder, genesis, retention.clone()));
                 match timeout(SLOW_OPEN, &mut opening).await {
                     Ok(opened) => opened,
                     Err(_) => {
@@ -126,7 +127,7 @@ async fn open_records(
             (None, None) => RecordStores::on_disk(&Disk::memory(), genesis),
         };
         let error = match opened.and_then(|stores| stores.current().complete_to().map(|at| (stores, at))) {
-            Ok(opened) => return opened,
+            Ok((stores, complete_to)) => return (stores.with_retention(retention), complete_to),
             Err(error) => error,
         };
         // A full disk can have free space again soon.

@@ -23,16 +23,19 @@ fn earlier_file(folder: &Path, genesis: Genesis) -> PathBuf {
     folder.join(format!("records-{genesis}.redb"))
 }
 
-fn earlier_incarnations(folder: &Path) -> Vec<Genesis> {
-    let names = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.file_name());
+fn earlier_incarnations(folder: &Path) -> std::io::Result<Vec<Genesis>> {
     let genesis =
         |name: std::ffi::OsString| parse_genesis(name.to_str()?.strip_prefix("records-")?.strip_suffix(".redb")?);
-    names.filter_map(genesis).collect()
+    let mut all = Vec::new();
+    for entry in std::fs::read_dir(folder)? {
+        all.extend(genesis(entry?.file_name()));
+    }
+    Ok(all)
 }
 
-/// Whether a data folder has a store of any incarnation.
+/// Whether a data folder has a store of any incarnation. If it cannot be listed, opening the stores reports that.
 pub fn has_files(folder: &Path) -> bool {
-    folder.join(RECORDS_FILE).exists() || !earlier_incarnations(folder).is_empty()
+    folder.join(RECORDS_FILE).exists() || earlier_incarnations(folder).is_ok_and(|all| !all.is_empty())
 }
 
 /// Opens or creates the store of an earlier incarnation.
@@ -41,14 +44,15 @@ pub(super) fn earlier(folder: &Path, genesis: Genesis) -> Result<Records, StoreE
 }
 
 /// Opens the stores of all earlier incarnations. The node can work without one, and then counts its records as missing.
-pub(super) fn all_earlier(folder: &Path) -> Vec<Records> {
+pub(super) fn all_earlier(folder: &Path) -> Result<Vec<Records>, StoreError> {
     let open = |genesis| {
         let opened = earlier(folder, genesis);
         opened
             .inspect_err(|error| tracing::error!(%genesis, %error, "cannot open the records of an earlier incarnation"))
             .ok()
     };
-    earlier_incarnations(folder).into_iter().filter_map(open).collect()
+    let all = earlier_incarnations(folder).map_err(|source| StoreError::CannotOpen { path: folder.into(), source })?;
+    Ok(all.into_iter().filter_map(open).collect())
 }
 
 /// Opens or creates the store of the current incarnation. If its file belongs to another one, that file is renamed.
@@ -159,7 +163,7 @@ mod tests {
         current(dir.path(), old).unwrap().set_lost_attempts(&LostAttempts::up_to(7)).unwrap();
         drop(current(dir.path(), Genesis([2; 16])).unwrap());
         truncate(&earlier_file(dir.path(), old));
-        let [fresh] = all_earlier(dir.path()).try_into().unwrap();
+        let [fresh] = all_earlier(dir.path()).unwrap().try_into().unwrap();
         assert_eq!((fresh.genesis(), fresh.lost_attempts().unwrap()), (old, None));
         for damaged in ["redb", "segments"].map(|kind| format!("records-{old}.{kind}.damaged")) {
             assert!(dir.path().join(&damaged).exists(), "{damaged}");
@@ -173,10 +177,10 @@ mod tests {
         assert!(!has_files(dir.path()));
         current(dir.path(), old).unwrap().set_lost_attempts(&LostAttempts::up_to(7)).unwrap();
         assert!(current(dir.path(), new).unwrap().lost_attempts().unwrap().is_none());
-        assert_eq!(earlier_incarnations(dir.path()), [old]);
+        assert_eq!(earlier_incarnations(dir.path()).unwrap(), [old]);
         assert_eq!(earlier(dir.path(), old).unwrap().lost_attempts().unwrap(), lost);
         assert_eq!(current(dir.path(), old).unwrap().lost_attempts().unwrap(), lost);
-        assert_eq!(earlier_incarnations(dir.path()), [new]);
+        assert_eq!(earlier_incarnations(dir.path()).unwrap(), [new]);
         // As after a crash between the two renames.
         std::fs::rename(dir.path().join(RECORDS_FILE), earlier_file(dir.path(), old)).unwrap();
         assert!(has_files(dir.path()));

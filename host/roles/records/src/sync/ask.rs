@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
+use kernel::records::absence::Unsearched;
 use kernel::records::copies::Holdings;
 use kernel::{Digest, NodeId};
 use net::call::CallError;
@@ -16,9 +17,10 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use wire::pb;
 use wire::pb::keeper_client::KeeperClient;
-use wire::records::{self, RecordQuery, RecordWithProof, SearchPage};
+use wire::records::{self, Fetched, RecordQuery, RecordWithProof, SearchPage};
 
 use super::{AcceptError, RecordSync, random_number};
+use crate::search::span_of;
 
 /// Timeout for a call, in addition to the requested wait. Beside two streams, the slowest line needs 9 s for the largest
 /// record.
@@ -138,11 +140,11 @@ impl RecordSync {
             for (index, to) in self.validators_in_turn().await {
                 // Once one validator has waited for the seal, the others need not wait again.
                 match self.fetch_from(&to, digest, if result.is_ok() { Duration::ZERO } else { wait }).await {
-                    Ok(Some(found)) => {
+                    Ok(Fetched::Found(found)) => {
                         self.connections.first.store(index, Ordering::Relaxed);
-                        return Ok(Some(found));
+                        return Ok(Some(*found));
                     }
-                    Ok(None) => result = Ok(None),
+                    Ok(Fetched::Missing(_)) => result = Ok(None),
                     Err(why) => result = result.or(Err(why)),
                 }
             }
@@ -150,18 +152,38 @@ impl RecordSync {
         })
     }
 
-    async fn fetch_from(
+    /// Fetches a sealed record for a client that must learn why it is absent.
+    ///
+    /// # Errors
+    /// For each other validator, what it could not search, or why it gave no answer.
+    pub(crate) async fn fetch_or_explain(
         &self,
-        to: &PeerAddress,
         digest: Digest,
-        wait: Duration,
-    ) -> Result<Option<RecordWithProof>, AskError> {
+    ) -> Result<RecordWithProof, Vec<Result<Unsearched, AskError>>> {
+        let mut answers = Vec::new();
+        for (index, to) in self.validators_in_turn().await {
+            answers.push(match self.fetch_from(&to, digest, Duration::ZERO).await {
+                Ok(Fetched::Found(found)) => {
+                    self.connections.first.store(index, Ordering::Relaxed);
+                    return Ok(*found);
+                }
+                Ok(Fetched::Missing(Some(unsearched))) => Ok(unsearched),
+                Ok(Fetched::Missing(None)) => self.unsearched_on(&to).await,
+                Err(why) => Err(why),
+            });
+        }
+        Err(answers)
+    }
+
+    async fn fetch_from(&self, to: &PeerAddress, digest: Digest, wait: Duration) -> Result<Fetched, AskError> {
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let request = records::write_fetch_request(&self.cluster.to_string(), digest, wait_ms);
         let answer = self.call(to, wait, async |mut client| client.fetch(request).await).await?;
-        let Some(found) = records::read_fetch_answer(answer).map_err(CallError::Malformed)? else { return Ok(None) };
-        let is_wanted = |found: &RecordWithProof| found.record.digest() == digest;
-        Ok(self.verify(to, vec![found], is_wanted).await?.pop())
+        let mut fetched = records::read_fetch_answer(answer).map_err(CallError::Malformed)?;
+        if let Fetched::Found(found) = &mut fetched {
+            self.verify(to, std::slice::from_mut(found.as_mut()), |found| found.record.digest() == digest).await?;
+        }
+        Ok(fetched)
     }
 
     /// Asks validators until one has all records for the page. Returns the pages of those that answered.
@@ -184,17 +206,33 @@ impl RecordSync {
     async fn search_on(&self, to: &PeerAddress, query: &RecordQuery) -> Result<SearchPage, AskError> {
         let request = records::write_search_request(&self.cluster.to_string(), query);
         let answer = self.call(to, Duration::ZERO, async |mut client| client.search(request).await).await?;
-        let page = records::read_search_answer(&answer).map_err(CallError::Malformed)?;
-        Ok(SearchPage { records: self.verify(to, page.records, |found| query.accepts(found)).await?, ..page })
+        let mut page = records::read_search_answer(&answer).map_err(CallError::Malformed)?;
+        self.verify(to, &mut page.records, |found| query.accepts(found)).await?;
+
+        // An earlier release calls a page complete although it lacks records that others have deleted.
+        if page.unsearched.is_none() {
+            let mut unsearched = self.unsearched_on(to).await?;
+            let span = span_of(query, &page);
+            if page.is_complete {
+                // Its own deletions are older than the query's period.
+                unsearched.records = unsearched.records.without(&unsearched.deleted);
+            } else if span.clone().intersection(&unsearched.records).is_empty() {
+                // It is behind, or still indexing.
+                unsearched.records = span.clone();
+            }
+            page.is_complete &= span.intersection(&unsearched.records).is_empty();
+            page.unsearched = Some(unsearched);
+        }
+        Ok(page)
     }
 
     /// Checks that the records are the wanted ones and are sealed, and drops refused bodies.
     async fn verify(
         &self,
         from: &PeerAddress,
-        mut records: Vec<RecordWithProof>,
+        records: &mut [RecordWithProof],
         is_wanted: impl Fn(&RecordWithProof) -> bool,
-    ) -> Result<Vec<RecordWithProof>, AskError> {
+    ) -> Result<(), AskError> {
         let verifying = async {
             // The records of a batch share its certificate.
             for batch in records.chunk_by(|one, next| one.proof.certificate == next.proof.certificate) {
@@ -215,6 +253,6 @@ impl RecordSync {
             return Err(why);
         }
         records.iter_mut().for_each(RecordWithProof::withhold_if_refused);
-        Ok(records)
+        Ok(())
     }
 }

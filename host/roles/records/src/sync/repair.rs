@@ -8,6 +8,7 @@ use config::PeerAddress;
 use futures_util::future::join_all;
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
+use kernel::records::retention::deleted_by_all;
 use net::retry::RetryDelay;
 use store::StoreError;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -38,7 +39,8 @@ impl RecordSync {
         let max_delay = if is_validator { MAX_VALIDATOR_DELAY } else { MAX_FOLLOWER_DELAY };
         let (mut retry, mut reader) = (RetryDelay::new(FIRST_RETRY_DELAY, max_delay), StreamReader::new(self));
         // A validator may have missed batches while it was offline. A follower's stream brings those.
-        let mut attempts_due = u32::from(is_validator);
+        let may_want_back = self.stores.deleted_by_unknown_limits().is_ok_and(|deleted| !deleted.is_empty());
+        let mut attempts_due = if may_want_back { ATTEMPTS_PER_GAP } else { u32::from(is_validator) };
         let (mut earliest, mut latest) = (Instant::now(), Instant::now() + SURVEY_INTERVAL);
         let mut asked = Vec::new();
         self.directory.clone().wait_for(Option::is_some).await.ok();
@@ -53,11 +55,15 @@ impl RecordSync {
             if now >= latest || now >= earliest && (has_gaps || attempts_due > 0) {
                 if self.fill_gaps(&mut reader, &validators).await {
                     retry.reset();
+                } else if has_gaps {
+                    // The records may have been given up since the last directory.
+                    self.stale.notify_one();
                 }
-                attempts_due = attempts_due.saturating_sub(1);
+                if !is_validator || self.is_current() {
+                    attempts_due = attempts_due.saturating_sub(1);
+                }
                 earliest = Instant::now() + retry.after_failure();
                 latest = Instant::now() + SURVEY_INTERVAL;
-                self.state.lock().is_current |= is_validator;
                 // This limits the rate, however often gaps are reported.
                 sleep(FIRST_RETRY_DELAY).await;
             }
@@ -77,7 +83,8 @@ impl RecordSync {
     /// The missing records, without those that a follower's stream is still to bring.
     fn repairable(&self) -> Result<RecordSet, StoreError> {
         let (own, genesis) = (self.stores.holdings()?, self.cluster.genesis);
-        let mut missing = self.missing(&own);
+        let untried = self.stores.deleted_by_unknown_limits()?.intersection(&self.state.lock().offered.stored);
+        let mut missing = self.missing(&own).union(&untried);
         if self.mode == SyncMode::Follower && !self.is_current() {
             let newest = own.stored.within(genesis).ranges().next_back().map_or(0, |(_, range)| *range.end());
             missing.remove(genesis, newest.saturating_add(1)..=u64::MAX);
@@ -89,12 +96,12 @@ impl RecordSync {
     async fn fill_gaps(&self, reader: &mut StreamReader<'_>, validators: &[PeerAddress]) -> bool {
         let mut answers: Vec<_> =
             validators.iter().zip(join_all(validators.iter().map(|to| self.holdings_of(to))).await).collect();
-        let mut offered = Holdings::default();
-        for holdings in answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()) {
-            offered.stored = offered.stored.union(&holdings.stored);
-            offered.deleted = offered.deleted.union(&holdings.deleted);
-        }
-        self.state.lock().offered = offered;
+        self.note_offers(answers.iter().map(|(_, answer)| answer.as_ref().ok()));
+
+        // The directory from before its start does not show a validator what the others have sealed since.
+        let has_answer = answers.iter().any(|(_, answer)| matches!(answer, Ok(_) | Err(AskError::TooOld)));
+        let is_informed = has_answer || validators.is_empty() || matches!(self.directory.has_changed(), Ok(true));
+
         answers.rotate_left(random_number().checked_rem(validators.len()).unwrap_or(0));
         let mut has_copied = false;
         for (to, answer) in answers {
@@ -111,7 +118,30 @@ impl RecordSync {
                 Err(why) => tracing::debug!(validator = %to, why = why.to_string(), "no list of stored records"),
             }
         }
+
+        self.state.lock().is_current |= self.mode == SyncMode::Validator && is_informed;
         has_copied
+    }
+
+    /// Remembers the holdings of the other validators; `None` for one that gave no answer.
+    fn note_offers<'a>(&self, answers: impl Iterator<Item = Option<&'a Holdings>>) {
+        let unknown = Holdings::default();
+        let mut offered = Holdings::default();
+        let mut deleted = Vec::new();
+        for holdings in answers.map(|answer| answer.unwrap_or(&unknown)) {
+            offered.stored = offered.stored.union(&holdings.stored);
+            deleted.push(holdings.deleted.clone());
+        }
+
+        // The limits of the others excuse nothing that this validator should have.
+        if self.mode != SyncMode::Validator {
+            offered.deleted = deleted_by_all(deleted);
+        }
+
+        let given_up = self.listed(|validators| &validators.given_up);
+        let mut state = self.state.lock();
+        state.returned = given_up.intersection(&offered.stored);
+        state.offered = offered;
     }
 
     /// Copies the missing records among those that a validator stores. Returns whether it has copied any.

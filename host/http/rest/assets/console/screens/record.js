@@ -84,7 +84,7 @@ const factsOf = ({ certificate, ...record }) => ({
 export default function Record({ item, status }) {
   const path = `v1/records/${item}`;
   const resource = useResource(path, { gapMs: (record) => (record.certificate ? Infinity : 1_000) });
-  const mayBeExpired = status.role === "super" && resource.error?.code === "unknown_record";
+  const mayBeExpired = status.role === "super" && resource.error?.code?.startsWith("unknown_record");
   const hint = "Supers forget a record when it expires. Check the digest, or look it up on a follower or validator.";
   const error = mayBeExpired ? { message: "This super does not have the record", hint } : resource.error;
   const download = resource.data && html`<${Download} path=${path} name="record.json">Download as JSON<//>`;
