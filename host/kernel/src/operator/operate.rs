@@ -109,6 +109,7 @@ impl State {
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
             Operation::AcceptLoss(lost) => self.accept_loss(lost, decision, fx),
+            Operation::ImportSets(sets) => self.import_sets(sets, decision, fx),
             Operation::RetryBatches => self.retry_batches(decision, fx),
         }?;
         self.end_file_edits(operate);

@@ -187,6 +187,7 @@ impl Operation {
             Self::RetryBatch(_) => (Admin, None, Assumed(Feature::Original), Allowed, Undone, Nobody),
             Self::RetryBatches => (Admin, None, Enforced(Feature::RetryAllBatches), Allowed, Undone, Nobody),
             Self::AcceptLoss(_) => (Admin, None, Enforced(Feature::KeptRecords), Allowed, Kept, Nobody),
+            Self::ImportSets(_) => (Admin, None, Enforced(Feature::ImportedSets), Allowed, Kept, Nobody),
             Self::StoreGroupChange { .. } => (Admin, None, Assumed(Feature::IdempotencyKeys), Allowed, Undone, Nobody),
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
                 (Admin, None, Assumed(Feature::Permits), Allowed, Undone, AdmitsSuper)

@@ -2,7 +2,7 @@
 //! sealed, and which records are gone for good.
 //!
 //! A restore takes these facts from the backup and from the files that survived. The validators know what followed,
-//! so the leader adds that later.
+//! from their own files or from the keys of an import, so the leader adds that later.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -170,6 +170,24 @@ impl State {
         self.validators.add_facts(facts);
         self.store_validators(fx);
         Ok(Reply::Done)
+    }
+
+    /// An admin vouches for sets that no known super has signed. A set can make any record valid, so the change log
+    /// names that admin.
+    pub(crate) fn import_sets(
+        &mut self,
+        sets: &[EarlierSets],
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let Some(facts) = self.new_record_facts(RecordFacts { sets: sets.to_vec(), ..RecordFacts::default() }) else {
+            return Ok(Reply::Changed { count: 0 });
+        };
+        self.add_record_facts(&facts, fx)?;
+
+        let count: u64 = facts.sets.iter().map(|incarnation| incarnation.sets.len() as u64).sum();
+        decision.log_change(ChangeSubject::ImportedSets, String::new(), count.to_string(), fx);
+        Ok(Reply::Changed { count })
     }
 
     /// An admin accepts that no validator has these records.

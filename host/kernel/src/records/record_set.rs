@@ -35,6 +35,10 @@ impl RecordSet {
         self.ranges.iter().map(|((genesis, first), last)| (*genesis, *first..=*last))
     }
 
+    pub fn contains(&self, genesis: Genesis, sequence: u64) -> bool {
+        self.ranges.range((genesis, 0)..=(genesis, sequence)).next_back().is_some_and(|(_, last)| *last >= sequence)
+    }
+
     /// The part that belongs to one incarnation.
     pub fn within(&self, genesis: Genesis) -> Self {
         self.ranges().filter(|(of, _)| *of == genesis).collect()

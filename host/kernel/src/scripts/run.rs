@@ -24,6 +24,7 @@
 //!   `once KEY COMMAND` runs one of these decisions, a claim or a transfer with an idempotency key.
 //! - Supers: `unready POLICY REASON` (the super reports that it cannot run the policy).
 //! - Validators: `validators N` adds and removes one N times, and prints the versions of the set that are known.
+//!   `import-set earlier|current VERSION A..` imports a set of that incarnation, and prints the earlier sets.
 //! - Queries: `show A..`, `queue`, `treasury`, `settings K..`, `trusted`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +34,7 @@ use super::{checked_rounds, print};
 use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
+use crate::records::past::EarlierSets;
 use crate::records::validators::Validator;
 use crate::round::cause;
 use crate::testing::{self, NativePolicy};
@@ -111,6 +113,24 @@ impl ScriptRunner {
         Ok(vec![format!("the sets {oldest} to {} are known", validators.version)])
     }
 
+    fn import_set(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
+        let mut genesis = self.world.state.meta.cluster.genesis;
+        if words.plain(0)? == "earlier" {
+            genesis.0[0] ^= 1;
+        }
+        let sets = vec![(words.number(1)?, words.plain.iter().skip(2).map(|name| node(name)).collect())];
+        let outcome = self.world.operate("", Operation::ImportSets(vec![EarlierSets { genesis, sets }]));
+
+        let mut lines = self.print(&outcome, false);
+        for (version, keys) in self.world.state.validators.earlier.iter().flatten().flat_map(|earlier| &earlier.sets) {
+            lines.push(format!(
+                "earlier set {version}: {}",
+                keys.iter().copied().map(name).collect::<Vec<_>>().join(" ")
+            ));
+        }
+        Ok(lines)
+    }
+
     /// Runs a command and returns its output.
     pub(crate) fn run(&mut self, line: &str) -> Result<Vec<String>, String> {
         if let Some(keyed) = line.strip_prefix("once ") {
@@ -141,6 +161,7 @@ impl ScriptRunner {
                 })
             }
             "validators" => self.change_validators(words.number(0)?),
+            "import-set" => self.import_set(&words),
             "round" => self.rounds(1, &words, false),
             "rounds" => self.rounds(words.number(0)?, &words, true),
             "services" => {

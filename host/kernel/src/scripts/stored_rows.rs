@@ -160,12 +160,12 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                 // A release that stored only texts never wrote these subjects.
                 let is_new = |subject: &crate::ChangeSubject| {
                     use crate::ChangeSubject::{
-                        BatchesRetried, FirstOwner, LabelTable, Labels, List, Page, PayPause, PayoutReturn, RecordLoss,
-                        RequestApproved, RequestOpened, RestoreConfirmed,
+                        BatchesRetried, FirstOwner, ImportedSets, LabelTable, Labels, List, Page, PayPause,
+                        PayoutReturn, RecordLoss, RequestApproved, RequestOpened, RestoreConfirmed,
                     };
                     matches!(subject, List(_) | FirstOwner(_) | Labels(_) | Page(_) | BatchesRetried(_) | RecordLoss)
                         || matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
-                        || matches!(subject, LabelTable { .. } | PayPause)
+                        || matches!(subject, LabelTable { .. } | PayPause | ImportedSets)
                 };
                 let subject = row.typed_subject.as_ref().unwrap();
                 assert!(is_new(subject) || untyped.about() == row.typed_subject, "{row:?}");

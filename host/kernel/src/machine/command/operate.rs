@@ -17,6 +17,7 @@ use crate::operator::names::OperatorRole;
 use crate::operator::page::PageChange;
 use crate::points::payout::{PayoutRequest, PayoutRow};
 use crate::policies::decide::Slot;
+use crate::records::past::EarlierSets;
 use crate::records::record_set::RecordSet;
 use crate::records::validators::Validator;
 use crate::signed::Proof;
@@ -245,6 +246,9 @@ pub enum Operation {
     /// Accepts that no validator has these records.
     #[n(141)]
     AcceptLoss(#[n(0)] RecordSet),
+    /// Adds sets of validators of earlier incarnations, for which the admin vouches. It replaces no known set.
+    #[n(145)]
+    ImportSets(#[n(0)] Vec<EarlierSets>),
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
     /// 1 on.
     #[n(18)]

@@ -159,6 +159,9 @@ pub enum ChangeSubject {
     /// An admin accepted the loss of records. The new value is their number.
     #[n(41)]
     RecordLoss,
+    /// An admin added sets of validators of earlier incarnations. The new value is their number.
+    #[n(145)]
+    ImportedSets,
     /// A super proposed a forged command of this kind.
     #[n(27)]
     Forgery(#[n(0)] String, #[n(1)] NodeId),
@@ -259,6 +262,7 @@ impl fmt::Display for ChangeSubject {
             Self::BatchRetried { batch, attempt } => write!(f, "records of batch {batch}, attempt {attempt}"),
             Self::BatchesRetried(count) => write!(f, "records of all unsealed batches ({count})"),
             Self::RecordLoss => f.write_str("lost records"),
+            Self::ImportedSets => f.write_str("imported sets of validators"),
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),

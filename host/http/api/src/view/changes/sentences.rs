@@ -68,6 +68,7 @@ impl Sentence {
             S::TrustedPresence => cluster("presence", format!("trusted the observations of {to}")),
             S::BatchRetried { .. } => cluster("batch", format!("had the {what} judged by {to} in place of {from}")),
             S::BatchesRetried(_) => cluster("batch", format!("had the {what} judged by {to}")),
+            S::ImportedSets => cluster("records", format!("imported sets of validators from before a restore: {to}")),
             S::RecordLoss => cluster("records", format!("accepted the loss of sealed records: {to}")),
             S::Forgery(..) => cluster("forgery", format!("refused a {what}")),
             S::TimeSet => cluster("time", format!("set the cluster's time {to}")),
