@@ -4,7 +4,7 @@ mod import;
 mod list;
 pub mod record;
 mod resume;
-mod saved;
+pub mod saved;
 pub mod statement;
 pub(crate) mod submission;
 pub mod submit;

@@ -1,5 +1,7 @@
 //! Sealed records stay, spread and are found while validators come and go.
 
+mod imports;
+
 use std::fs;
 use std::path::Path;
 

@@ -1,176 +1,210 @@
 //! `record import`: sends the records of an export to a node, which checks and stores them.
 
-use std::collections::BTreeMap;
-use std::io::BufReader;
-use std::path::PathBuf;
+mod batches;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod upload;
 
-use api::view::{ImportedRecords, RecordView};
+use std::path::{Path, PathBuf};
+
+use api::problem::Code;
+use api::view::{Changed, ImportedRecords, RecordRange, to_json};
+use batches::Batches;
 use clap::Args;
-use config::input;
-use kernel::LogIndex;
+use http::Method;
 use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use rest::watch::RecordPosition;
-use serde::Deserialize;
-use wire::records::{RecordWithProof, write_import};
+use serde_json::{Value, json};
+use tally::{Omission, Tally};
+use upload::Upload;
 
-use super::saved::rebuild;
-use crate::client::{ApiClient, decode, printable};
+use super::saved::file::{SavedFile, SavedRecord};
+use super::saved::keys::read_signed_keys;
+use super::saved::ranges::sequences_text;
+use crate::client::{ApiClient, is_outcome_unknown};
 use crate::failure::Failure;
-use crate::files::{TextStream, read_failure};
 use crate::options::connection::ConnectionOptions;
-use crate::text::pluralize;
+use crate::text::{note, pluralize};
 
-/// Maximum size of a line. The largest record needs about 130 KB with its certificate.
-const LINE_BYTES: u64 = 1 << 20;
-/// Maximum size of a request with more than one batch.
-const REQUEST_BYTES: usize = 2 << 20;
-const HINT: &str = "use the unchanged output of `pingward record watch --after 0 --once --output json`";
+const HINT: &str = "use the output of `pingward record watch --after 0 --once --output json`";
 
 /// Store the records of an export on a validator or follower
 ///
 /// FILE is the output of `pingward record watch --output json` from any node, also from before a restore. The node checks
 /// each certificate, and stores the records that it lacks. The other nodes copy them from a validator, so import them
-/// there. Running the command again is safe.
+/// there. The command continues past damage, lists what it has left out, and then fails. Running it again is safe.
 ///
 /// --config and --api select that validator or follower, not a super. The command needs the rights of its operator.
+///
+/// The supers accept --keys if they know the super that has signed that file. If not, an admin vouches for the file by
+/// running the command without FILE on a super. Wrong keys can make forged records valid.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record watch --after 0 --once --output json --api http://10.0.0.7:8080 > records.jsonl
-  pingward record import records.jsonl --config validator-1/node.toml")]
+  pingward record import records.jsonl --keys keys.json --config validator-1/node.toml
+  pingward record import --keys keys.json --config super-1/node.toml")]
 pub struct Import {
-    /// The export: one record on each line
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    /// The export; `-` reads standard input
+    #[arg(value_name = "FILE", required_unless_present = "keys")]
+    file: Option<PathBuf>,
+    /// The output of `pingward validators keys` that was saved with the export, for validators that a restored backup lacks
+    #[arg(long, value_name = "FILE")]
+    keys: Option<PathBuf>,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
-/// A line of an export.
-#[derive(Deserialize)]
-struct Line {
-    place: String,
-    record: RecordView,
-}
-
 impl Import {
     pub(super) async fn run(self) -> Result<(), Failure> {
+        match &self.file {
+            Some(file) => Box::pin(self.import_records(file)).await,
+            None => self.vouch_for_keys(self.keys.as_ref().expect("clap requires FILE or --keys")).await,
+        }
+    }
+
+    async fn vouch_for_keys(&self, keys: &Path) -> Result<(), Failure> {
+        let envelope = read_signed_keys(keys)?;
+        let answer =
+            match self.connection.operator_api()?.send(Method::POST, "/v1/records/earlier-sets", &envelope).await {
+                // A node without this route takes its name for a digest.
+                Err(failure) if failure.has_code(Code::WrongMethod) => {
+                    let hint = "name the export as FILE, or select a super of this release";
+                    return Err(Failure::new("this node accepts no keys without an export", hint));
+                }
+                answer => answer?,
+            };
+
+        self.connection.output.show(&answer, |sets: &Changed| {
+            let sets = pluralize(&sets.changed, "new set", "new sets");
+            format!("imported {sets} of validators, and no records: import the export on a validator\n")
+        })
+    }
+
+    async fn import_records(&self, path: &Path) -> Result<(), Failure> {
         let api = self.connection.node_operator_api()?;
-        let mut upload = Upload { api: &api, waiting: Vec::new(), bytes: 0, total: ImportedRecords::default() };
-        let read = self.read_into(&mut upload).await;
-        // The batches before a damaged line are as good as any.
-        upload.send().await?;
-        if read.is_ok() || upload.total != ImportedRecords::default() {
-            self.connection.output.show(&api::view::to_json(&upload.total), summary)?;
-        }
-        read
-    }
+        let mut file = SavedFile::open(path, HINT)?;
+        let keys_failure = match &self.keys {
+            Some(keys) => send_keys(&api, keys).await?,
+            None => None,
+        };
 
-    async fn read_into(&self, upload: &mut Upload<'_>) -> Result<(), Failure> {
-        let name = self.file.display().to_string();
-        let unreadable = |error| read_failure(&error, "the export", HINT).at(name.clone());
-        let mut text = BufReader::new(TextStream::open(&self.file, u64::MAX).map_err(unreadable)?);
         let mut batches = Batches::default();
-        for number in 1_u64.. {
-            let line = input::read_line(&mut text, LINE_BYTES).map_err(unreadable)?;
-            if line.is_empty() {
-                break;
-            }
-            if line.trim().is_empty() {
-                continue;
-            }
-            let invalid = |why: String| Failure::new(printable(&why), HINT).at(format!("{name}, line {number}"));
-            if let Some(batch) = batches.add(parse_line(&line).map_err(invalid)?) {
-                upload.add(batch).await?;
-            }
+        let mut upload = Upload::new(&api);
+        let read = read_into(&mut file, &mut batches, &mut upload).await;
+        // The batches before a failed read are as good as any.
+        let ended = upload.send().await.and(read);
+
+        let stop = ended.err().map(|failure| (upload.unconfirmed_line.unwrap_or(file.line()), failure));
+        let outcome = Outcome { file, read: batches.read, tally: upload.tally, keys_failure, stop };
+        let result = outcome.result();
+        if let (Ok(()), Some(failure)) = (&result, &outcome.keys_failure) {
+            note(&format!("note: all records are stored, although --keys was not confirmed: {}", failure.message));
         }
-        batches.finish().map_err(|failure| failure.at(name))
+        if outcome.tally.accepted.is_empty() {
+            return result;
+        }
+
+        // A closed output must not hide that records are left out.
+        let shown = self.connection.output.show(&to_json(&outcome.tally.totals()), summary);
+        result.and(shown)
     }
 }
 
-fn parse_line(text: &str) -> Result<RecordWithProof, String> {
-    let line: Line = serde_json::from_str(text).map_err(|error| format!("this is not a line of an export: {error}"))?;
-    let place: RecordPosition = line.place.parse().map_err(|()| format!("`{}` is not a place", line.place))?;
-    rebuild(&line.record, place.sealed_at).map_err(|why| format!("the record is invalid: {why}"))
+/// Returns why the node has refused the keys. The records of the known sets can still be imported then.
+async fn send_keys(api: &ApiClient, keys: &Path) -> Result<Option<Failure>, Failure> {
+    let envelope = read_signed_keys(keys)?;
+    match api.send(Method::POST, "/v1/records/import/keys", &envelope).await {
+        Ok(_) => Ok(None),
+        Err(failure) if failure.has_code(Code::NotImported) || failure.has_code(Code::UnknownRoute) => {
+            Ok(Some(failure))
+        }
+        Err(failure) => Err(failure),
+    }
 }
 
-/// Joins the records of an export into batches, which are what nodes store.
-#[derive(Default)]
-struct Batches {
-    /// The records of the batch that is being read, by index.
-    open: BTreeMap<u32, RecordWithProof>,
+async fn read_into(file: &mut SavedFile, batches: &mut Batches, upload: &mut Upload<'_>) -> Result<(), Failure> {
+    while let Some(value) = file.next_value()? {
+        if let Err(why) = SavedRecord::parse(value).and_then(|saved| batches.add(&saved, file.line())) {
+            file.reject(Failure::plain(why));
+        }
+        if let Some((line, batch)) = batches.whole.take() {
+            upload.add(line, batch).await?;
+        }
+    }
+    Ok(())
+}
+
+/// How an import has ended.
+struct Outcome {
+    file: SavedFile,
+    /// The records of the intact lines.
     read: RecordSet,
-    joined: RecordSet,
+    tally: Tally,
+    keys_failure: Option<Failure>,
+    /// If the import has not reached the end: the first line that may be missing, and the cause.
+    stop: Option<(u64, Failure)>,
 }
 
-impl Batches {
-    /// Returns the record's batch if that is now whole.
-    fn add(&mut self, record: RecordWithProof) -> Option<SealedBatch> {
-        let (certificate, ordered_ms, log_index) = (record.proof.certificate.clone(), record.ordered_ms, record.at);
-        let signed = &certificate.attestation;
-        self.read.insert(signed.cluster.genesis, record.proof.sequence()..=record.proof.sequence());
-        if self.open.values().next().is_some_and(|first| first.proof.certificate.attestation != *signed) {
-            self.open.clear();
+impl Outcome {
+    /// Fails unless the node stores the whole file, and lists what is left out.
+    fn result(&self) -> Result<(), Failure> {
+        let unanswered = if self.stop.is_some() { Omission::Unconfirmed } else { Omission::IncompleteBatch };
+        let left_out = self.tally.left_out(&self.read, unanswered);
+        let is_beyond_limits = self.tally.totals().beyond_limits > 0;
+        if self.stop.is_none() && left_out.is_empty() && self.file.first_fault().is_none() && !is_beyond_limits {
+            return if self.read.is_empty() { Err(self.file.no_records()) } else { Ok(()) };
         }
-        self.open.insert(record.proof.index, record);
-        if self.open.len() < signed.count as usize {
-            return None;
+
+        let mut failure = match &self.stop {
+            Some((line, cause)) => stopped(*line, cause.clone()),
+            None => Failure::new("the import has left out parts of the file", self.hint(&left_out))
+                .with_code(Code::NotImported)
+                .at(&self.file.name),
+        };
+        for line in self.list(&left_out) {
+            failure.message.push_str(&format!("\n  {line}"));
         }
-        let whole = std::mem::take(&mut self.open).into_values();
-        let (verdicts, records) = whole.map(|sealed| (sealed.proof.verdict, sealed.record)).unzip();
-        // The node finds the previous seal.
-        let batch = SealedBatch { log_index, previous: LogIndex(0), ordered_ms, certificate, verdicts, records };
-        self.joined.insert(batch.genesis(), batch.sequences());
-        Some(batch)
+
+        let rows =
+            left_out.iter().map(|(why, records)| json!({ "reason": why, "records": RecordRange::all_of(records) }));
+        Err(self.file.with_faults(failure).with("left_out", rows.collect::<Value>()))
     }
 
-    fn finish(self) -> Result<(), Failure> {
-        if self.read.is_empty() {
-            return Err(Failure::new("the file has no records", HINT));
+    fn list(&self, left_out: &[(Omission, RecordSet)]) -> Vec<String> {
+        let mut lines = self.file.fault_lines();
+        for (why, records) in left_out {
+            lines.push(format!("sequences {}: {why}", sequences_text(records, &self.read)));
         }
-        let left_out = self.read.without(&self.joined).len();
-        if left_out > 0 {
-            let count = pluralize(&left_out, "record is", "records are");
-            return Err(Failure::new(
-                format!("{count} not imported, because the file lacks others of the same batch"),
-                "export them without --author; if the export has several parts, join them in their order",
-            ));
+        if let Some(failure) = &self.tally.request_failure {
+            lines.push(format!("the first refused request: {}", failure.message));
         }
-        Ok(())
+        if let Some(failure) = &self.keys_failure {
+            lines.push(format!("--keys: {}", failure.message));
+        }
+        lines
+    }
+
+    fn hint(&self, left_out: &[(Omission, RecordSet)]) -> &str {
+        if let Some(Failure { hint: Some(hint), .. }) = &self.keys_failure {
+            return hint;
+        }
+        match left_out.first() {
+            _ if self.read.is_empty() => HINT,
+            _ if self.tally.totals().beyond_limits > 0 => Omission::BeyondLimits.hint(),
+            Some((why, _)) => why.hint(),
+            None => {
+                "all other records are stored; if `pingward validators list` shows records without a copy, import another export"
+            }
+        }
     }
 }
 
-/// Collects batches into requests.
-struct Upload<'a> {
-    api: &'a ApiClient,
-    waiting: Vec<SealedBatch>,
-    bytes: usize,
-    total: ImportedRecords,
-}
-
-impl Upload<'_> {
-    async fn add(&mut self, batch: SealedBatch) -> Result<(), Failure> {
-        let bytes = write_import(std::slice::from_ref(&batch)).len();
-        if self.bytes + bytes > REQUEST_BYTES {
-            self.send().await?;
-        }
-        self.bytes += bytes;
-        self.waiting.push(batch);
-        Ok(())
+fn stopped(line: u64, mut cause: Failure) -> Failure {
+    cause.message = format!("the import has stopped, and may lack everything from line {line} on: {}", cause.message);
+    if is_outcome_unknown(&cause) {
+        cause.hint = Some(format!("check the node, then {}", Omission::Unconfirmed.hint()));
     }
-
-    async fn send(&mut self) -> Result<(), Failure> {
-        let batches = std::mem::take(&mut self.waiting);
-        self.bytes = 0;
-        if !batches.is_empty() {
-            let part: ImportedRecords =
-                decode(&self.api.post_bytes("/v1/records/import", write_import(&batches)).await?)?;
-            self.total.imported += part.imported;
-            self.total.already_stored += part.already_stored;
-            self.total.beyond_limits += part.beyond_limits;
-        }
-        Ok(())
-    }
+    cause.with("stopped_at_line", line)
 }
 
 fn summary(total: &ImportedRecords) -> String {

@@ -1,5 +1,10 @@
 //! Rebuilds records and proofs from the JSON in which people save them.
 
+pub mod entries;
+pub(super) mod file;
+pub(super) mod keys;
+pub(super) mod ranges;
+
 use api::header::Header;
 use api::view::{CertificateView, RecordView, SignatureView, SignedTimeView};
 use base64::Engine as _;
@@ -14,8 +19,8 @@ use wire::records::RecordWithProof;
 /// Rebuilds a record and its proof, and checks that they are consistent. Every field is covered by the digest, the
 /// Merkle path or the signatures, or is compared with a covered field. The exceptions are `ordered_ms` without `times`,
 /// and the author of a refused record without its body. The caller checks the signatures of the validators.
-/// `at` is the log index of the seal, which nothing proves.
-pub(super) fn rebuild(view: &RecordView, at: LogIndex) -> Result<RecordWithProof, String> {
+/// The log index of the seal is left at 0, because nothing proves it.
+pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
     let digest: Digest = parse_exact("digest", &view.digest)?;
     let certificate = view.certificate.as_ref().ok_or("it has no certificate, because it is not sealed")?;
     let proof = parse_proof(certificate, view.ordered_ms)?;
@@ -38,7 +43,7 @@ pub(super) fn rebuild(view: &RecordView, at: LogIndex) -> Result<RecordWithProof
         (None, None, None) if proof.verdict != Verdict::Signed => SealedRecord::Withheld { author, digest },
         _ => return Err("its header or body is missing, so its digest cannot be checked".into()),
     };
-    Ok(RecordWithProof { record, proof, ordered_ms: view.ordered_ms, at })
+    Ok(RecordWithProof { record, proof, ordered_ms: view.ordered_ms, at: LogIndex(0) })
 }
 
 fn check_whole(record: &Record, digest: Digest, header: &str, cluster: &str) -> Result<(), String> {

@@ -1,30 +1,33 @@
 //! Checks users' records, and statements, offline, with public keys only.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use api::directory::Directory;
-use api::view::{RecordView, Submitted};
+use api::view::{RecordView, to_json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use kernel::{LogIndex, NodeId};
+use kernel::records::certificate::Certificate;
 use serde_json::Value;
+use spool::Spool;
+use summary::{ProvenFacts, Summary};
 
+use super::saved::file::{SavedFile, SavedRecord};
+use super::saved::keys::{check_signatures, read_keys};
 use super::saved::rebuild;
+use super::statement::holding_text;
 use super::submit::read_body;
 use crate::failure::Failure;
-use crate::files::read_text;
-use crate::text::{pluralize, time};
+use crate::options::output::Format;
+use crate::text::{pluralize, print};
 
 #[cfg(test)]
 mod protocol_tests;
+mod spool;
 mod statements;
+mod summary;
 #[cfg(test)]
-mod tests;
-
-/// Maximum size of a file, which may contain many records in base64 with their certificates.
-const FILE_BYTES: u64 = 256 << 20;
+pub(super) mod tests;
 
 const FILE_HINT: &str = "use the output of `pingward record get`, `record submit`, `record list`, `record watch` or `statement get` with --output json";
 
@@ -34,6 +37,9 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
 /// json. With --keys, the result is "valid" only if a quorum of the validators signed. It also says by when they had seen
 /// the record. Without --keys, the signers cannot be identified: the result is "consistent, signers unknown", with exit
 /// code 1.
+///
+/// The file may have any size. For several records, the result names their sequence numbers and the gaps between them.
+/// A gap is no failure; a damaged line is.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward validators keys > keys.json
@@ -41,7 +47,7 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
   pingward verify receipt.json --file reading.json --keys keys.json
   pingward statement verify statement.json --keys keys.json")]
 pub struct Verify {
-    /// One or more records or statements, as JSON
+    /// One or more records or statements, as JSON; `-` reads standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The file with the validators' keys: the output of `pingward validators keys`
@@ -56,37 +62,121 @@ pub struct Verify {
 
 impl Verify {
     pub fn run(self) -> Result<(), Failure> {
-        let text = read_text(&self.file, "the file", FILE_BYTES, FILE_HINT)?;
-        if statements::is_statement(&text) {
-            return self.check_statements(&text);
+        if self.file.as_os_str() == "-" && self.body.as_ref() == Some(&self.file) {
+            return Err(Failure::usage("FILE and --file cannot both be standard input", "name a file for one of them"));
         }
-        let mut records = parse_records(&self.file, &text)?;
-        let body = self.body.as_deref().map(read_body).transpose()?.map(|body| STANDARD.encode(body));
-        let keys = self.keys.as_deref().map(read_keys).transpose()?;
-        let mut times = Vec::new();
-        for record in &mut records {
-            add_body(record, body.as_deref())?;
-            times.push(verify_record(record, keys.as_ref())?);
+        let mut file = SavedFile::open(&self.file, FILE_HINT)?;
+        let keys = self.keys.as_deref().map(read_keys).transpose()?.map(|(directory, _)| directory);
+
+        match file.next_value()? {
+            Some(first) if first.get("statement").is_some() => self.check_statements(first, file, keys.as_ref()),
+            Some(first) => self.check_records(first, file, keys.as_ref()),
+            None => Err(faults(&file).unwrap_or_else(|| file.no_records())),
         }
-        keys.ok_or_else(unknown_signers)?;
-        let digests: Vec<&String> = records.iter().map(|record| &record.digest).collect();
-        let seen_by_ms: BTreeMap<_, _> = digests.iter().zip(&times).collect();
-        let answer = serde_json::json!({ "valid": records.len(), "records": digests, "seen_by_ms": seen_by_ms });
-        self.output.print(&answer, |_| records_text(&records, &times))
     }
 
-    fn check_statements(&self, text: &str) -> Result<(), Failure> {
+    fn check_records(&self, first: Value, mut file: SavedFile, keys: Option<&Directory>) -> Result<(), Failure> {
+        let body = self.body.as_deref().map(read_body).transpose()?.map(|body| STANDARD.encode(body));
+        let is_json = self.output.output == Format::Json;
+        let mut verifier = RecordVerifier { keys, body, last: None };
+        let mut summary = keys.map(Summary::new);
+        let mut digests = Spool::new(",\n");
+        let mut times = Spool::new(",\n");
+
+        let mut next = Some(first);
+        while let Some(value) = next {
+            match (verifier.verify_entry(value), &mut summary) {
+                (Ok((saved, facts)), Some(summary)) => {
+                    let RecordView { digest, sequence, .. } = &saved.record;
+                    if is_json {
+                        digests.push(&format!("    \"{digest}\""))?;
+                    }
+                    if is_json && !summary.has(facts.genesis, *sequence) {
+                        times.push(&format!("    \"{digest}\": {}", to_json(&facts.seen_by_ms)))?;
+                    }
+                    summary.add(saved, facts);
+                }
+                (Ok(_), None) => {}
+                (Err(why), _) => file.reject(why),
+            }
+            next = file.next_value()?;
+        }
+
+        if let Some(failure) = faults(&file) {
+            return Err(with_other_records(failure, summary));
+        }
+        let summary = summary.ok_or_else(unknown_signers)?;
+        if is_json { print_json(&summary, digests, times) } else { print(&summary.text()) }
+    }
+
+    fn check_statements(&self, first: Value, mut file: SavedFile, keys: Option<&Directory>) -> Result<(), Failure> {
         if self.body.is_some() {
             return Err(Failure::usage("a statement has no body", "leave out --file"));
         }
-        let keys = self.keys.as_deref().map(read_keys).transpose()?;
-        let all = statements::verify(text, keys.as_ref())?;
+        let is_json = self.output.output == Format::Json;
+        let mut texts = Spool::new(if is_json { ",\n" } else { "\n" });
+        let mut count = 0_u64;
+
+        let mut next = Some(first);
+        while let Some(value) = next {
+            match statements::verify(value, keys) {
+                Ok(view) if is_json => texts.push(&format!("    {}", indented(&to_json(&view), "    ")))?,
+                Ok(view) => texts.push(&holding_text(&view))?,
+                Err(why) => file.reject(why),
+            }
+            count += 1;
+            next = file.next_value()?;
+        }
+
+        if let Some(failure) = faults(&file) {
+            return Err(failure);
+        }
         keys.ok_or_else(unknown_signers)?;
-        let answer = serde_json::json!({ "valid": all.len(), "statements": all });
-        let texts: Vec<String> = all.iter().map(super::statement::holding_text).collect();
-        let count = pluralize(&all.len(), "statement", "statements");
-        self.output.print(&answer, |_| format!("valid: {count}\n{}", texts.join("\n")))
+        if !is_json {
+            print(&format!("valid: {}\n", pluralize(&count, "statement", "statements")))?;
+            return texts.write_to(print);
+        }
+        print("{\n  \"statements\": [\n")?;
+        texts.write_to(print)?;
+        print(&format!("\n  ],\n  \"valid\": {count}\n}}\n"))
     }
+}
+
+/// Prints the object in parts, because two of its fields grow with the file.
+fn print_json(summary: &Summary, digests: Spool, times: Spool) -> Result<(), Failure> {
+    print("{\n")?;
+    for (name, value) in summary.fields() {
+        print(&format!("  \"{name}\": {},\n", indented(&value, "  ")))?;
+    }
+
+    print("  \"records\": [\n")?;
+    digests.write_to(print)?;
+    print("\n  ],\n  \"seen_by_ms\": {\n")?;
+    times.write_to(print)?;
+    print(&format!("\n  }},\n  \"valid\": {}\n}}\n", summary.count))
+}
+
+fn indented(value: &Value, indent: &str) -> String {
+    format!("{value:#}").replace('\n', &format!("\n{indent}"))
+}
+
+/// Lists the bad entries of a file, with the hint for the first one.
+fn faults(file: &SavedFile) -> Option<Failure> {
+    let failure = Failure { message: file.fault_lines().join("\n  "), ..file.first_fault()?.clone() };
+    Some(file.with_faults(failure).at(&file.name))
+}
+
+/// Adds what remains of a damaged file.
+fn with_other_records(mut failure: Failure, summary: Option<Summary>) -> Failure {
+    let Some(summary) = summary.filter(|summary| summary.count > 0) else { return failure };
+    if failure.hint.as_deref() == Some(FILE_HINT) {
+        failure.hint =
+            Some("save the records again; `pingward record import` accepts the intact part of an export".into());
+    }
+
+    let others = pluralize(&summary.count, "other record is", "other records are");
+    failure.message.push_str(&format!("\n  {others} intact\n  {}", summary.range_lines().join("\n  ")));
+    summary.fields().into_iter().fold(failure, |failure, (name, value)| failure.with(name, value))
 }
 
 fn unknown_signers() -> Failure {
@@ -94,33 +184,6 @@ fn unknown_signers() -> Failure {
         "consistent, signers unknown",
         "add --keys FILE, with the output of `pingward validators keys` from a super that you trust",
     )
-}
-
-/// Describes valid records. `times` has the result of [`verify_record`] for each.
-fn records_text(records: &[RecordView], times: &[Option<u64>]) -> String {
-    const NO_TIME: &str = "a release before 0.10.0 has sealed or stored";
-    // The text has whole seconds, and must not claim an earlier time than the signatures prove.
-    let seen = times.iter().flatten().max().map(|ms| time(ms.saturating_add(999)));
-    let [one] = records else {
-        let timed = times.iter().flatten().count();
-        let mut text = format!("valid: {}\n", pluralize(&records.len(), "record", "records"));
-        text.extend(seen.map(|seen| format!("a quorum had seen {timed} of them by {seen}\n")));
-        if timed < records.len() {
-            let untimed = pluralize(&(records.len() - timed), "record proves", "records prove");
-            text.push_str(&format!("{untimed} no time: {NO_TIME} them\n"));
-        }
-        return text;
-    };
-    let signers = one.certificate.as_ref().map(super::record::signers).unwrap_or_default();
-    let mut text = format!("valid: {} by {signers}, sequence {}\n", one.state, one.sequence);
-    text.push_str(&match seen {
-        Some(seen) => format!("a quorum had seen it by {seen}\n"),
-        None => format!("it proves no time: {NO_TIME} it\n"),
-    });
-    if one.body.is_none() {
-        text.push_str("without the body, it proves the refusal of this digest, but not the author\n");
-    }
-    text
 }
 
 /// Completes a receipt with the body of `--file`, or compares that with the body of a record. `body` is in base64.
@@ -148,28 +211,54 @@ fn add_body(record: &mut RecordView, body: Option<&str>) -> Result<(), Failure> 
 }
 
 /// Checks that a quorum of the validators signed a record. Without keys, checks only that the record is consistent.
-/// Returns the time by which a quorum had seen it, if the record proves one.
-fn verify_record(record: &RecordView, keys: Option<&Directory>) -> Result<Option<u64>, Failure> {
-    let digest = crate::client::printable(&record.digest);
-    let proof = rebuild(record, LogIndex(0)).map_err(|why| invalid(&digest, &why))?.proof;
-    let attestation = &proof.certificate.attestation;
-    let (set, quorum) = match keys {
-        Some(directory) if !directory.has_incarnation(&attestation.cluster.to_string()) => {
-            let why = format!("the record belongs to {}, the keys to {}", attestation.cluster, directory.cluster);
-            return Err(invalid(&digest, &why));
+struct RecordVerifier<'a> {
+    keys: Option<&'a Directory>,
+    /// The content of `--file`, in base64.
+    body: Option<String>,
+    /// The last valid certificate, which the other records of its batch repeat.
+    last: Option<(Certificate, ProvenFacts)>,
+}
+
+impl RecordVerifier<'_> {
+    fn verify_entry(&mut self, value: Value) -> Result<(SavedRecord, ProvenFacts), Failure> {
+        let mut saved = SavedRecord::parse(value).map_err(|why| Failure::new(why, FILE_HINT))?;
+        add_body(&mut saved.record, self.body.as_deref())?;
+        let facts = self.verify(&saved.record)?;
+        Ok((saved, facts))
+    }
+
+    fn verify(&mut self, record: &RecordView) -> Result<ProvenFacts, Failure> {
+        let digest = crate::client::printable(&record.digest);
+        let certificate = rebuild(record).map_err(|why| invalid(&digest, &why))?.proof.certificate;
+        if let Some((last, facts)) = &self.last
+            && *last == certificate
+        {
+            return Ok(*facts);
         }
-        Some(directory) => directory
-            .set_in(&attestation.cluster.to_string(), attestation.set_version)
-            .ok_or_else(|| unknown_set(attestation.set_version))?,
-        None => {
-            let signers: BTreeSet<NodeId> = proof.certificate.signers();
-            // Other validators may have signed the times.
-            let timers = proof.certificate.times.iter().flat_map(|times| &times.signers).map(|time| time.validator);
-            (signers.into_iter().chain(timers).collect(), 1)
+
+        let seen_by_ms = self.check_signers(&certificate, &digest)?;
+        let facts = ProvenFacts { genesis: certificate.attestation.cluster.genesis, seen_by_ms };
+        self.last = Some((certificate, facts));
+        Ok(facts)
+    }
+
+    /// Returns [`ProvenFacts::seen_by_ms`].
+    fn check_signers(&self, certificate: &Certificate, digest: &str) -> Result<Option<u64>, Failure> {
+        let Some(keys) = self.keys else {
+            check_signatures(certificate).map_err(|why| invalid(digest, &why.to_string()))?;
+            return Ok(None);
+        };
+
+        let cluster = certificate.attestation.cluster.to_string();
+        if !keys.has_incarnation(&cluster) {
+            return Err(invalid(digest, &format!("the record belongs to {cluster}, the keys to {}", keys.cluster)));
         }
-    };
-    proof.certificate.check(&set, quorum).map_err(|why| invalid(&digest, &why.to_string()))?;
-    Ok(proof.certificate.times.and_then(|times| times.seen_by_ms(quorum)))
+
+        let version = certificate.attestation.set_version;
+        let (set, quorum) = keys.set_in(&cluster, version).ok_or_else(|| unknown_set(version))?;
+        certificate.check(&set, quorum).map_err(|why| invalid(digest, &why.to_string()))?;
+        Ok(certificate.times.as_ref().and_then(|times| times.seen_by_ms(quorum)))
+    }
 }
 
 fn unknown_set(version: u64) -> Failure {
@@ -181,67 +270,4 @@ fn unknown_set(version: u64) -> Failure {
 
 fn invalid(digest: &str, why: &str) -> Failure {
     Failure::new(format!("INVALID {digest}: {why}"), "do not trust this record; get it again from another node")
-}
-
-/// Reads the records of a file: one record or receipt, a list, a page of `record list`, or the lines of `record watch`.
-fn parse_records(file: &Path, text: &str) -> Result<Vec<RecordView>, Failure> {
-    let invalid_record = |error: serde_json::Error| Failure::new(format!("{}: {error}", file.display()), FILE_HINT);
-    let mut records = Vec::new();
-    for value in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
-        collect_records(value.map_err(invalid_record)?, &mut records).map_err(invalid_record)?;
-    }
-    // An empty file must not count as valid.
-    if records.is_empty() {
-        return Err(Failure::new(format!("{}: the file has no records", file.display()), FILE_HINT));
-    }
-    Ok(records)
-}
-
-/// Adds the records in a value: a record, or a list or object that contains records.
-fn collect_records(mut value: Value, records: &mut Vec<RecordView>) -> Result<(), serde_json::Error> {
-    if let Value::Array(list) = value {
-        return list.into_iter().try_for_each(|item| collect_records(item, records));
-    }
-    let inner = ["records", "record"].into_iter().find_map(|name| value.get_mut(name).map(Value::take));
-    match inner {
-        Some(inner) => collect_records(inner, records),
-        None if value.get("expires_ms").is_some() => {
-            receipt_as_record(serde_json::from_value(value)?).map(|record| records.push(record))
-        }
-        None => serde_json::from_value(value).map(|record| records.push(record)),
-    }
-}
-
-fn receipt_as_record(receipt: Submitted) -> Result<RecordView, serde_json::Error> {
-    let Submitted { digest, sequence, state, certificate, author, header, signature, ordered_ms, .. } = receipt;
-    let Some((author, ordered_ms)) = author.zip(ordered_ms) else {
-        let why = if certificate.is_some() { "is from a release before 0.10.0" } else { "is not sealed" };
-        return Err(serde::de::Error::custom(format!("this receipt {why}; get the record by its digest")));
-    };
-    let (state, body, batch, unsealed_reason) = (state.into_owned(), None, None, None);
-    Ok(RecordView {
-        digest,
-        author,
-        sequence,
-        state,
-        batch,
-        unsealed_reason,
-        ordered_ms,
-        header,
-        body,
-        signature,
-        certificate,
-    })
-}
-
-/// Reads a cluster's directory, which may be in a signed envelope or not.
-fn read_keys(file: &Path) -> Result<Directory, Failure> {
-    const HINT: &str = "use the output of `pingward validators keys`";
-    let text = read_text(file, "the file with the keys", FILE_BYTES, HINT)?;
-    if let Ok((directory, _)) = Directory::open(text.as_bytes()) {
-        return Ok(directory);
-    }
-    serde_json::from_str(&text).map_err(|error| {
-        Failure::new(format!("{}: this is not a directory of validators: {error}", file.display()), HINT)
-    })
 }

@@ -26,5 +26,6 @@ pub mod period;
 pub mod pool;
 pub mod problem;
 pub mod request;
+pub mod saved_keys;
 pub mod text;
 pub mod view;

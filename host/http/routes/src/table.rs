@@ -93,6 +93,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Admin: records::validators::accept_loss),
     route!(Read: records::validators::validators),
     route!(Admin: records::validators::add),
+    route!(Admin: records::validators::import_sets),
     route!(Admin: records::validators::remove),
     route!(Public: records::validators::evidence),
     route!(Read: records::summary::record_summary),

@@ -3,6 +3,7 @@
 //! Invariant: all of them pass through [`Limited`], which fails at the first byte over a limit. The limit applies to
 //! what is read, because the size of a pipe or a device is unknown.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::path::Path;
@@ -120,17 +121,30 @@ pub struct TextPieces<R> {
     start: Option<Vec<u8>>,
     /// Number of line ends in the earlier pieces.
     lines: usize,
+    is_lossy: bool,
 }
 
 impl<R: Read> TextPieces<R> {
     pub const fn new(source: Limited<R>) -> Self {
-        Self { source, start: Some(Vec::new()), lines: 0 }
+        Self { source, start: Some(Vec::new()), lines: 0, is_lossy: false }
+    }
+
+    /// Like [`Self::new`], but replaces bytes that are not text, for a reader that continues past damage. Compressed
+    /// data and other formats are still rejected.
+    pub const fn lossy(source: Limited<R>) -> Self {
+        Self { source, start: Some(Vec::new()), lines: 0, is_lossy: true }
+    }
+
+    /// See [`Limited::restart`].
+    pub const fn restart_limit(&mut self) {
+        self.source.restart();
     }
 
     fn read_piece(&mut self, mut bytes: Vec<u8>) -> io::Result<String> {
         let is_last = (self.source.by_ref().take(PIECE_BYTES).read_to_end(&mut bytes)? as u64) < PIECE_BYTES;
         let next_start = (!is_last).then(|| split_last_character(&mut bytes));
-        let text = decode(&bytes).map_err(|mut error| {
+        let decoded = if self.is_lossy { decode_lossy(&bytes) } else { decode(&bytes) };
+        let text = decoded.map_err(|mut error| {
             if let DecodeError::NotUtf8 { line } = &mut error {
                 *line += self.lines;
             }
@@ -149,6 +163,26 @@ impl<R: Read> Iterator for TextPieces<R> {
         let start = self.start.take()?;
         Some(self.read_piece(start))
     }
+}
+
+fn decode_lossy(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
+    match decode(bytes) {
+        Err(DecodeError::NotUtf8 { .. } | DecodeError::BrokenUtf16 | DecodeError::ZeroBytes) => {}
+        decoded => return decoded,
+    }
+
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, half) = rest.as_chunks();
+        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+        Cow::Owned(String::from_utf16_lossy(&units) + &"\u{fffd}".repeat(half.len()))
+    };
+    if let Some(rest) = bytes.strip_prefix(UTF16_LE_MARK) {
+        return Ok(utf16(rest, u16::from_le_bytes));
+    }
+    if let Some(rest) = bytes.strip_prefix(UTF16_BE_MARK) {
+        return Ok(utf16(rest, u16::from_be_bytes));
+    }
+    Ok(String::from_utf8_lossy(bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes)))
 }
 
 /// Removes the last character of a piece if it may be incomplete. Returns it behind the mark of the piece's encoding.

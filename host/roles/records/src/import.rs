@@ -1,27 +1,35 @@
-//! The route that stores sealed batches from an export.
+//! The routes that store sealed batches from an export, and that accept the keys which were saved with it.
 #![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use api::directory::{self, Directory};
+use api::envelope::Envelope;
 use api::problem::{Code, Problem};
-use api::view::ImportedRecords;
+use api::saved_keys::SavedKeys;
+use api::view::{Changed, ImportRefusal, ImportedRecords, RecordRange, RefusedBatch, to_json};
 use axum::Json;
 use axum::extract::{Request, State};
-use kernel::LogIndex;
+use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{LogIndex, NodeId};
 use rest::capacity::blocking;
-use rest::input::body;
+use rest::input::{JsonBody, body};
 use rest::store_failed;
 use store::{Records, SealResult, StoreError};
 use wire::records::{MESSAGE_BYTES, read_import};
 
 use crate::routes::RecordsApp;
-use crate::sync::{AcceptError, RecordSync, SyncMode};
+use crate::sync::{RecordSync, SyncMode};
 
 /// Stores sealed records from an export, after checking their certificates.
 ///
 /// `pingward record import` sends this request for each part of a file. Other nodes then copy the records from a
 /// validator that has imported them. Importing records again changes nothing.
+///
+/// If the node refuses some batches, it still stores the others. The answer is then the problem `not_imported`, whose
+/// field `result` is an ImportedRecords.
 #[utoipa::path(post, path = "/v1/records/import", tag = "records",
     request_body(description = "Whole sealed batches in CBOR, as validators stream them; at most 10 MiB", content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 200, body = ImportedRecords), (status = 403, description = "ask_a_node: supers store no records"),
@@ -29,43 +37,133 @@ use crate::sync::{AcceptError, RecordSync, SyncMode};
 pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> Result<Json<ImportedRecords>, Problem> {
     let body = body(request, MESSAGE_BYTES).await?;
     let batches = read_import(&body).map_err(|error| Problem::new(Code::BadPayload, error.to_string()))?;
-    let no_store = || {
+    let sync = storing_sync(&app)?;
+
+    let knows_all = |directory: &Directory| batches.iter().all(|batch| signers_of(batch, directory).is_ok());
+    let directory = directory_after(&app, &sync, knows_all).await?;
+    let result = blocking(move || store_proven(&sync, &directory, batches)).await?.map_err(store_failed)?;
+
+    // A client that reads only the numbers must not take this for a success.
+    if let Some(RefusedBatch { records, reason }) = result.refused.first() {
+        let detail = format!("the records {} to {} are not imported: {reason}", records.first, records.last);
+        return Err(Problem::new(Code::NotImported, detail).with("result", to_json(&result)));
+    }
+    Ok(Json(result))
+}
+
+/// Makes the cluster learn the sets of validators from the keys that were saved with an export.
+///
+/// The body is a saved answer of `GET /v1/directory`. A validator forwards it to the supers, which accept it only if
+/// a present or earlier super that they know has signed it. `changed` is the number of sets that this node has learned.
+#[utoipa::path(post, path = "/v1/records/import/keys", tag = "records", request_body = Envelope,
+    responses((status = 200, body = Changed), (status = 403, description = "ask_a_node: supers store no records"),
+        (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
+pub async fn import_keys(
+    State(app): State<RecordsApp>,
+    JsonBody(envelope): JsonBody<Envelope, { directory::BYTES }>,
+) -> Result<Json<Changed>, Problem> {
+    let sync = storing_sync(&app)?;
+    let before = directory_after(&app, &sync, |_| true).await?;
+    let keys = SavedKeys::open(&envelope, &before)?;
+
+    sync.imported_keys().send_replace(Some(keys.envelope.clone()));
+    let after = directory_after(&app, &sync, |directory| keys.sets_missing_in(directory) == 0).await?;
+    if keys.sets_missing_in(&after) > 0 {
+        let detail =
+            format!("the supers have not accepted the keys, which the super {} has signed", keys.signer.short());
+        return Err(Problem::new(Code::NotImported, detail).hint(
+            "import on a validator of the set, while the supers have a leader. If the backup does not know that super, \
+             first run `pingward record import --keys FILE` on a super",
+        ));
+    }
+    Ok(Json(Changed { changed: keys.sets_missing_in(&before) as u64 }))
+}
+
+fn storing_sync(app: &RecordsApp) -> Result<RecordSync, Problem> {
+    app.part.readable()?.filter(|sync| sync.mode() != SyncMode::OnRequest).ok_or_else(|| {
         Problem::new(Code::NotReady, "this node stores no records").hint(
             "import them on a validator, or on a follower with records.keep = \"all\" once the cluster has validators",
         )
-    };
-    let sync = app.part.readable()?.filter(|sync| sync.mode() != SyncMode::OnRequest).ok_or_else(no_store)?;
-    check_places(&sync, &batches).await?;
-    let stores = sync.stores().clone();
-    let linked = blocking(move || {
-        let mut batches = batches;
-        batches.sort_by_key(|batch| (batch.genesis(), batch.log_index));
-        for batches in batches.chunk_by_mut(|one, next| one.genesis() == next.genesis()) {
-            link(batches, batches.first().and_then(|batch| stores.get(batch.genesis())).as_deref())?;
-        }
-        Ok(batches)
-    });
-    let batches: Vec<SealedBatch> = linked.await?.map_err(store_failed)?;
-    let counts: Vec<u64> = batches.iter().map(|batch| batch.records.len() as u64).collect();
-    let mut imported = ImportedRecords::default();
-    for (result, count) in sync.accept(batches).await.map_err(not_imported)?.into_iter().zip(counts) {
-        match result {
-            SealResult::New => imported.imported += count,
-            SealResult::Pruned => imported.beyond_limits += count,
-            SealResult::AlreadyStored | SealResult::Conflict => imported.already_stored += count,
-        }
-    }
-    Ok(Json(imported))
+    })
 }
 
-/// Log indexes are not signed. One that the log has not reached would make this node ignore the seals up to it.
-async fn check_places(sync: &RecordSync, batches: &[SealedBatch]) -> Result<(), Problem> {
-    let current = batches.iter().filter(|batch| batch.genesis() == sync.stores().current().genesis());
-    let Some(last) = current.map(|batch| batch.log_index).max() else { return Ok(()) };
-    sync.look_up(|directory| (directory.version >= last.0).then_some(())).await.ok_or_else(|| {
-        Problem::new(Code::NotImported, format!("no super confirms that the log has reached the place {last}"))
-            .hint("check that a super runs, and that the file is an unchanged export")
+/// The node's directory, after a short wait for one that suffices.
+async fn directory_after(
+    app: &RecordsApp,
+    sync: &RecordSync,
+    suffices: impl Fn(&Directory) -> bool,
+) -> Result<Arc<Directory>, Problem> {
+    sync.look_up(|directory| suffices(directory).then_some(())).await;
+    app.part.directory.borrow().clone().ok_or_else(|| {
+        Problem::new(Code::NotReady, "this node has not received the keys of the validators")
+            .hint("check that a super runs, and retry")
     })
+}
+
+/// The set that must have signed a batch, and its smallest quorum. A newer directory may end each of these refusals.
+fn signers_of(batch: &SealedBatch, directory: &Directory) -> Result<(BTreeSet<NodeId>, usize), ImportRefusal> {
+    let signed = &batch.certificate.attestation;
+    let cluster = signed.cluster.to_string();
+    if !directory.has_incarnation(&cluster) {
+        return Err(ImportRefusal::OtherCluster);
+    }
+
+    // Log indexes are not signed. One that the log has not reached would make this node ignore the seals up to it.
+    if cluster == directory.cluster && batch.log_index.0 > directory.version {
+        return Err(ImportRefusal::UnknownPlace);
+    }
+    directory.set_in(&cluster, signed.set_version).ok_or(ImportRefusal::UnknownSet)
+}
+
+fn prove(batch: &SealedBatch, directory: &Directory) -> Result<(), ImportRefusal> {
+    let (set, quorum) = signers_of(batch, directory)?;
+    batch.check(&set, quorum).map_err(|_| ImportRefusal::BadCertificate)
+}
+
+/// Stores each batch that the directory proves.
+fn store_proven(
+    sync: &RecordSync,
+    directory: &Directory,
+    batches: Vec<SealedBatch>,
+) -> Result<ImportedRecords, StoreError> {
+    let mut result = ImportedRecords::default();
+    let mut proven = Vec::new();
+    for batch in batches {
+        match prove(&batch, directory) {
+            Ok(()) => proven.push(batch),
+            Err(reason) => result.refused.push(refusal(&batch, reason)),
+        }
+    }
+    proven.iter_mut().for_each(SealedBatch::withhold_refused);
+    proven.sort_by_key(|batch| (batch.genesis(), batch.log_index));
+
+    let mut new = RecordSet::default();
+    let mut accepted = RecordSet::default();
+    for batches in proven.chunk_by_mut(|one, next| one.genesis() == next.genesis()) {
+        link(batches, batches.first().and_then(|batch| sync.stores().get(batch.genesis())).as_deref())?;
+        for (batch, sealed) in batches.iter().zip(sync.store(batches)?) {
+            match sealed {
+                SealResult::New => new.insert(batch.genesis(), batch.sequences()),
+                SealResult::AlreadyStored | SealResult::Pruned => accepted.insert(batch.genesis(), batch.sequences()),
+                SealResult::Conflict => result.refused.push(refusal(batch, ImportRefusal::Conflict)),
+            }
+        }
+    }
+
+    // A follower would otherwise delete records a moment after it has reported them as stored.
+    sync.stores().retention().apply(sync.stores())?;
+    let holdings = sync.stores().holdings()?;
+    let beyond_limits = accepted.clone().union(&new).without(&holdings.stored);
+    result.already_stored = accepted.without(&new).without(&beyond_limits).len();
+    result.imported = new.without(&beyond_limits).len();
+    result.beyond_limits = beyond_limits.len();
+    result.deleted = RecordRange::all_of(&holdings.deleted.without(&holdings.stored).union(&beyond_limits));
+    Ok(result)
+}
+
+fn refusal(batch: &SealedBatch, reason: ImportRefusal) -> RefusedBatch {
+    let (first, last) = batch.sequences().into_inner();
+    RefusedBatch { records: RecordRange { genesis: batch.genesis().to_string(), first, last }, reason }
 }
 
 /// Sets the previous seals, which an export does not have. The batches are of one incarnation, in the order of their
@@ -82,19 +180,6 @@ fn link(batches: &mut [SealedBatch], store: Option<&Records>) -> Result<(), Stor
         last = batch.log_index;
     }
     Ok(())
-}
-
-fn not_imported(error: AcceptError) -> Problem {
-    let problem = Problem::new(Code::NotImported, error.to_string());
-    match error {
-        AcceptError::Store(error) => store_failed(error),
-        AcceptError::Panicked => Problem::of(Code::Internal),
-        AcceptError::OtherCluster(_) => problem.hint("import the file into the cluster that sealed its records"),
-        AcceptError::UnknownSet { .. } => problem.hint(
-            "the restored backup is older than these records: add a validator that has signed them, or restore a newer backup",
-        ),
-        AcceptError::Proof { .. } | AcceptError::Conflict { .. } => problem,
-    }
 }
 
 #[cfg(test)]

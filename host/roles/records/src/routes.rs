@@ -28,7 +28,8 @@ use crate::reader::find_stored;
 use crate::record_keys::{OrderedRecord, order_or_find, submit_once};
 use crate::{RecordsPart, import};
 
-pub const ROUTES: &[Route<RecordsApp>] = &[route!(Public: submit), route!(Admin: import::import_records)];
+pub const ROUTES: &[Route<RecordsApp>] =
+    &[route!(Public: submit), route!(Admin: import::import_records), route!(Admin: import::import_keys)];
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key` or `expires_ms`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;

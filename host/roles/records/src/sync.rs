@@ -71,6 +71,7 @@ pub struct RecordSync {
     /// Notified when a sealed batch is known to be missing.
     gap: Arc<Notify>,
     connections: ask::Connections,
+    imported_keys: watch::Sender<Option<Vec<u8>>>,
 }
 
 #[derive(Default)]
@@ -117,11 +118,17 @@ impl RecordSync {
         feed: SealedFeed,
     ) -> Self {
         let (state, gap, connections) = (Arc::default(), Arc::default(), ask::Connections::default());
-        Self { dialer, directory, stale, stores, feed, cluster, mode, state, gap, connections }
+        let imported_keys = watch::Sender::new(None);
+        Self { dialer, directory, stale, stores, feed, cluster, mode, state, gap, connections, imported_keys }
     }
 
     pub const fn stores(&self) -> &RecordStores {
         &self.stores
+    }
+
+    /// The signed directory that came with the latest import. A validator forwards it to the supers.
+    pub const fn imported_keys(&self) -> &watch::Sender<Option<Vec<u8>>> {
+        &self.imported_keys
     }
 
     pub const fn mode(&self) -> SyncMode {
@@ -267,13 +274,16 @@ impl RecordSync {
             for batches in batches.chunk_by(|one, next| one.genesis() == next.genesis()) {
                 results.extend(sync.store(batches)?);
             }
-            Ok(results)
+            match batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict) {
+                Some((batch, _)) => Err(AcceptError::Conflict { batch: batch.number() }),
+                None => Ok(results),
+            }
         });
         stored.await.map_err(|_| AcceptError::Panicked)?
     }
 
     /// Stores checked batches of one incarnation in one durable write.
-    fn store(&self, batches: &[SealedBatch]) -> Result<Vec<SealResult>, AcceptError> {
+    pub(crate) fn store(&self, batches: &[SealedBatch]) -> Result<Vec<SealResult>, StoreError> {
         let Some(genesis) = batches.first().map(SealedBatch::genesis) else { return Ok(Vec::new()) };
         let store = self.stores.get_or_create(genesis)?;
 
@@ -290,10 +300,7 @@ impl RecordSync {
             let new = batches.iter().zip(&results).filter(|(_, result)| **result == SealResult::New);
             self.feed.publish(new.map(|(batch, _)| batch.clone()), store.complete_to()?);
         }
-        match batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict) {
-            Some((batch, _)) => Err(AcceptError::Conflict { batch: batch.number() }),
-            None => Ok(results),
-        }
+        Ok(results)
     }
 }
 

@@ -7,7 +7,7 @@ use kernel::ClusterId;
 use kernel::records::copies::Holdings;
 use net::directory_cache::earlier_directories;
 use records::stores::RecordStores;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use wire::pb;
 use wire::records::{FromValidator, write_validator_message};
@@ -24,6 +24,8 @@ pub(crate) struct Reports {
     /// The data folder; `None` if the validator stores nothing there.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) cluster: ClusterId,
+    /// The signed directory that came with the latest import.
+    pub(crate) imported_keys: watch::Receiver<Option<Vec<u8>>>,
 }
 
 impl Reports {
@@ -34,7 +36,9 @@ impl Reports {
         for envelope in read.await.ok().flatten().unwrap_or_default() {
             self.send(&FromValidator::EarlierDirectory(envelope)).await;
         }
+        self.imported_keys.mark_changed();
         while !self.out.is_closed() {
+            self.send_imported_keys().await;
             sleep(REPORT_INTERVAL).await;
             // A store that cannot be read is no copy.
             let holdings = self.stores.holdings().unwrap_or_default();
@@ -44,6 +48,16 @@ impl Reports {
                 self.send(&FromValidator::Holdings(holdings.clone())).await;
                 self.reported = holdings;
             }
+        }
+    }
+
+    async fn send_imported_keys(&mut self) {
+        if !matches!(self.imported_keys.has_changed(), Ok(true)) {
+            return;
+        }
+        let envelope = self.imported_keys.borrow_and_update().clone();
+        if let Some(envelope) = envelope {
+            self.send(&FromValidator::EarlierDirectory(envelope)).await;
         }
     }
 

@@ -240,7 +240,9 @@ impl SuperStreams {
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
         let (folder, cluster) = (self.folder.clone(), self.cluster.clone());
-        let reports = Reports { out: out.clone(), stores: stores.clone(), reported: holdings, folder, cluster };
+        let imported_keys = self.sync.imported_keys().subscribe();
+        let reports =
+            Reports { out: out.clone(), stores: stores.clone(), reported: holdings, folder, cluster, imported_keys };
         let _reporting = AbortOnDropHandle::new(tokio::spawn(reports.run()));
         let (mut is_accepted, mut heartbeat_sent) = (false, false);
         // Whether this super is the leader, and the validators whose equivocation was reported to it.

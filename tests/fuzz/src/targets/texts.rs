@@ -113,3 +113,17 @@ fn fuzz_json_of_policies() {
 fn fuzz_secrets_of_checks() {
     texts(["a+b/c=\r\n", " user:\"pass\\word\" "], |text| kernel::checks::secret::Secret::parse(text).is_ok());
 }
+
+#[test]
+fn fuzz_saved_records() {
+    let line = r#"{"place":"7-0","record":{"header":"{\"ü\":1}","certificate":{"path":[]}}}"#;
+    let page = format!(r#"[{{"complete":true,"records":[{line},{line}],"next":null}}]"#);
+    crate::check([format!("{line}\n{line}\n"), page], |bytes| {
+        let mut entries = commands::records::saved::entries::Entries::new(bytes, u64::MAX);
+        let mut is_intact = true;
+        while let Some(entry) = entries.next_entry().transpose() {
+            is_intact &= entry.is_ok_and(|entry| entry.value.is_ok());
+        }
+        is_intact
+    });
+}

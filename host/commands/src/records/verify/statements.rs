@@ -10,21 +10,12 @@ use crate::client::printable;
 use crate::failure::Failure;
 use crate::records::saved::{parse_exact, parse_signatures};
 
-/// Whether a file begins with a statement, and not with a record.
-pub(super) fn is_statement(text: &str) -> bool {
-    let first = serde_json::Deserializer::from_str(text).into_iter::<Value>().next();
-    first.is_some_and(|first| first.is_ok_and(|first| first.get("statement").is_some()))
-}
-
-/// Checks one or more statements, and returns their verified fields. Without keys, checks only that they are consistent.
-pub(super) fn verify(text: &str, keys: Option<&Directory>) -> Result<Vec<HoldingView>, Failure> {
-    let views = serde_json::Deserializer::from_str(text).into_iter::<HoldingView>();
-    let verified = views.map(|view| {
-        let hint = "use the output of `pingward statement get NODE --output json`";
-        let view = view.map_err(|error| Failure::new(format!("the statement cannot be read: {error}"), hint))?;
-        verify_one(&view, keys).map(|()| view)
-    });
-    verified.collect()
+/// Checks a statement, and returns its verified fields. Without keys, checks only that it is consistent.
+pub(super) fn verify(value: Value, keys: Option<&Directory>) -> Result<HoldingView, Failure> {
+    let hint = "use the output of `pingward statement get NODE --output json`";
+    let view = serde_json::from_value(value)
+        .map_err(|error| Failure::new(format!("the statement cannot be read: {error}"), hint))?;
+    verify_one(&view, keys).map(|()| view)
 }
 
 fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<(), Failure> {
@@ -110,7 +101,7 @@ mod tests {
             [(&[1, 2][..], "3 are needed"), (&[1, 2, 2], "signed twice"), (&[1, 2, 9], "not in the set")]
         {
             let (text, keys) = signed_by(signers);
-            let message = verify(&text, Some(&keys)).unwrap_err().message;
+            let message = verify(text.parse().unwrap(), Some(&keys)).unwrap_err().message;
             assert!(message.contains(why), "{message}");
         }
     }
@@ -118,13 +109,15 @@ mod tests {
     #[test]
     fn no_changed_byte_gives_other_verified_values() {
         let (text, keys) = signed_by(&[1, 2, 4]);
-        let verified = to_json(&verify(&text, Some(&keys)).unwrap());
-        assert!(is_statement(&text) && verified[0]["wallet"] == 70);
+        let verified = to_json(&verify(text.parse().unwrap(), Some(&keys)).unwrap());
+        assert_eq!(verified["wallet"], 70);
         for at in 0..text.len() {
             let mut changed = text.clone().into_bytes();
             changed[at] ^= 1;
             // A field that is null may be missing, so a change of its name has no effect.
-            if let Ok(values) = verify(&String::from_utf8(changed).unwrap(), Some(&keys)) {
+            if let Ok(value) = serde_json::from_slice(&changed)
+                && let Ok(values) = verify(value, Some(&keys))
+            {
                 assert_eq!(to_json(&values), verified, "byte {at}");
             }
         }

@@ -1,21 +1,45 @@
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use api::directory::{EarlierEntry, SetEntry, ValidatorSet};
 use api::header::Header;
 use kernel::base::envelope::{ATTESTATION_TYPE, RECORD_TYPE, TIME_TYPE};
-use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
+use kernel::records::certificate::{Attestation, Verdict, leaves};
 use kernel::records::record::Record;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::times::{SignedTime, SignedTimes};
 use kernel::records::tree;
-use kernel::{ClusterId, Digest, Genesis};
+use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId};
 use net::keys::NodeKey;
 use wire::records::record_with_proof;
 
 use super::*;
+use crate::text::time;
 
 const ORDERED_MS: u64 = 1_800_000_000_000;
 
 fn read_records(file: &Path) -> Result<Vec<RecordView>, Failure> {
-    parse_records(file, &read_text(file, "the file", FILE_BYTES, FILE_HINT)?)
+    let mut file = SavedFile::open(file, FILE_HINT)?;
+    let mut records = Vec::new();
+    while let Some(value) = file.next_value()? {
+        records.push(SavedRecord::parse(value).map_err(Failure::plain)?.record);
+    }
+    Ok(records)
+}
+
+fn verify_record(record: &RecordView, keys: Option<&Directory>) -> Result<Option<u64>, Failure> {
+    RecordVerifier { keys, body: None, last: None }.verify(record).map(|facts| facts.seen_by_ms)
+}
+
+fn records_text(records: &[RecordView], times: &[Option<u64>]) -> String {
+    let mut summary = Summary::default();
+    for (record, &seen_by_ms) in records.iter().zip(times) {
+        summary.add(
+            SavedRecord { record: record.clone(), place: None },
+            ProvenFacts { genesis: cluster().genesis, seen_by_ms },
+        );
+    }
+    summary.text()
 }
 
 fn key(number: u8) -> NodeKey {
@@ -31,7 +55,7 @@ fn sample(verdict: Verdict) -> (RecordView, Directory) {
     sample_at(verdict, 1, 11)
 }
 
-pub(super) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (RecordView, Directory) {
+pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence: u64) -> (RecordView, Directory) {
     let author = key(9);
     let signed_record = |body: &str| {
         let header = Header { cluster: cluster().to_string(), nonce: body.into(), expires_ms: 5 };
@@ -118,7 +142,7 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("record.json");
     std::fs::write(&file, serde_json::to_vec(&record).unwrap()).unwrap();
-    let output = crate::options::output::OutputOptions { output: crate::options::output::Format::Table };
+    let output = crate::options::output::OutputOptions { output: Format::Table };
     let failure = Verify { file: file.clone(), keys: None, body: None, output }.run().unwrap_err();
     assert_eq!((failure.message.as_str(), failure.is_usage_error), ("consistent, signers unknown", false));
     // A page of `record list`, and the lines of `record watch`.
@@ -144,11 +168,29 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
         .flat_map(u16::to_le_bytes)
         .collect();
     std::fs::write(&file, utf16).unwrap();
-    assert_eq!(read_keys(&file).unwrap(), keys);
-    std::fs::write(&file, "").unwrap();
-    assert!(read_records(&file).unwrap_err().message.ends_with("the file has no records"));
-    std::fs::write(&file, r#"{"records": []}"#).unwrap();
-    assert!(read_records(&file).unwrap_err().message.ends_with("the file has no records"));
+    assert_eq!(read_keys(&file).unwrap().0, keys);
+    for empty in ["", r#"{"records": []}"#] {
+        std::fs::write(&file, empty).unwrap();
+        let failure = Verify { file: file.clone(), keys: None, body: None, output }.run().unwrap_err();
+        assert!(failure.message.ends_with("the file has no records"));
+    }
+}
+
+#[test]
+fn the_range_and_the_gaps_of_each_incarnation_are_named() {
+    let (record, _) = sample(Verdict::Signed);
+    let add = |summary: &mut Summary, genesis, sequence| {
+        let saved = SavedRecord { record: RecordView { sequence, ..record.clone() }, place: None };
+        summary.add(saved, ProvenFacts { genesis: Genesis([genesis; 16]), seen_by_ms: None });
+    };
+    let mut summary = Summary::default();
+    [2, 9, 3, 5, 3].into_iter().for_each(|sequence| add(&mut summary, 1, sequence));
+    assert_eq!(summary.range_lines(), ["sequences: 2 to 9", "gaps: 4, 6 to 8 (4 records)", "repeated: 1 record"]);
+
+    (0..=20_000).for_each(|number| add(&mut summary, 2, 2 * number + 1));
+    let lines = summary.range_lines();
+    assert_eq!(lines[0], "sequences: 2 to 9 of incarnation 01010101; 1 to 40001 of incarnation 02020202");
+    assert!(lines[1].starts_with("gaps: not listed"), "{lines:?}");
 }
 
 #[test]
@@ -188,9 +230,8 @@ fn a_receipt_is_valid_only_with_its_file() {
     receipt.as_object_mut().unwrap().remove("body");
     (receipt["batch"], receipt["expires_ms"]) = (4.into(), Value::Null);
     let check = |json: &Value, body: Option<&[u8]>| {
-        let mut record = parse_records(Path::new("receipt.json"), &json.to_string())?.remove(0);
-        add_body(&mut record, body.map(|body| STANDARD.encode(body)).as_deref())?;
-        verify_record(&record, Some(&keys))
+        let body = body.map(|body| STANDARD.encode(body));
+        RecordVerifier { keys: Some(&keys), body, last: None }.verify_entry(json.clone()).map(|(_, facts)| facts)
     };
     for json in [&receipt, &serde_json::json!(record)] {
         check(json, Some(b"hello")).unwrap();

@@ -131,15 +131,55 @@ impl RecordRange {
     }
 }
 
-/// The result of an import, in numbers of records.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+/// The result of an import.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ImportedRecords {
-    /// The node has verified and stored them.
+    /// Number of records that the node has verified and stored.
     pub imported: u64,
-    /// The node had them already.
+    /// Number of records that the node had already.
     pub already_stored: u64,
-    /// They are not stored, because the node has deleted newer ones by `records.keep_bytes` or `records.keep_days`.
+    /// Number of records that are not stored because of `records.keep_bytes` or `records.keep_days`.
     pub beyond_limits: u64,
+    /// All records that those limits exclude after this request. They can include records of earlier requests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<RecordRange>,
+    /// The batches that the node has refused; only in the `result` of the problem `not_imported`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<RefusedBatch>,
+}
+
+/// A batch of an import that the node has refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RefusedBatch {
+    /// The records of the batch.
+    pub records: RecordRange,
+    /// Why the batch is not stored.
+    pub reason: ImportRefusal,
+}
+
+/// Why a node refuses a batch of an import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum ImportRefusal {
+    /// The node does not know the incarnation that sealed the batch.
+    #[error("the node does not know the cluster or incarnation that sealed them")]
+    OtherCluster,
+    /// The node does not know the version of the set that the certificate names.
+    #[error("the node does not know the set of validators that signed them")]
+    UnknownSet,
+    /// No quorum of that set has signed these records.
+    #[error("their certificate is not signed by a quorum of the validators")]
+    BadCertificate,
+    /// The log has not reached the place of the batch, or no super answers.
+    #[error("no super confirms that the log has reached their place")]
+    UnknownPlace,
+    /// The node stores the batch at another place, or another batch at its place.
+    #[error("their place contradicts the records that the node stores")]
+    Conflict,
+    /// A reason of another release.
+    #[error("the node has refused the request that contained them")]
+    #[serde(other)]
+    Other,
 }
 
 /// A validator's signature of a batch or a statement.

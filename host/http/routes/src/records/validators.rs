@@ -1,8 +1,10 @@
 //! The set of validators, the directory, and evidence against a validator.
 
-use api::envelope::from_base64;
+use api::directory::{self, Directory};
+use api::envelope::{Envelope, from_base64};
 use api::problem::{Code, Problem};
 use api::request::{AddValidator, Reason, RetryBody};
+use api::saved_keys::SavedKeys;
 use api::view::{Changed, CopiesView, RecordRange, UnsealedView, ValidatorView, ValidatorsView};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -98,6 +100,24 @@ pub async fn add(
     let address = config::PeerAddress { key: None, ..address }.to_string();
     let validator = Validator { node, name: body.name, address, has_connected: false };
     apply_change(&app, by, body.reason, Operation::AddValidator(validator)).await
+}
+
+/// Adds the sets of validators from keys that were saved before a restore.
+///
+/// The body is a saved answer of `GET /v1/directory`. The admin vouches for it, so its signer may be unknown: a wrong
+/// file can make forged records valid. Known sets stay as they are. `changed` is the number of new sets.
+#[utoipa::path(post, path = "/v1/records/earlier-sets", tag = "records", request_body = Envelope,
+    responses((status = 200, body = Changed), (status = 409, description = "not_imported, full")))]
+pub async fn import_sets(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    Body(envelope): Body<Envelope, { directory::BYTES }>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    let freshness = app.await_linearizable().await?;
+    let current = app.read(freshness, |state| Directory::of(state, state.meta.stamp_ms)).await?.body;
+    let keys = SavedKeys::open(&envelope, &current)?;
+
+    apply_change(&app, by, String::new(), Operation::ImportSets(keys.directory.record_facts().sets)).await
 }
 
 /// Parameters of a validator's removal.

@@ -54,12 +54,16 @@ impl Hub {
             tracing::warn!(
                 validator = %node, cluster = directory.cluster, %signer,
                 "a validator knows sets from before a restore, but the super that signed them is unknown here; their \
-                 records cannot be verified or copied until that super is added again"
+                 records cannot be verified or copied until an admin runs `pingward record import --keys FILE` on a super"
             );
         }
         let mut storage = self.inner.storage.lock();
-        if let Some(storage) = storage.get_mut(&node).filter(|storage| storage.directories.len() < ANCESTORS) {
-            storage.directories.push((signer, facts));
+        if let Some(ValidatorStorage { directories, .. }) = storage.get_mut(&node) {
+            // Imports send further directories on the same stream.
+            if directories.len() >= ANCESTORS {
+                directories.remove(0);
+            }
+            directories.push((signer, facts));
         }
     }
 

@@ -1,0 +1,49 @@
+//! The keys that were saved with an export of records: a signed directory, usually from before a restore.
+
+use kernel::NodeId;
+
+use crate::directory::{Directory, SetEntry};
+use crate::envelope::Envelope;
+use crate::problem::{Code, Problem};
+use crate::view::to_json;
+
+const HINT: &str = "use the unchanged output of `pingward validators keys` from this cluster";
+
+/// A directory of this cluster with a valid signature. The supers decide whether they trust its signer.
+#[derive(Clone, Debug)]
+pub struct SavedKeys {
+    /// The signed content.
+    pub directory: Directory,
+    /// The key that has signed it.
+    pub signer: NodeId,
+    /// The envelope in JSON.
+    pub envelope: Vec<u8>,
+}
+
+impl SavedKeys {
+    /// Opens an envelope for the cluster whose directory is `current`. Sets cannot be removed again, so this refuses the
+    /// keys of another cluster with the same id, and those of a rehearsed restore of the current incarnation.
+    pub fn open(envelope: &Envelope, current: &Directory) -> Result<Self, Problem> {
+        let envelope = to_json(envelope).to_string().into_bytes();
+        let (directory, signer) =
+            Directory::open(&envelope).map_err(|error| Problem::new(Code::BadPayload, error.to_string()).hint(HINT))?;
+
+        let is_related = directory.ancestors.iter().chain([&directory.cluster]).any(|it| current.has_incarnation(it));
+        if !is_related || directory.is_restored_from(&current.cluster) {
+            let detail =
+                format!("the keys belong to {}, which is no earlier incarnation of this cluster", directory.cluster);
+            return Err(Problem::new(Code::NotImported, detail).hint(HINT));
+        }
+        Ok(Self { directory, signer, envelope })
+    }
+
+    /// The number of its sets that another directory lacks.
+    pub fn sets_missing_in(&self, other: &Directory) -> usize {
+        let missing = |cluster: &str, sets: &[SetEntry]| {
+            sets.iter().filter(|set| other.set_in(cluster, set.version).is_none()).count()
+        };
+        let validators = &self.directory.validators;
+        let earlier: usize = validators.earlier.iter().map(|entry| missing(&entry.cluster, &entry.sets)).sum();
+        earlier + missing(&self.directory.cluster, &validators.sets)
+    }
+}
