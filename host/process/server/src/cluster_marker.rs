@@ -1,8 +1,9 @@
 //! Keeps a super that has lost its data from creating a second cluster.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use kernel::ClusterId;
 use net::files;
 
@@ -27,12 +28,20 @@ impl ClusterMarker {
 
     /// Fails if the key already belongs to a cluster, because this super must then not create another one.
     pub fn check_unused(&self, data_dir: &Path) -> anyhow::Result<()> {
-        let Ok(cluster) = std::fs::read_to_string(&self.file) else { return Ok(()) };
+        let cluster = match std::fs::read_to_string(&self.file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            read => read.with_context(|| {
+                let file = self.file.display();
+                format!("cannot read {file}, which names this super's cluster; remove it only to create a new cluster")
+            })?,
+        };
+
         let (cluster, file, data_dir) = (cluster.trim(), self.file.display(), data_dir.display());
         bail!(
             "this super belongs to the cluster {cluster}, and {data_dir} contains no state: is its disk mounted? If \
-             the state is lost, restore a backup (`pingward cluster restore`), or name the other supers in \
-             cluster.supers and add this one again. To create a new cluster instead, remove {file}"
+             the state is lost, replace this super: name the other supers in cluster.supers, start it, and add it \
+             again with the commands that it logs. Only if it was the only super, or if most supers are lost, restore \
+             a backup (`pingward cluster restore`). To create a new cluster instead, remove {file}"
         )
     }
 
@@ -62,6 +71,9 @@ mod tests {
         let refusal = marker.check_unused(folder.path()).unwrap_err().to_string();
         let file = folder.path().join("node.key.cluster");
         assert!(refusal.contains("lab#02") && refusal.contains(&file.display().to_string()), "{refusal}");
+        assert!(refusal.find("replace this super").unwrap() < refusal.find("restore").unwrap(), "{refusal}");
+        std::fs::write(&file, [0xff]).unwrap();
+        marker.check_unused(folder.path()).unwrap_err();
         std::fs::remove_file(file).unwrap();
         marker.check_unused(folder.path()).unwrap();
     }
