@@ -185,6 +185,11 @@ fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>,
             Code::WrongCluster,
             format!("the record is signed for `{named}`, but this cluster is `{cluster}`"),
         )
+        .hint(format!(
+            "if you submitted it before a restore, it may be sealed: see GET /v1/records/{}. Only if it is unknown \
+             there, sign the payload for `{cluster}`",
+            record.digest()
+        ))
         .with("cluster", cluster.to_string()),
         why @ (header::BadRecord::NoHeader | header::BadRecord::BadHeader(_) | header::BadRecord::BodyTooLong(_)) => {
             Problem::new(Code::BadPayload, why.to_string())
