@@ -67,21 +67,21 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     wrong[middle] ^= 1;
     for wrong in [wrong.as_slice(), &bytes[..bytes.len() - 1]] {
         std::fs::write(dir.path().join("wrong"), wrong).unwrap();
-        let failure = restore(&config, from(&dir.path().join("wrong")), 1).unwrap_err();
+        let failure = restore(&config, from(&dir.path().join("wrong")), 1).await.unwrap_err();
         assert!(failure.to_string().starts_with("this is not a complete backup"), "{failure}");
     }
     let other = Config { cluster_id: "field".into(), ..config.clone() };
-    assert!(restore(&other, from(&file), 1).unwrap_err().hint().unwrap().contains("\"lab\""));
+    assert!(restore(&other, from(&file), 1).await.unwrap_err().hint().unwrap().contains("\"lab\""));
     assert!(!config.data_dir.join("super.redb").exists());
 
-    let restored = restore(&config, from(&file), 1).unwrap();
+    let restored = restore(&config, from(&file), 1).await.unwrap();
     assert_eq!(
         (restored.from.to_string(), restored.round, restored.node),
         (name.clone(), old.group.read(|state| state.meta.settled), key(200).id())
     );
     assert_ne!(restored.cluster.genesis, restored.from.genesis);
     let state = std::fs::read(config.data_dir.join("super.redb")).unwrap();
-    let failure = restore(&config, from(&file), 1).unwrap_err();
+    let failure = restore(&config, from(&file), 1).await.unwrap_err();
     assert!(failure.to_string().contains("already contains a cluster"), "{failure}");
     assert_eq!(std::fs::read(config.data_dir.join("super.redb")).unwrap(), state, "the data is unchanged");
 
@@ -153,7 +153,7 @@ async fn a_backup_has_an_age_from_its_report_until_a_restore() {
     let (file, config) = (dir.path().join("lab.backup"), config(dir.path()));
     std::fs::write(&file, backup(&rig).await).unwrap();
     key(200).save(&config.key_file).unwrap();
-    restore(&config, from(&file), 1).unwrap();
+    restore(&config, from(&file), 1).await.unwrap();
     let restored = Rig::on(&Disks::folder(&config.data_dir), false).await;
     assert_eq!(restored.get("/v1/status").await.json()["backup"], json!({ "age_ms": null }));
 }
@@ -186,5 +186,6 @@ async fn only_one_backup_runs_at_a_time() {
 }
 
 fn from(backup: &Path) -> RestoreOptions<'_> {
-    RestoreOptions { backup: Some(backup), ..RestoreOptions::default() }
+    // The rig does not listen at the address in its state, so nobody is asked there.
+    RestoreOptions { backup: Some(backup), is_forced: true, ..RestoreOptions::default() }
 }

@@ -48,6 +48,7 @@ mod policies;
 mod profile;
 mod quota;
 mod rejections;
+mod restores;
 mod rules;
 mod service_tls;
 mod settings;

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::points::payout::{Payout, PayoutRow};
+use crate::records::sealed_batch::SealedBatch;
 use crate::supers::restore::branches::{Branch, Corrections};
 use crate::supers::restore::report::Difference;
 use crate::{Effects, LogIndex, Operation, RowWrite, State};
@@ -30,6 +31,9 @@ pub enum Attachment {
     /// From feature level 8 on.
     #[n(4)]
     Corrections(#[n(0)] Corrections),
+    /// The latest sealed batches of earlier incarnations, without their records. From feature level 10 on.
+    #[n(5)]
+    Seals(#[n(0)] Vec<SealedBatch>),
 }
 
 impl State {

@@ -30,9 +30,11 @@ mod balances;
 pub mod branches;
 pub mod lineage;
 mod losses;
+pub mod missed;
 pub mod plan;
 pub mod recovery;
 pub mod report;
+mod seals;
 
 use report::{Difference, RestoreReport, Subject};
 

@@ -6,6 +6,7 @@
 
 mod absence;
 mod ask;
+mod earlier_seal;
 mod follow;
 mod inventory;
 mod repair;

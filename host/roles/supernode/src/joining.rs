@@ -9,6 +9,7 @@ use api::view::StateView;
 use config::{Config, PeerAddress, parse_address};
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
+use kernel::supers::restore::branches::LogEnd;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Rejection};
 use net::dial::host_port;
 use net::grpc::Peer;
@@ -123,6 +124,7 @@ impl SetupService {
             caller: from.to_string(),
             ancestors: state.ancestors().iter().map(|genesis| genesis.0.to_vec()).collect(),
             restored_ms: state.lineage().restored_ms,
+            log_ends: state.log_ends().map(write_log_end).collect(),
             public_url: self.public_url.clone().unwrap_or_default(),
             supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer
@@ -184,6 +186,7 @@ impl SetupService {
         let address = host_port(&parse_address(&address).map_err(|why| Status::invalid_argument(why.to_string()))?);
         let role = if is_super { TrustedRole::Super } else { TrustedRole::Validator };
         let applicant = Applicant { node, role, name, address };
+        // `SetupClient::has_leader` relies on this check coming before any refusal.
         self.group.linearizable().await.map_err(|_| unavailable("the super has no leader, or no cluster yet"))?;
         let own_cluster = self.group.read(|state| state.meta.cluster.id.clone());
         if cluster != own_cluster {
@@ -296,6 +299,10 @@ impl SetupService {
         let to = Replica { key, address: address.into(), name: String::new() };
         matches!(timeout(CONNECT_TIMEOUT, self.connector.connect(&to, Lane::Calls)).await, Ok(Ok(_)))
     }
+}
+
+fn write_log_end(end: LogEnd) -> pb::LogEnd {
+    pb::LogEnd { genesis: end.genesis.0.to_vec(), index: end.index.0, term: end.term.map(|term| term.0) }
 }
 
 fn caller<T>(request: &Request<T>) -> Result<(NodeId, SocketAddr), Status> {

@@ -24,12 +24,13 @@ use store::{Backup, Disk, StatementLimits, Store, StoreError};
 
 mod error;
 mod old_folders;
+mod other_supers;
 mod previous;
 mod rejoin;
 
 pub use error::RestoreError;
 pub use previous::Previous;
-use previous::{own_backup, read_previous};
+use previous::{known_supers, own_backup, own_log, read_previous};
 pub use rejoin::{RejoinError, Rejoined, rejoin};
 
 /// The extension of the new state until it is complete.
@@ -47,6 +48,8 @@ pub struct RestoreOptions<'a> {
     pub replaces: bool,
     /// Whether the other supers may [`rejoin`].
     pub keeps_supers: bool,
+    /// Whether to restore without asking if the group works.
+    pub is_forced: bool,
 }
 
 /// A cluster that was created from a backup.
@@ -87,7 +90,7 @@ pub fn open_backup(file: &Path) -> Result<Backup, RestoreError> {
 }
 
 /// Creates a cluster from a backup, for the super of this config.
-pub fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Result<Restored, RestoreError> {
+pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Result<Restored, RestoreError> {
     if config.role != Role::Super {
         return Err(RestoreError::Role { config: config.file.clone() });
     }
@@ -99,17 +102,55 @@ pub fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Res
     if options.replaces && store::is_in_use(&state) {
         return Err(RestoreError::Running { file: state });
     }
-    let file = options.backup.unwrap_or(&state);
+
     let backup = options.backup.map_or_else(|| own_backup(&config.data_dir), open_backup)?;
     let from = backup.cluster().clone();
     if from.id != config.cluster_id {
         let id = config.cluster_id.clone();
         return Err(RestoreError::Cluster { config: config.file.clone(), backup: from, id });
     }
-    keys::create_data_dir(&config.data_dir)?;
+
+    if !options.is_forced {
+        Box::pin(check_group_is_down(config, &backup, options.previous)).await?;
+    }
     if let Some(file) = occupied.filter(|_| !options.replaces) {
         return Err(RestoreError::Occupied { file: file.clone() });
     }
+
+    write_cluster(config, options, &backup, occupied.is_some(), now_ms)
+}
+
+/// Fails if a known super has a leader, because its group would stop once it reaches the restored super. Writes nothing.
+async fn check_group_is_down(config: &Config, backup: &Backup, previous: Previous<'_>) -> Result<(), RestoreError> {
+    // This super's own key is asked too: the command may run on another machine, with a copy of that key.
+    let mut supers = config.supers.clone();
+    supers.extend(known_supers(previous, &config.data_dir));
+    supers.extend(backup.members().replicas.iter().filter_map(|(_, it)| other_supers::pinned(it.key, &it.address)));
+
+    let key = if config.key_file.exists() { NodeKey::load(&config.key_file)? } else { NodeKey::generate()? };
+    match other_supers::find_working(config, &key, backup.cluster(), supers).await {
+        Some((address, cluster)) => Err(RestoreError::GroupWorks { address, cluster }),
+        None => Ok(()),
+    }
+}
+
+fn write_cluster(
+    config: &Config,
+    options: RestoreOptions<'_>,
+    backup: &Backup,
+    is_occupied: bool,
+    now_ms: u64,
+) -> Result<Restored, RestoreError> {
+    let state = config.data_dir.join(STATE_FILE);
+    let file = options.backup.unwrap_or(&state);
+    let mut warnings = Vec::new();
+    // Otherwise this super's own log is read as a part of the previous folder.
+    let logged = match (options.backup, options.previous) {
+        (None, Previous::Folder(_)) => own_log(&config.data_dir, &mut warnings)?,
+        _ => Vec::new(),
+    };
+
+    keys::create_data_dir(&config.data_dir)?;
     let (key, _) = NodeKey::load_or_create(&config.key_file)?;
     let mut genesis = [0; 16];
     getrandom::fill(&mut genesis).map_err(RestoreError::Random)?;
@@ -119,12 +160,17 @@ pub fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Res
     let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
     let store =
         store.with_statement_limits(StatementLimits { days: config.statement_days, max_bytes: config.statement_bytes });
-    let last_applied = store.restore_backup(&backup).map_err(failed)?;
+    let last_applied = store.restore_backup(backup).map_err(failed)?;
     let mut cluster = store.load().map_err(failed)?;
+    for entries in logged.chunks(COMMIT_ENTRIES) {
+        let writes: Vec<_> =
+            entries.iter().flat_map(|entry| cluster.apply(entry.index, &entry.command).writes).collect();
+        store.commit(entries, &writes).map_err(failed)?;
+    }
+
     let mut index = last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0);
     let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
-    let mut warnings = Vec::new();
     let written = read_previous(&cluster, options.previous, &config.data_dir, &mut warnings).and_then(|surviving| {
         let (mut entries, mut writes) = (Vec::new(), Vec::new());
         let mut apply = |cluster: &mut State, command: Command| {
@@ -160,7 +206,7 @@ pub fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Res
     drop(store);
     let discard_draft = |_: &RestoreError| drop(std::fs::remove_file(&draft));
     let other_supers = written.inspect_err(discard_draft)?;
-    let replaced = occupied.map(|_| old_folders::move_away(&config.data_dir)).transpose();
+    let replaced = is_occupied.then(|| old_folders::move_away(&config.data_dir)).transpose();
     let replaced = replaced
         .map_err(|source| RestoreError::Move { folder: config.data_dir.clone(), source })
         .inspect_err(discard_draft)?;
@@ -182,7 +228,7 @@ pub fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Res
     let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
     Ok(Restored {
         cluster: cluster.meta.cluster,
-        from,
+        from: backup.cluster().clone(),
         round,
         node: key.id(),
         report,

@@ -341,6 +341,9 @@ impl SuperStreams {
                         }
                     });
                 }
+                ToValidator::EarlierSeal(seal) => {
+                    self.signer.spawn(self.sync.clone().store_earlier_seal(*seal));
+                }
                 ToValidator::Alive => {}
             }
             for evidence in self.signer.equivocations().into_iter().filter(|_| is_leader) {

@@ -287,6 +287,11 @@ impl Backup {
         self.head.last_applied.applied
     }
 
+    /// The group of supers at that position.
+    pub const fn members(&self) -> &crate::Membership {
+        &self.head.last_applied.membership
+    }
+
     /// Its size in bytes.
     pub fn len(&self) -> u64 {
         self.spool.len()

@@ -3053,7 +3053,7 @@ pub mod from_validator {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ToValidator {
-    #[prost(oneof = "to_validator::What", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "to_validator::What", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub what: ::core::option::Option<to_validator::What>,
 }
 /// Nested message and enum types in `ToValidator`.
@@ -3153,6 +3153,9 @@ pub mod to_validator {
         Sealed(::prost::alloc::vec::Vec<u8>),
         #[prost(message, tag = "9")]
         Alive(Alive),
+        /// A sealed batch of an earlier incarnation, without its records. Only for validators of level 10 or later.
+        #[prost(bytes, tag = "10")]
+        EarlierSeal(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4408,7 +4411,7 @@ pub struct DescribeRequest {
     #[prost(bytes = "vec", tag = "2")]
     pub invitation: ::prost::alloc::vec::Vec<u8>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DescribeAnswer {
     /// As `id#genesis`; empty if this super belongs to no cluster yet.
     #[prost(string, tag = "1")]
@@ -4450,6 +4453,19 @@ pub struct DescribeAnswer {
     /// The cluster's time after the restore, ms since 1970; 0 if there was none.
     #[prost(uint64, tag = "14")]
     pub restored_ms: u64,
+    /// How far the state includes the log of each incarnation, its own last. Empty from releases before 0.11.0.
+    #[prost(message, repeated, tag = "15")]
+    pub log_ends: ::prost::alloc::vec::Vec<LogEnd>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogEnd {
+    #[prost(bytes = "vec", tag = "1")]
+    pub genesis: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// Absent after a restore by a release before 0.11.0.
+    #[prost(uint64, optional, tag = "3")]
+    pub term: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdmitRequest {

@@ -8,6 +8,7 @@ use kernel::records::attempts::LostAttempts;
 use kernel::records::copies::Holdings;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::seal::Seal;
+use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::{Evidence, Validators};
 use kernel::{Digest, FeatureLevel, LogIndex};
 
@@ -111,6 +112,8 @@ pub enum ToValidator {
     BecomeCollector { batch: u64, attempt: u32 },
     /// A sealed batch, with its certificate and without its records.
     Sealed(Box<Batch>),
+    /// A sealed batch of an earlier incarnation, without its records.
+    EarlierSeal(Box<SealedBatch>),
     /// Answers a keep-alive.
     Alive,
 }
@@ -233,6 +236,7 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
         }
         ToValidator::BecomeCollector { batch, attempt } => What::Lead(Lead { batch: *batch, attempt: *attempt }),
         ToValidator::Sealed(batch) => What::Sealed(encode(&**batch)),
+        ToValidator::EarlierSeal(seal) => What::EarlierSeal(encode(&**seal)),
         ToValidator::Alive => What::Alive(Alive {}),
     };
     pb::ToValidator { what: Some(what) }
@@ -265,6 +269,7 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
         ),
         What::Lead(lead) => ToValidator::BecomeCollector { batch: lead.batch, attempt: lead.attempt },
         What::Sealed(bytes) => ToValidator::Sealed(Box::new(decode(&bytes, "a batch that cannot be read")?)),
+        What::EarlierSeal(bytes) => ToValidator::EarlierSeal(Box::new(decode(&bytes, "a seal that cannot be read")?)),
         What::Alive(_) => ToValidator::Alive,
     })
 }

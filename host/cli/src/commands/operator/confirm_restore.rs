@@ -9,7 +9,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, pluralize, sentences, short, time};
 use http::Method;
-use kernel::supers::restore::report::{EXAMPLES, Subject};
+use kernel::supers::restore::report::{EXAMPLES, PREVIOUS_FOLDER, Subject};
 
 /// What a restore can only guess without a previous data folder.
 const WITHOUT_FILES: [&str; 6] = [
@@ -75,6 +75,13 @@ fn status_text(status: &RestoreStatus) -> String {
     }
 }
 
+/// Whether the restore has read a previous data folder. After a fork, the report has a conflict instead of a time.
+pub(super) fn has_used_files(report: &RestoreView) -> bool {
+    let mut conflicts = report.lost.iter().filter(|kind| kind.kind == Subject::Conflicts.name());
+    report.recovered_until_ms.is_some()
+        || conflicts.any(|kind| kind.examples.iter().any(|name| name == PREVIOUS_FOLDER))
+}
+
 pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     let mut lines =
         vec![format!("the state of {} was restored at {}", time(report.backup_ms), time(report.restored_ms))];
@@ -85,6 +92,9 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     lines.push("  the rounds after that state, with their strikes and uptime".into());
     match report.recovered_until_ms {
         Some(until_ms) => lines.push(format!("  all that came after {}, where the super's files end", time(until_ms))),
+        None if has_used_files(report) => {
+            lines.push("  all that neither that state nor the previous data folder has".into())
+        }
         None => lines.extend(WITHOUT_FILES.map(String::from)),
     }
     if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {

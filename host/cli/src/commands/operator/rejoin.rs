@@ -7,6 +7,7 @@ use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::setup::start_command;
 use commands::text::note;
+use kernel::base::format::pluralize;
 use serde_json::json;
 use supernode::restore::{Rejoined, rejoin};
 
@@ -14,6 +15,8 @@ use supernode::restore::{Rejoined, rejoin};
 ///
 /// The restore must have had --keep-supers. The data folder moves to data.old. At its next start, this super gets the
 /// restored state, and becomes a voter again.
+///
+/// The command refuses if the data folder has payouts, transfers or other decisions that the restored cluster lacks.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward cluster rejoin --config super-2/node.toml")]
@@ -21,6 +24,9 @@ pub struct Rejoin {
     /// The config of this super
     #[arg(long, value_name = "FILE", default_value = "node.toml")]
     config: PathBuf,
+    /// Rejoin even if decisions in the data folder are lost
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     output: OutputOptions,
 }
@@ -28,8 +34,18 @@ pub struct Rejoin {
 impl Rejoin {
     pub async fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
-        let rejoined = Box::pin(rejoin(&config)).await;
-        let Rejoined { cluster, replaced } = rejoined.map_err(|error| Failure::new(error.to_string(), error.hint()))?;
+        let rejoined = Box::pin(rejoin(&config, self.force)).await;
+        let Rejoined { cluster, replaced, missed_rounds, overridden } =
+            rejoined.map_err(|error| Failure::new(error.to_string(), error.hint()))?;
+
+        if let Some(refusal) = overridden {
+            note(&format!("warning: {refusal}"));
+        }
+        if missed_rounds > 0 {
+            let rounds = pluralize(&missed_rounds, "later round", "later rounds");
+            note(&format!("the restored cluster lacks {rounds} of this super, with any points that were earned then"));
+        }
+
         let replaced = replaced.map(|folder| folder.display().to_string());
         replaced.iter().for_each(|folder| note(&format!("moved the data folder to {folder}")));
         self.output.print(&json!({ "cluster": cluster.to_string(), "old_data_dir": replaced }), |_| {

@@ -12,7 +12,7 @@ use serde_json::json;
 use supernode::restore;
 use supernode::restore::{Previous, RestoreError, RestoreOptions};
 
-use super::confirm_restore::{Length, report_text};
+use super::confirm_restore::{Length, has_used_files, report_text};
 
 /// Create a new cluster from a backup, or from this super's own files
 ///
@@ -20,6 +20,8 @@ use super::confirm_restore::{Length, report_text};
 /// wallets, standings, settings, policies and history are restored. The cluster gets a new genesis: payloads that were
 /// signed for the old one are not valid in it. Followers and validators that know this super's key reconnect
 /// automatically, and no node is judged before it has reconnected.
+///
+/// The command refuses while a super that it knows has a leader. If only one super has lost its data, replace that super.
 ///
 /// If the previous data folder has survived, its validators return, and what followed the backup is applied again or
 /// listed as lost. Named operators, invitations and join tokens are not restored. The cluster closes no payout until an
@@ -47,12 +49,15 @@ pub struct Restore {
     /// Apply nothing again, because the previous data folder is wrong or a thief had access to it
     #[arg(long, conflicts_with = "previous", requires = "file")]
     no_previous: bool,
+    /// Restore although the group works, as for a rehearsal; on a super of that group, this stops the others for good
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     output: OutputOptions,
 }
 
 impl Restore {
-    pub fn run(self) -> Result<(), Failure> {
+    pub async fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
         let default = if self.no_previous { Previous::None } else { Previous::Beside };
         let previous = self.previous.as_deref().map_or(default, Previous::Folder);
@@ -61,8 +66,9 @@ impl Restore {
             previous,
             replaces: self.replace,
             keeps_supers: self.keep_supers,
+            is_forced: self.force,
         };
-        let restored = restore::restore(&config, options, system_time_ms()).map_err(restore_failure)?;
+        let restored = Box::pin(restore::restore(&config, options, system_time_ms())).await.map_err(restore_failure)?;
         restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         if let Some(folder) = &restored.archived {
             note(&format!("moved the old data folder of an earlier restore to {}", folder.display()));
@@ -72,14 +78,15 @@ impl Restore {
         }
         let report = &restored.report;
         write_note(&report.as_ref().map(|report| report_text(report, Length::Short)).unwrap_or_default());
-        if !self.no_previous && report.as_ref().is_some_and(|report| report.recovered_until_ms.is_none()) {
+        if !self.no_previous && report.as_ref().is_some_and(|report| !has_used_files(report)) {
             note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
         }
         let others: Vec<String> = restored.other_supers.iter().map(|other| field(&other.display_name())).collect();
         if !self.no_previous && !others.is_empty() {
             note(&format!(
                 "warning: {} may know more, such as a payout. `pingward doctor` shows there where the files end; if that \
-                 is later, leave this super stopped, and restore on that one",
+                 is later, leave this super stopped, and restore on that one. Supers that still run stop for good when \
+                 they find this one restored",
                 others.join(", ")
             ));
         }

@@ -398,6 +398,7 @@ mod tests {
             cluster: Some(ClusterId { id: "lab".into(), ..ClusterId::default() }),
             ancestors: Vec::new(),
             restored_ms: 0,
+            log_ends: Vec::new(),
             time_ms: 0,
             clock_ahead_ms: 0,
             suspected_offset_ms: None,

@@ -330,6 +330,8 @@ features! {
     ListedBanMoves = 9,
 
     // Release 0.11.0
+    /// A restore keeps the latest seals, and validators accept those of an earlier incarnation.
+    KeptSeals = 10,
     /// An admin can add the sets of validators that were saved with an export.
     ImportedSets = 10,
     /// Given-up records need copies again once a validator stores them, and are no part of the tag of the validators.

@@ -99,10 +99,11 @@ impl State {
                 Ok(Some(words)) if request.lines.starts_with(&words.binding) => None,
                 Ok(_) | Err(_) => Some(Void::Outdated),
             },
-            Some(Attachment::Differences(_) | Attachment::Branch(_) | Attachment::Corrections(_)) | None => {
-                (self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY))
-                    .then_some(Void::NoRows)
-            }
+            Some(
+                Attachment::Differences(_) | Attachment::Branch(_) | Attachment::Corrections(_) | Attachment::Seals(_),
+            )
+            | None => (self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY))
+                .then_some(Void::NoRows),
         }
     }
 

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use crate::machine::attachment::Attachment;
 use crate::points::ledger::Account;
-use crate::{Genesis, LogIndex, Points, State};
+use crate::{Genesis, LogIndex, Points, State, Term};
 
 /// The most rows that the branches of a state have together: 25 restores of 10,000 accounts.
 pub(super) const BRANCH_ROWS: usize = 250_000;
@@ -64,6 +64,38 @@ pub struct Branch {
     /// The time up to which the restore that began it knew the cluster's past, ms since 1970; `None` without a report.
     #[n(3)]
     pub restored_until_ms: Option<u64>,
+    /// The term at that log index; `None` below feature level 10.
+    #[n(4)]
+    pub term: Option<Term>,
+}
+
+impl Branch {
+    const fn log_end(&self) -> LogEnd {
+        LogEnd { genesis: self.genesis, index: self.until, term: self.term }
+    }
+}
+
+/// The last entry of an incarnation's log that a state includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogEnd {
+    pub genesis: Genesis,
+    pub index: LogIndex,
+    /// `None` if a restore did not store it.
+    pub term: Option<Term>,
+}
+
+impl LogEnd {
+    /// Whether this log has all committed entries of the other. As in Raft, the term decides first: a leader that is cut off
+    /// appends entries whose indexes the majority uses for other ones.
+    pub(super) fn covers(self, other: Self) -> bool {
+        if self.genesis != other.genesis {
+            return false;
+        }
+        match (self.term, other.term) {
+            (Some(own), Some(theirs)) if own != theirs => own > theirs,
+            _ => self.index >= other.index,
+        }
+    }
 }
 
 /// The points that restores have moved beyond the sum of the branches, by payer and receiver. They belong to no branch,
@@ -110,7 +142,7 @@ impl Corrections {
 pub(super) fn merge(mut branches: Vec<Branch>, others: Vec<Branch>) -> Vec<Branch> {
     for other in others {
         match branches.iter_mut().find(|branch| branch.genesis == other.genesis) {
-            Some(branch) if branch.until <= other.until => *branch = other,
+            Some(branch) if other.log_end().covers(branch.log_end()) => *branch = other,
             Some(_) => {}
             None => branches.push(other),
         }
@@ -122,6 +154,19 @@ impl State {
     fn stored_branches(&self) -> impl Iterator<Item = &Branch> {
         let rows = self.attachments.values();
         rows.filter_map(|row| if let Attachment::Branch(branch) = &**row { Some(branch) } else { None })
+    }
+
+    pub(super) const fn log_end(&self) -> LogEnd {
+        LogEnd { genesis: self.meta.cluster.genesis, index: self.meta.applied, term: Some(self.meta.term) }
+    }
+
+    pub(super) fn earlier_log_ends(&self) -> impl Iterator<Item = LogEnd> {
+        self.stored_branches().map(Branch::log_end)
+    }
+
+    /// How far this state includes each incarnation, its own last.
+    pub fn log_ends(&self) -> impl Iterator<Item = LogEnd> {
+        self.earlier_log_ends().chain([self.log_end()])
     }
 
     pub(super) fn corrections(&self) -> Corrections {
@@ -138,7 +183,8 @@ impl State {
         self.stored_branches().for_each(|branch| added.subtract_all(&branch.added));
         added.subtract_all(&self.corrections().totals());
         let (genesis, until) = (self.meta.cluster.genesis, self.meta.applied);
-        let own = Branch { genesis, until, added, restored_until_ms: self.restored_until_ms() };
+        let own =
+            Branch { genesis, until, added, restored_until_ms: self.restored_until_ms(), term: Some(self.meta.term) };
         self.stored_branches().cloned().chain([own]).collect()
     }
 
@@ -151,12 +197,8 @@ impl State {
 
     /// Whether this state knows all that `other` knows. Without a common root, the times decide.
     pub(super) fn includes(&self, other: &Self) -> bool {
-        let (genesis, applied) = (other.meta.cluster.genesis, other.meta.applied);
-        if self.meta.cluster.genesis == genesis {
-            return self.meta.applied >= applied;
-        }
-        if self.shares_root_with(other) {
-            return self.stored_branches().any(|branch| branch.genesis == genesis && branch.until >= applied);
+        if self.meta.cluster.genesis == other.meta.cluster.genesis || self.shares_root_with(other) {
+            return self.log_ends().any(|end| end.covers(other.log_end()));
         }
         self.root_knows(other.meta.stamp_ms)
     }

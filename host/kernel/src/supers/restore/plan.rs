@@ -13,10 +13,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::balances;
 use super::branches::{self, BRANCH_ROWS, Branch, Corrections, Totals};
 use super::recovery::{ClaimAgain, Recovery};
-use super::report::{Difference, Subject};
+use super::report::{Difference, PREVIOUS_FOLDER, Subject};
+use super::{balances, seals};
 use crate::base::limits::{LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
 use crate::members::Member;
 use crate::members::list::rows::ListRow;
@@ -63,6 +63,11 @@ impl State {
             let others = self.other_supers_of(files.as_ref().map_or(backup, |files| &files.state));
             run(self, others.into_iter().map(Recovery::Super).collect())?;
         }
+
+        let sources: Vec<&Self> = files.iter().map(|files| &files.state).chain([backup]).collect();
+        let steps = seals::keep_latest(self, &sources);
+        run(self, steps)?;
+
         let mut paid = Totals::default();
         for payout in backup.payouts.values() {
             paid.add_all(&paid_by(Some(payout), &rows_of(payout)?));
@@ -219,7 +224,7 @@ fn describe_fork(backup: &State, later: &State) -> Vec<Difference> {
     if !later.shares_root_with(backup) {
         details.push("an earlier restore did not store its balances, so points that it lost may still be missing");
     }
-    details.into_iter().map(|detail| Difference::lost(Subject::Conflicts, "the previous data folder", detail)).collect()
+    details.into_iter().map(|detail| Difference::lost(Subject::Conflicts, PREVIOUS_FOLDER, detail)).collect()
 }
 
 fn begin(_: &State, later: &State) -> Vec<Recovery> {

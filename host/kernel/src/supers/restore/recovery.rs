@@ -30,6 +30,7 @@ use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
 use crate::records::past::RecordFacts;
+use crate::records::sealed_batch::SealedBatch;
 use crate::records::validators::Validator;
 use crate::{
     ChangeSubject, ClusterEvent, Effects, Feature, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
@@ -115,6 +116,9 @@ pub enum Recovery {
     /// A super of the earlier incarnation gets a permit that only its key can use.
     #[n(28)]
     Super(#[n(0)] Super),
+    /// Sealed batches without their records, stored for validators that have missed the seal.
+    #[n(29)]
+    Seals(#[n(0)] Vec<SealedBatch>),
 }
 
 /// The claims of a member since the backup, as one.
@@ -143,7 +147,12 @@ impl Recovery {
 
     fn difference(&self, now_ms: u64) -> Option<Difference> {
         Some(match self {
-            Self::Begin(..) | Self::Lost(_) | Self::Branch(_) | Self::Corrections(_) | Self::Validators(_) => {
+            Self::Begin(..)
+            | Self::Lost(_)
+            | Self::Branch(_)
+            | Self::Corrections(_)
+            | Self::Validators(_)
+            | Self::Seals(_) => {
                 return None;
             }
             Self::Super(it) => {
@@ -256,6 +265,7 @@ impl State {
             Recovery::CompensationKey(paid) => self.meta.compensated.add(*paid),
             Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
             Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), fx),
+            Recovery::Seals(seals) => self.attach(Attachment::Seals(seals.clone()), fx),
             Recovery::Records(facts) => return self.add_record_facts(facts, fx).is_ok(),
             Recovery::Validators(set) => return self.start_validators(set, decision, fx).is_ok(),
             Recovery::Super(holder) => return self.permit_return(holder.node, decision, fx).is_ok(),

@@ -11,6 +11,8 @@ use crate::{ChangeSubject, Effects, Feature, NodeId, Points, Reply, State};
 
 /// Names that a [`Finding`] has.
 pub const EXAMPLES: usize = 5;
+/// The name of a [conflict](Subject::Conflicts) between the backup and the surviving files as a whole.
+pub const PREVIOUS_FOLDER: &str = "the previous data folder";
 
 /// The report of a restore. [`State::restore_differences`] has its list.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

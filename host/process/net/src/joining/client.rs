@@ -8,7 +8,8 @@ use futures_util::future::BoxFuture;
 use kernel::checks::service::Service;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
-use kernel::{ClusterId, Genesis, NodeId, VersionRange};
+use kernel::supers::restore::branches::LogEnd;
+use kernel::{ClusterId, Genesis, LogIndex, NodeId, Term, VersionRange};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -56,6 +57,8 @@ pub struct Description {
     /// The incarnations that the cluster was restored from, and when the last restore was.
     pub ancestors: Vec<Genesis>,
     pub restored_ms: u64,
+    /// How far the cluster includes each incarnation; empty from releases before 0.11.0.
+    pub log_ends: Vec<LogEnd>,
     /// The cluster's time, ms since 1970.
     pub time_ms: u64,
     /// How far this machine's clock is ahead of the cluster's time, ms.
@@ -145,6 +148,7 @@ impl SetupClient {
                     .filter_map(|bytes| bytes.try_into().ok().map(Genesis))
                     .collect(),
                 restored_ms: answer.restored_ms,
+                log_ends: answer.log_ends.into_iter().map(read_log_end).collect::<Option<_>>().ok_or_else(invalid)?,
                 round_trip: call_back_port.is_none().then(|| start.elapsed()),
                 public_url: parse_public_url(&answer.public_url).ok(),
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
@@ -171,6 +175,17 @@ impl SetupClient {
         Box::pin(self.admit(pb::AdmitRequest { check_only: true, ..admit_request(cluster, applicant, secret) }))
     }
 
+    /// Whether the super reaches a leader that a majority confirms. The super waits up to 10 s for an election.
+    ///
+    /// Every release asks its leader before it judges an applicant. So the refusal of one without a cluster proves a leader.
+    pub fn has_leader(&mut self) -> BoxFuture<'_, bool> {
+        let request = pb::AdmitRequest { check_only: true, address: "none.invalid:1".into(), ..Default::default() };
+        Box::pin(async move {
+            let answer = await_answer(DESCRIBE_TIMEOUT, self.client.admit(request)).await;
+            matches!(answer, Ok(_) | Err(SetupError::Refused(_)))
+        })
+    }
+
     /// Asks the super to check this node's service now.
     pub fn check_service(
         &mut self,
@@ -183,6 +198,14 @@ impl SetupClient {
     pub(super) async fn admit(&mut self, request: pb::AdmitRequest) -> Result<(), SetupError> {
         await_answer(ADMIT_TIMEOUT, self.client.admit(request)).await.map(drop)
     }
+}
+
+fn read_log_end(end: pb::LogEnd) -> Option<LogEnd> {
+    Some(LogEnd {
+        genesis: Genesis(end.genesis.try_into().ok()?),
+        index: LogIndex(end.index),
+        term: end.term.map(Term),
+    })
 }
 
 pub(super) fn admit_request(cluster: &str, applicant: &Applicant, secret: &[u8]) -> pb::AdmitRequest {

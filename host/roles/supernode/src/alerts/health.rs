@@ -153,7 +153,8 @@ impl Health {
         if let Some(lost) = self.lost_majority() {
             all.push(AlertCode::NoMajority.alert(
                 format!("{lost}: rounds are not settled, and no change is possible"),
-                "start a majority of the supers again. If they are lost for good, stop all supers, and run `pingward \
+                "start a majority of the supers again, and check the network: they may be working without this one. \
+                 If they are lost for good, stop all supers, and run `pingward \
                  cluster restore --replace --keep-supers` on the one whose files are newest; `pingward doctor` shows \
                  where they end",
             ));

@@ -305,6 +305,7 @@ impl Hub {
                 self.inner.unsealed.lock().clear();
             }
             let delay = self.update_streams(leads, &mut collectors, started, &events, &metrics);
+            self.deliver_earlier_seals();
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
                 changed = leadership.changed() => changed?,

@@ -58,6 +58,10 @@ pub enum RestoreError {
         /// Its state file.
         file: PathBuf,
     },
+    #[error(
+        "the cluster {cluster} is working: its super at {address} has a leader and a majority; nothing was restored"
+    )]
+    GroupWorks { address: String, cluster: ClusterId },
     #[error("the state of this super cannot be restored: {why}")]
     OwnState {
         /// Its state file.
@@ -128,7 +132,7 @@ impl RestoreError {
             | Self::Memory { config }
             | Self::Cluster { config, .. }
             | Self::Refused { config, .. } => Some(config),
-            Self::Key(_) | Self::Random(_) | Self::Rename { .. } => None,
+            Self::Key(_) | Self::Random(_) | Self::Rename { .. } | Self::GroupWorks { .. } => None,
         }
     }
 
@@ -146,6 +150,11 @@ impl RestoreError {
                 file.parent().unwrap_or(file).display()
             ),
             Self::Running { .. } => "stop all supers first".into(),
+            Self::GroupWorks { .. } => "if this super has lost its data, replace it: name the others in cluster.supers, \
+                 start it with an empty data folder, and run the commands that it logs. If another super was restored, run \
+                 `pingward cluster rejoin`. To take the whole cluster back, stop all supers first. --force restores anyway, \
+                 as for a rehearsal on a spare machine; the running supers stop for good if one of their group does that"
+                .into(),
             Self::OwnState { .. } => "name a backup, or restore on another super".into(),
             Self::Move { folder, .. } => format!(
                 "if it is a mount point, name another node.data_dir in the config, and a backup, and add --previous {}",

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kernel::State;
+use config::PeerAddress;
 use kernel::supers::restore::plan::SurvivingFiles;
+use kernel::{Entry, State};
 use net::files::{LOG_FILE, STATE_FILE};
 use store::{Backup, Exclusion, SpoolLocation, StoppedSuper};
 
-use super::{RestoreError, old_folders};
+use super::{RestoreError, old_folders, other_supers};
 
 /// The data folder from which decisions that followed the backup are applied again.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,6 +32,24 @@ pub(super) fn own_backup(data_dir: &Path) -> Result<Backup, RestoreError> {
         return Err(failed("it differs from that of the other supers".into()));
     }
     own.backup(&SpoolLocation::folder(data_dir)).map_err(|error| failed(error.to_string()))
+}
+
+/// The commands of a data folder that [`own_backup`] lacks.
+pub(super) fn own_log(data_dir: &Path, warnings: &mut Vec<String>) -> Result<Vec<Entry>, RestoreError> {
+    let failed = |why| RestoreError::OwnState { file: data_dir.join(STATE_FILE), why };
+    Ok(read_files(data_dir, warnings).map_err(failed)?.logged)
+}
+
+/// The supers in all data folders, also in those from which nothing is recovered.
+pub(super) fn known_supers(previous: Previous<'_>, data_dir: &Path) -> Vec<PeerAddress> {
+    let mut folders: Vec<_> = old_folders::candidates(data_dir).collect();
+    if let Previous::Folder(folder) = previous {
+        folders.push(folder.into());
+    }
+
+    // `read_previous` reports the problems of the folders that the restore needs.
+    let readable = folders.iter().filter_map(|folder| read_files(folder, &mut Vec::new()).ok());
+    readable.flat_map(|files| other_supers::of_state(&files.state)).collect()
 }
 
 /// `None` without a usable previous folder.
@@ -61,13 +80,18 @@ pub(super) fn read_previous(
     }
 }
 
-/// The error says why the folder cannot be used.
-fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Result<SurvivingFiles, String> {
-    let mut later = StoppedSuper::read(&folder.join(STATE_FILE)).map_err(|error| error.to_string())?;
+fn read_files(folder: &Path, warnings: &mut Vec<String>) -> Result<StoppedSuper, String> {
+    let mut files = StoppedSuper::read(&folder.join(STATE_FILE)).map_err(|error| error.to_string())?;
     let log = folder.join(LOG_FILE);
-    if let Err(error) = later.apply_log(&log) {
+    if let Err(error) = files.apply_log(&log) {
         warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
     }
+    Ok(files)
+}
+
+/// The error says why the folder cannot be used.
+fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Result<SurvivingFiles, String> {
+    let later = read_files(folder, warnings)?;
     if !later.state.complements(backup) {
         return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
     }

@@ -6,19 +6,21 @@
 use std::io;
 use std::path::PathBuf;
 
-use config::{Config, PeerAddress, Role, parse_address};
+use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
 use kernel::supers::permits::{Applicant, TrustedRole, return_secret};
+use kernel::supers::restore::branches::LogEnd;
+use kernel::supers::restore::missed::Missed;
 use net::dial::host_port;
-use net::files::{self, STATE_FILE};
+use net::files::{self, LOG_FILE, STATE_FILE};
 use net::joining::applicant::token_file;
 use net::joining::client::{SetupClient, SetupError};
 use net::joining::token::JoinToken;
 use net::keys::{KeyError, NodeKey};
 use net::known_peers::KnownPeers;
-use store::StoppedSuper;
+use store::{StoppedSuper, StoreError};
 
-use super::old_folders;
+use super::{old_folders, other_supers};
 
 /// Why a super cannot rejoin.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +34,16 @@ pub enum RejoinError {
     /// The address of each super that was asked, with its answer.
     #[error("no super expects this one back, so nothing was changed{}", answers(.0))]
     NotExpected(Vec<(String, SetupError)>),
+    #[error("this super's files have decisions that the restored cluster lacks: {0}")]
+    Decisions(Missed),
+    #[error("this super's history does not reach back to the restored state, so its files may have later decisions")]
+    ShortHistory,
+    #[error(
+        "the restored super runs a release before 0.11.0, and cannot report which decisions of these files it lacks"
+    )]
+    OldRelease,
+    #[error("this super's files cannot be compared with the restored cluster: {0}")]
+    Unreadable(#[from] StoreError),
     #[error("the data folder cannot be replaced: {0}")]
     Folder(#[from] io::Error),
 }
@@ -48,9 +60,18 @@ impl RejoinError {
             Self::Running => "stop it first",
             Self::Key(_) => "a super with a new key joins with a token: `pingward token create super`",
             Self::NotExpected(_) => {
-                "start the restored super. If it was restored without --keep-supers, or more than a week ago, run \
-                 `pingward token create super` there; here, move the data folder away, and run `pingward join TOKEN`"
+                "start the restored super, and name it in cluster.supers. If it was restored without --keep-supers, or \
+                 more than a week ago, run `pingward token create super` there; here, move the data folder away, and \
+                 run `pingward join TOKEN`"
             }
+            Self::Decisions(_) | Self::ShortHistory => {
+                "nothing was changed. To keep them, stop all supers, copy this data folder to the restored super, and run \
+                 `pingward cluster restore --replace --keep-supers --previous DIR` there with that copy. It recovers \
+                 payouts and points, and lists the changes to repeat. Then start that super, and rejoin the others. \
+                 To give them up, run `pingward cluster rejoin --force`"
+            }
+            Self::OldRelease => "upgrade that super first. If its files were the newest ones, add --force instead",
+            Self::Unreadable(_) => "`pingward doctor` checks the files. To set them aside unread, add --force",
             Self::Folder(_) => "if it is a mount point, name another node.data_dir in the config, and run this again",
         }
     }
@@ -62,10 +83,16 @@ pub struct Rejoined {
     pub cluster: kernel::ClusterId,
     /// The new path of its data folder; `None` if it had none.
     pub replaced: Option<PathBuf>,
+    /// The number of rounds that only that folder has; 0 if a refusal was overridden.
+    pub missed_rounds: u64,
+    /// The refusal that the operator has overridden.
+    pub overridden: Option<RejoinError>,
 }
 
 /// Finds a super that expects this one back. Then moves the data folder away, and leaves a join token in a new one.
-pub async fn rejoin(config: &Config) -> Result<Rejoined, RejoinError> {
+///
+/// Unless it is forced, it refuses if the folder has decisions that the cluster lacks.
+pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, RejoinError> {
     if config.role != Role::Super {
         return Err(RejoinError::Role);
     }
@@ -73,12 +100,54 @@ pub async fn rejoin(config: &Config) -> Result<Rejoined, RejoinError> {
     if store::is_in_use(&state_file) {
         return Err(RejoinError::Running);
     }
-    let (key, known) = (NodeKey::load(&config.key_file)?, KnownPeers::read_only(&config.data_dir));
-    // Without a readable state, the config still names the others.
-    let seats = StoppedSuper::read(&state_file).map(|stopped| stopped.state.meta.seats).unwrap_or_default();
-    let holders = seats.iter().map(|row| &row.holder);
-    let mut supers: Vec<PeerAddress> =
-        holders.filter_map(|it| Some(PeerAddress { key: Some(it.node), ..parse_address(&it.address).ok()? })).collect();
+
+    let stopped = state_file.try_exists()?.then(|| StoppedSuper::read(&state_file));
+    let has_state = stopped.is_some();
+    let mut seats = Vec::new();
+    let stopped = stopped.map(|read| {
+        let mut stopped = read?;
+        let applied = stopped.apply_log(&config.data_dir.join(LOG_FILE));
+        seats = other_supers::of_state(&stopped.state);
+        applied.map(|()| stopped)
+    });
+    let RestoredGroup { token, log_ends } = find_restored(config, seats).await?;
+
+    let (missed_rounds, overridden) = match check_files(stopped.transpose(), &log_ends) {
+        Ok(rounds) => (rounds, None),
+        Err(refusal) if is_forced => (0, Some(refusal)),
+        Err(refusal) => return Err(refusal),
+    };
+
+    let replaced = has_state.then(|| old_folders::move_away(&config.data_dir)).transpose()?;
+    files::create_private_dir(&config.data_dir)?;
+    files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
+    Ok(Rejoined { cluster: token.cluster, replaced, missed_rounds, overridden })
+}
+
+/// Fails unless the cluster is known to have all decisions of the files. Returns the number of rounds that it lacks.
+fn check_files(stopped: Result<Option<StoppedSuper>, StoreError>, cluster: &[LogEnd]) -> Result<u64, RejoinError> {
+    let Some(stopped) = stopped? else { return Ok(0) };
+    if cluster.is_empty() {
+        return Err(RejoinError::OldRelease);
+    }
+
+    let missed = stopped.missed_by(cluster)?.ok_or(RejoinError::ShortHistory)?;
+    if missed.has_decisions() {
+        return Err(RejoinError::Decisions(missed));
+    }
+    Ok(missed.rounds)
+}
+
+/// The answer of a super that expects this one back.
+struct RestoredGroup {
+    token: JoinToken,
+    log_ends: Vec<LogEnd>,
+}
+
+/// Asks these supers, and those of the config.
+async fn find_restored(config: &Config, mut supers: Vec<PeerAddress>) -> Result<RestoredGroup, RejoinError> {
+    let key = NodeKey::load(&config.key_file)?;
+    let known = KnownPeers::read_only(&config.data_dir);
     let is_new = |named: &&PeerAddress| supers.iter().all(|seat| host_port(seat) != host_port(named));
     supers.extend(config.supers.iter().filter(is_new).cloned().collect::<Vec<_>>());
     supers.retain(|to| to.key != Some(key.id()));
@@ -86,20 +155,19 @@ pub async fn rejoin(config: &Config) -> Result<Rejoined, RejoinError> {
     let mut refusals = Vec::new();
     for (to, answer) in supers.iter().zip(join_all(supers.iter().map(|to| ask(config, &key, &known, to))).await) {
         match answer {
-            Ok(token) => {
-                let replaced = state_file.exists().then(|| old_folders::move_away(&config.data_dir)).transpose()?;
-                files::create_private_dir(&config.data_dir)?;
-                files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
-                return Ok(Rejoined { cluster: token.cluster, replaced });
-            }
+            Ok(group) => return Ok(group),
             Err(error) => refusals.push((host_port(to), error)),
         }
     }
     Err(RejoinError::NotExpected(refusals))
 }
 
-/// The token with which this key can join the cluster of a super.
-async fn ask(config: &Config, key: &NodeKey, known: &KnownPeers, to: &PeerAddress) -> Result<JoinToken, SetupError> {
+async fn ask(
+    config: &Config,
+    key: &NodeKey,
+    known: &KnownPeers,
+    to: &PeerAddress,
+) -> Result<RestoredGroup, SetupError> {
     let mut client = SetupClient::connect(key, known, to, 0).await?;
     let description = client.describe(None).await?;
     let cluster = description.cluster.ok_or_else(|| SetupError::Refused("it has no cluster".into()))?;
@@ -107,5 +175,7 @@ async fn ask(config: &Config, key: &NodeKey, known: &KnownPeers, to: &PeerAddres
     let address = config.advertise.as_ref().map_or_else(|| config.grpc.to_string(), host_port);
     let applicant = Applicant { node: key.id(), role: TrustedRole::Super, name: config.name.clone(), address };
     client.check(&config.cluster_id, &applicant, &secret).await?;
-    Ok(JoinToken { role: Role::Super, cluster, supers: description.supers, secret, expires_ms: None })
+
+    let token = JoinToken { role: Role::Super, cluster, supers: description.supers, secret, expires_ms: None };
+    Ok(RestoredGroup { token, log_ends: description.log_ends })
 }

@@ -110,7 +110,9 @@ impl fmt::Display for Exclusion {
                 f,
                 "the super {by} has restored a backup, and the cluster continues there as {cluster}. If you expect that, \
                  stop this super, run `pingward cluster rejoin`, and start it again; with the Debian package, the unit \
-                 pingward-rejoin@NAME does all three. If you do not, treat the key of that super as stolen"
+                 pingward-rejoin@NAME does all three. If the restore was a mistake, stop all supers, and run \
+                 `pingward cluster restore --replace --keep-supers` here. If no operator made it, treat the key of that \
+                 super as stolen"
             ),
             Self::WrongState { round } => write!(
                 f,

@@ -4,14 +4,25 @@ use commands::options::output::Format;
 
 use super::*;
 
-fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
+async fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
     let output = OutputOptions { output: Format::Json };
     let (file, config) = (Some(file.into()), config.into());
-    Restore { file, replace: false, keep_supers: false, config, previous: None, no_previous: false, output }.run()
+    Restore {
+        file,
+        replace: false,
+        keep_supers: false,
+        config,
+        previous: None,
+        no_previous: false,
+        force: false,
+        output,
+    }
+    .run()
+    .await
 }
 
-#[test]
-fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
+#[tokio::test]
+async fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         std::fs::write(dir.path().join(name), text).unwrap();
@@ -27,7 +38,7 @@ fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
         (&backup, &config, "this is not a complete backup", false),
         (&dir.path().join("none"), &config, "the backup cannot be read", false),
     ] {
-        let failure = restore(file, config).unwrap_err();
+        let failure = restore(file, config).await.unwrap_err();
         assert!(
             failure.message.starts_with(message) && failure.is_usage_error == usage && failure.hint.is_some(),
             "{failure}"

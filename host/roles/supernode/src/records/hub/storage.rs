@@ -78,6 +78,24 @@ impl Hub {
         move |state| Copies::count(state, &reports, now_ms)
     }
 
+    /// Sends the seals that a restore has kept, and that have reached no validator.
+    pub(super) fn deliver_earlier_seals(&self) {
+        if !self.attached().values().any(|stream| stream.awaits_earlier_seals()) {
+            return;
+        }
+
+        let stored_by = |storage: &ValidatorStorage| Some(storage.report.holdings.as_ref()?.stored.clone());
+        let stored: Vec<_> = self.inner.storage.lock().values().filter_map(stored_by).collect();
+
+        let mut attached = self.attached();
+        self.inner.group.read(|state| {
+            let Some(seals) = state.undelivered_seals(&stored) else { return };
+            for stream in attached.values_mut().filter(|stream| stream.awaits_earlier_seals()) {
+                stream.send_earlier_seals(&seals);
+            }
+        });
+    }
+
     /// While this super leads, proposes the facts about past records that only the validators know.
     pub(super) async fn log_record_facts(&self) -> Infallible {
         let (group, mut last_rejection) = (&self.inner.group, None);

@@ -6,8 +6,9 @@ use kernel::policies::decide::Slot;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::order::Batch;
 use kernel::records::past::PastRecords;
+use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::Validators;
-use kernel::{Digest, FeatureLevel, LogIndex, State};
+use kernel::{Digest, Feature, FeatureLevel, LogIndex, State};
 use tokio::sync::mpsc;
 use wire::records::{SigningSetup, ToValidator};
 
@@ -41,6 +42,7 @@ pub(super) struct SentState {
     batches: BTreeSet<(u64, u32)>,
     /// Seals up to this log index need not be sent.
     sealed: LogIndex,
+    earlier_seals: bool,
 }
 
 impl ValidatorStream {
@@ -60,6 +62,15 @@ impl ValidatorStream {
     /// Includes a policy in the next updates. A validator reports its readiness only when it receives the policy.
     pub(super) fn repeat_policy(&mut self, policy: &Digest) {
         self.sent.policies.remove(policy);
+    }
+
+    pub(super) fn awaits_earlier_seals(&self) -> bool {
+        self.sent.leading && !self.sent.earlier_seals && self.level.has(Feature::KeptSeals)
+    }
+
+    /// If the queue is full, the stream still awaits them.
+    pub(super) fn send_earlier_seals(&mut self, seals: &[&SealedBatch]) {
+        self.sent.earlier_seals = seals.iter().all(|&seal| self.send(ToValidator::EarlierSeal(Box::new(seal.clone()))));
     }
 
     fn send(&self, message: ToValidator) -> bool {

@@ -1,0 +1,86 @@
+//! Finds the supers that a stopped one knows, and asks whether their group works.
+
+use std::time::Duration;
+
+use config::{Config, PeerAddress, parse_address};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use kernel::{ClusterId, NodeId, State};
+use net::dial::host_port;
+use net::joining::client::SetupClient;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use tokio::time::{Instant, sleep};
+
+/// The most addresses that are asked. Each answer can name further ones.
+const MAX_ASKED: usize = 256;
+/// Two of the longest election timeouts, in heartbeats.
+const ELECTION_HEARTBEATS: u32 = 24;
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// `None` for an address that nobody can dial, such as one with port 0.
+pub(super) fn pinned(key: NodeId, address: &str) -> Option<PeerAddress> {
+    Some(PeerAddress { key: Some(key), ..parse_address(address).ok()? })
+}
+
+pub(super) fn of_state(state: &State) -> Vec<PeerAddress> {
+    state.meta.seats.iter().filter_map(|row| pinned(row.holder.node, &row.holder.address)).collect()
+}
+
+enum Answer {
+    Works {
+        address: String,
+        cluster: ClusterId,
+    },
+    /// The super has no leader, but those that it names may have one.
+    NoLeader(Vec<PeerAddress>),
+}
+
+/// The address and the cluster of a super whose group has a leader. `backup` is the cluster that is to be restored.
+pub(super) async fn find_working(
+    config: &Config,
+    key: &NodeKey,
+    backup: &ClusterId,
+    mut supers: Vec<PeerAddress>,
+) -> Option<(String, ClusterId)> {
+    let election_end = Instant::now() + Duration::from_millis(config.heartbeat_ms) * ELECTION_HEARTBEATS;
+    let mut asked = Vec::new();
+    let mut answers = FuturesUnordered::new();
+    loop {
+        for to in supers.drain(..) {
+            if asked.len() < MAX_ASKED && !asked.contains(&to) {
+                asked.push(to.clone());
+                answers.push(ask(key, to, backup, election_end));
+            }
+        }
+
+        match answers.next().await? {
+            Some(Answer::Works { address, cluster }) => return Some((address, cluster)),
+            Some(Answer::NoLeader(named)) => supers = named,
+            None => {}
+        }
+    }
+}
+
+/// `None` if no super of the cluster answers there, which is the usual case before a restore.
+async fn ask(key: &NodeKey, to: PeerAddress, backup: &ClusterId, election_end: Instant) -> Option<Answer> {
+    // A replacement may have the address with a new key. An impostor could only make the operator add `--force`.
+    let any_key = PeerAddress { key: None, ..to.clone() };
+    let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), &any_key, 0).await.ok()?;
+    let description = client.describe(None).await.ok()?;
+
+    let cluster = description.cluster.filter(|cluster| cluster.id == backup.id)?;
+    let is_expected = to.key.is_none_or(|key| key == client.key);
+    let continues_backup = cluster == *backup || description.ancestors.contains(&backup.genesis);
+    if !is_expected && !continues_backup {
+        return None;
+    }
+
+    while !client.has_leader().await {
+        if Instant::now() >= election_end {
+            return Some(Answer::NoLeader(description.supers));
+        }
+        sleep(RETRY_DELAY).await;
+    }
+    Some(Answer::Works { address: host_port(&to), cluster })
+}

@@ -1,0 +1,147 @@
+//! A restore harms no working group, a rejoin drops no decision, and only real losses of records are reported.
+
+use std::fs;
+use std::process::Command;
+
+use cluster::kit::{
+    Process, Site, get, run, run_err, seal_record, start_followers, start_group, start_super, try_get, until,
+    wait_for_rounds,
+};
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// The names and contents of the files in a node's folder and in its data folder.
+fn files(site: &Site) -> Vec<(std::path::PathBuf, Option<Vec<u8>>)> {
+    let folders = [site.folder.clone(), site.folder.join("data")];
+    let entries = folders.iter().flat_map(fs::read_dir).flatten().map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> = entries.map(|path| (path.clone(), fs::read(path).ok())).collect();
+    files.sort();
+    files
+}
+
+/// Runs a command that must fail and change no file. Returns its error.
+#[track_caller]
+fn refusal(site: &Site, line: &str) -> String {
+    let before = files(site);
+    let (code, error) = run_err(&site.folder, &words(line));
+    assert!(code == 1 && error.contains("--force") && files(site) == before, "{error}");
+    error
+}
+
+#[test]
+fn a_working_group_outranks_a_backup() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([first, _, broken], mut running) = start_group(folder.path(), "");
+    first.run_ok(&words("cluster backup ../lab.backup"));
+
+    // Only the data folder names the others. If this super led, they are in an election.
+    let config = broken.config();
+    broken.edit_config(config.lines().find(|line| line.starts_with("supers = ")).unwrap(), "");
+    broken.edit_config("auto_join = true", "");
+    running.pop().unwrap().kill();
+    assert!(refusal(&broken, "cluster restore --replace --keep-supers").contains("is working"));
+
+    fs::remove_dir_all(broken.folder.join("data")).unwrap();
+    assert!(refusal(&broken, "cluster restore ../lab.backup").contains("replace it"));
+
+    // The manual's rehearsal.
+    let spare = Site::of_super(folder.path(), "spare", 500, "");
+    refusal(&spare, "cluster restore ../lab.backup");
+    spare.run_ok(&words("cluster restore ../lab.backup --force"));
+    let _spare = spare.start();
+    wait_for_rounds(&first.api, 3);
+
+    // Only the config names this group, which was itself restored.
+    running.into_iter().for_each(Process::kill);
+    broken.write_config(&config.replace(&first.grpc, &spare.grpc));
+    assert!(refusal(&broken, "cluster restore ../lab.backup").contains(&spare.grpc));
+}
+
+#[test]
+fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([first, second, alone], mut running) = start_group(folder.path(), "");
+    let (follower, _follower) = start_followers(&first, folder.path(), 1).remove(0);
+    running.pop().unwrap().kill();
+    let receiver = net::keys::NodeKey::from_seed(&[7; 32]).id();
+    for line in ["claim --amount 5", &format!("transfer --amount 2 --to {receiver}"), "owner payout-address account-1"]
+    {
+        follower.run_ok(&words(&format!("{line} --config node.toml --api {}", first.api)));
+    }
+    first.run_ok(&words("payout close january --yes"));
+    get(&second.api, "/v1/payouts/january");
+    // One super has the decisions in its history, and the other one in its log.
+    running.pop().unwrap().stop();
+    running.pop().unwrap().kill();
+
+    alone.run_ok(&words("cluster restore --replace --keep-supers"));
+    let restored = alone.start();
+    alone.run_ok(&words("cluster page --title Restored"));
+    for site in [&first, &second] {
+        let error = refusal(site, "cluster rejoin");
+        for part in ["1 payout", "january", "transfer", "claim", "owner", "--replace --keep-supers --previous DIR"] {
+            assert!(error.contains(part), "{error}");
+        }
+    }
+    second.run_ok(&words("cluster rejoin --force"));
+    assert!(second.folder.join("data.old/super.redb").exists());
+
+    restored.kill();
+    let merged = run(&alone.folder, &words("cluster restore --replace --keep-supers --previous ../super-1/data"));
+    let report = String::from_utf8(merged.stderr).unwrap();
+    assert!(merged.status.success() && !report.contains("all validators"), "{report}");
+    let _restored = alone.start();
+    get(&alone.api, "/v1/payouts/january");
+    assert_eq!(get(&alone.api, "/v1/page")["title"], "Restored", "only the log had this change");
+    for site in [&first, &first, &second] {
+        site.run_ok(&words("cluster rejoin"));
+    }
+    assert!(alone.run_ok(&words("audit --output json")).contains("confirmed"));
+}
+
+#[test]
+fn a_seal_that_reached_no_validator_is_no_loss() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let validators = ["kept", "wiped"].map(|name| Site::of_validator(folder.path(), name, &site));
+    let [kept, wiped] = &validators;
+    let [kept_process, wiped_process] = validators.each_ref().map(Site::start);
+    validators.iter().for_each(|validator| site.add_validator(validator));
+    seal_record(kept, "delivered");
+
+    // A copy of the folder stands for a validator that has signed a batch, and never gets its seal.
+    wiped_process.kill();
+    fs::write(kept.folder.join("note.txt"), "undelivered").unwrap();
+    kept.run_ok(&words("record submit note.txt --wait ordered"));
+    until("the batch on the disk", || {
+        let search = Command::new("grep").args(words("-rq undelivered data")).current_dir(&kept.folder).status();
+        search.unwrap().success().then_some(())
+    });
+    kept_process.stop();
+    assert!(Command::new("cp").args(words("-a data signed")).current_dir(&kept.folder).status().unwrap().success());
+
+    let wait_for_copies = |stored: u64, lost: u64| {
+        until("the copies", || {
+            let list = try_get(&site.api, "/v1/validators")?;
+            let has_all = list["validators"].as_array()?.iter().all(|row| row["records_stored"] == stored);
+            (has_all && list["copies"]["lost"] == lost).then_some(())
+        });
+    };
+    let processes = validators.each_ref().map(Site::start);
+    wait_for_copies(2, 0);
+    seal_record(kept, "acknowledged, and really lost");
+    running.kill();
+    processes.into_iter().for_each(Process::kill);
+    fs::remove_dir_all(wiped.folder.join("data")).unwrap();
+    fs::remove_dir_all(kept.folder.join("data")).unwrap();
+    fs::rename(kept.folder.join("signed"), kept.folder.join("data")).unwrap();
+
+    for _ in 0..2 {
+        site.run_ok(&words("cluster restore --replace"));
+    }
+    let _super = site.start();
+    let _validators = validators.each_ref().map(Site::start);
+    wait_for_copies(2, 1);
+}
