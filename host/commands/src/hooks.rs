@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use command::CommandHook;
 use config::NotifyConfig;
-use notify::delivery::{DeliveryError, Message, Notifier};
+use notify::delivery::{DeliveryError, FailureKind, Message, Notifier};
 use tokio::time::timeout;
 use webhook::Webhook;
 
@@ -42,7 +42,9 @@ impl Hook {
             Self::Webhook(webhook) => timeout(ATTEMPT_TIMEOUT, Box::pin(webhook.post(message))).await,
             Self::Command(command) => timeout(ATTEMPT_TIMEOUT, command.run(message)).await,
         };
-        attempt.map_err(|_| DeliveryError::temporary(format!("no result within {} s", ATTEMPT_TIMEOUT.as_secs())))?
+
+        let kind = if matches!(self, Self::Webhook(_)) { FailureKind::Unexplained } else { FailureKind::Temporary };
+        attempt.map_err(|_| kind.error(format!("no result within {} s", ATTEMPT_TIMEOUT.as_secs())))?
     }
 }
 
@@ -72,6 +74,7 @@ pub fn start(config: &NotifyConfig, state: Option<&Path>) -> Notifier {
 mod tests {
     use config::WebhookUrl;
     use http_body_util::BodyExt as _;
+    use notify::delivery::FailureKind::{Refused, Temporary, Unexplained};
     use notify::delivery::MAIL_BYTES;
     use notify::{Kind, Notification};
 
@@ -84,9 +87,10 @@ mod tests {
     #[test]
     fn only_a_status_that_may_change_is_retried() {
         let result = |status: u16| webhook::check_status(&http::Response::builder().status(status).body(()).unwrap());
-        let is_retried =
-            [204, 302, 404, 429, 503].map(|status| result(status).err().map(|it| it.retry_after.is_some()));
-        assert_eq!(is_retried, [None, Some(false), Some(false), Some(true), Some(true)]);
+        let kinds = [302, 404, 429, 503, 500].map(|status| result(status).unwrap_err().kind);
+
+        assert!(result(204).is_ok());
+        assert_eq!(kinds, [Refused, Refused, Temporary, Temporary, Unexplained]);
     }
 
     #[tokio::test]
@@ -105,6 +109,8 @@ mod tests {
         hook("cat > input; printf %s \"$PINGWARD_TEXT\" > text").run(&message).await.unwrap();
         let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
         assert_eq!((read("input"), read("text")), (format!("{}\n", message.to_json()), message.text(MAIL_BYTES)));
-        assert!(hook("exit 3").run(&message).await.unwrap_err().message.ends_with("status: 3"));
+
+        let error = hook("exit 3").run(&message).await.unwrap_err();
+        assert!(error.kind == Temporary && error.message.ends_with("status: 3"), "{error:?}");
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! Each hook has its own queue and task, so a hook that hangs delays neither the node nor the other hook.
 //!
-//! Invariant: a notification stays in its queue's file until the hook has accepted it, or its attempts are used up.
+//! Invariant: a notification stays in its queue's file until the hook has accepted it, or it is counted as dropped.
 
+mod backlog;
 mod message;
 mod queue;
 #[cfg(test)]
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::NotifyConfig;
-pub use message::{MAIL_BYTES, Message, TEXT_BYTES};
+pub use message::{Dropped, MAIL_BYTES, Message, TEXT_BYTES};
 use queue::Queue;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -29,16 +30,39 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Why an attempt failed.
 #[derive(Debug)]
 pub struct DeliveryError {
+    pub kind: FailureKind,
     /// What happened, and what to do.
     pub message: String,
-    /// The shortest wait before a retry; `None` if a retry would fail in the same way.
-    pub retry_after: Option<Duration>,
+    /// The shortest wait before a retry.
+    pub retry_after: Duration,
 }
 
-impl DeliveryError {
-    pub fn temporary(message: impl Into<String>) -> Self {
-        Self { message: message.into(), retry_after: Some(Duration::ZERO) }
+/// What a failed attempt says about its message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureKind {
+    /// The hook has certainly not received it.
+    Unreachable,
+    /// The hook may accept the same message later.
+    Temporary,
+    /// A server has failed without a reason. Some do that if a body is too large.
+    Unexplained,
+    /// The same message would fail again.
+    Refused,
+}
+
+impl FailureKind {
+    pub fn error(self, message: impl Into<String>) -> DeliveryError {
+        DeliveryError { kind: self, message: message.into(), retry_after: Duration::ZERO }
     }
+}
+
+/// What a sender knows of the problem behind an alert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AlertStatus {
+    Firing,
+    Ended,
+    /// The process has not run long enough to tell.
+    Unknown,
 }
 
 /// The notification as the hooks of a config get it; `None` if they do not want it.
@@ -72,9 +96,17 @@ impl Sink {
         }
     }
 
-    /// The keys of the alerts that the last run could not deliver. They may have ended since, so they are not queued again.
-    pub fn undelivered_alerts(&self) -> impl Iterator<Item = &str> {
-        self.queues.iter().flat_map(|queue| &queue.undelivered_alerts).map(String::as_str)
+    /// The keys of the alerts that the last run could not deliver to some hook. They may have ended since, so they wait
+    /// for [`Self::review_paused_alerts`].
+    pub fn paused_alerts(&self) -> Vec<String> {
+        self.queues.iter().flat_map(|queue| queue.paused_alerts()).collect()
+    }
+
+    /// Sends each paused alert that still fires to the hooks that lack it, and drops those that have ended.
+    pub fn review_paused_alerts(&self, status: impl Fn(&str) -> AlertStatus) {
+        for queue in &self.queues {
+            queue.review_paused_alerts(&status);
+        }
     }
 }
 

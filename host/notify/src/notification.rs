@@ -55,6 +55,12 @@ pub struct Notification {
     /// Whether it says that the node's probation begins.
     #[serde(skip)]
     pub(crate) begins_probation: bool,
+    /// Whether the hook in whose queue it waits may have received it already.
+    #[serde(skip)]
+    pub(crate) may_have_arrived: bool,
+    /// How often it has returned to that queue.
+    #[serde(skip)]
+    pub(crate) repeats: u32,
 }
 
 /// A notification in a sender's file, with the fields that its text needs and hooks do not get.
@@ -118,6 +124,8 @@ impl Notification {
             warns_of_failure: false,
             reports_leaving: false,
             begins_probation: false,
+            may_have_arrived: false,
+            repeats: 0,
         }
     }
 

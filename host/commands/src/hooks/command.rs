@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use config::CommandLine;
-use notify::delivery::{DeliveryError, MAIL_BYTES, Message};
+use notify::delivery::{DeliveryError, FailureKind, MAIL_BYTES, Message};
 
 use crate::external;
 
@@ -20,9 +20,10 @@ impl CommandHook {
         let (text, input) = (message.text(MAIL_BYTES), format!("{}\n", message.to_json()));
         match external::run(&self.0, &[("PINGWARD_TEXT", &text)], input).await {
             Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(DeliveryError::temporary(format!("the program ended with {status}"))),
+            Ok(status) => Err(FailureKind::Temporary.error(format!("the program ended with {status}"))),
             Err(error) => {
-                Err(DeliveryError::temporary(format!("cannot run the program: {error}; {}", CommandLine::START_HINT)))
+                let message = format!("cannot run the program: {error}; {}", CommandLine::START_HINT);
+                Err(FailureKind::Unreachable.error(message))
             }
         }
     }

@@ -44,10 +44,15 @@ pub(crate) fn for_node(config: &Config) -> HookTest {
 
 async fn send_unless_edited(running: Arc<Config>) -> HookReport {
     let file = running.file.clone();
-    let saved = spawn_blocking(move || config::load(&file, &config::environment()).ok().map(|saved| saved.notify));
-    if saved.await.ok().flatten().is_some_and(|saved| saved != running.notify) {
-        return HookReport { needs_restart: true, ..HookReport::default() };
+    let loading = spawn_blocking(move || config::load(&file, &config::environment()).map(|saved| saved.notify));
+    match loading.await.expect("reading a config does not panic") {
+        Ok(saved) if saved != running.notify => return HookReport { needs_restart: true, ..HookReport::default() },
+        Ok(_) => {}
+        Err(error) => {
+            tracing::warn!(%error, "cannot read the config file; testing the hooks that the node started with")
+        }
     }
+
     send(&running.notify, Some(&running)).await
 }
 

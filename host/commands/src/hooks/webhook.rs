@@ -10,7 +10,7 @@ use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
-use notify::delivery::{DeliveryError, Message, TEXT_BYTES};
+use notify::delivery::{DeliveryError, FailureKind, Message, TEXT_BYTES};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
@@ -48,23 +48,23 @@ impl Webhook {
 
     pub(super) async fn post(&self, message: &Message) -> Result<(), DeliveryError> {
         let request = self.request(message);
-        let request = request.map_err(|error| DeliveryError { message: error.to_string(), retry_after: None })?;
+        let request = request.map_err(|error| FailureKind::Refused.error(error.to_string()))?;
         let url = self.url.expose();
         let (host, is_tls) =
             (url.host().unwrap_or_default().trim_matches(['[', ']']), url.scheme_str() == Some("https"));
         let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let stream = connect(host, port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
-        let stream = stream.map_err(|error| DeliveryError::temporary(format!("cannot connect: {error}")))?;
+        let stream = stream.map_err(|error| FailureKind::Unreachable.error(format!("cannot connect: {error}")))?;
         let response = if is_tls {
             let stream = self.tls.connect(host, stream).await.map_err(|failure| {
                 let hint = failure.hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-                DeliveryError::temporary(failure.message + &hint)
+                FailureKind::Unreachable.error(failure.message + &hint)
             })?;
             exchange(stream, request).await
         } else {
             exchange(stream, request).await
         };
-        check_status(&response.map_err(|error| DeliveryError::temporary(format!("no HTTP answer: {error}")))?)
+        check_status(&response.map_err(|error| FailureKind::Unexplained.error(format!("no HTTP answer: {error}")))?)
     }
 }
 
@@ -81,12 +81,15 @@ where
 }
 
 pub(super) fn check_status(response: &Response<()>) -> Result<(), DeliveryError> {
-    let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    let (hint, retry_after) = match response.status().as_u16() {
+    let (kind, hint) = match response.status().as_u16() {
         200..300 => return Ok(()),
-        300..400 => ("; redirects are not followed, so use the final URL", None),
-        408 | 429 | 500.. => ("", Some(Duration::from_secs(seconds.unwrap_or(0)))),
-        _ => ("; check the URL, or use a command if the server needs another format", None),
+        300..400 => (FailureKind::Refused, "; redirects are not followed, so use the final URL"),
+        408 | 429 | 503 => (FailureKind::Temporary, ""),
+        500.. => (FailureKind::Unexplained, ""),
+        _ => (FailureKind::Refused, "; check the URL, or use a command if the server needs another format"),
     };
-    Err(DeliveryError { message: format!("the server answered {}{hint}", response.status()), retry_after })
+
+    let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let retry_after = Duration::from_secs(seconds.unwrap_or(0));
+    Err(DeliveryError { kind, message: format!("the server answered {}{hint}", response.status()), retry_after })
 }

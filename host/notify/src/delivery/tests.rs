@@ -3,11 +3,13 @@ use std::future::ready;
 
 use api::view::{Cause, CauseKind, NodeState, OutageView};
 use config::Audience;
+use kernel::base::random::Random;
 use kernel::{NodeId, Standing};
 use serde_json::Value;
 
+use super::backlog::{CAPACITY, STORED};
 use super::message::{CONTENT_BYTES, MAIL_BYTES, TEXT_BYTES};
-use super::queue::{ATTEMPTS, CAPACITY};
+use super::queue::{ATTEMPTS, END_REPEATS};
 use super::*;
 use crate::{Kind, Subject, Summary};
 
@@ -17,8 +19,13 @@ fn message(text: &str, count: usize) -> Message {
 
 /// What a webhook makes of a status.
 fn answer(status: u16) -> Result<(), DeliveryError> {
-    let retry_after = (status == 429 || status >= 500).then_some(Duration::ZERO);
-    if status < 300 { Ok(()) } else { Err(DeliveryError { message: status.to_string(), retry_after }) }
+    let kind = match status {
+        ..300 => return Ok(()),
+        429 | 503 => FailureKind::Temporary,
+        500.. => FailureKind::Unexplained,
+        _ => FailureKind::Refused,
+    };
+    Err(kind.error(status.to_string()))
 }
 
 fn body(message: &Message) -> Value {
@@ -79,7 +86,7 @@ async fn attempts(count: usize, failures: &[u16]) -> Vec<(u64, usize)> {
     queue.close();
     let server = |message: Arc<Message>| {
         let status = failures.get(seen.borrow().len()).copied().unwrap_or(204);
-        seen.borrow_mut().push((message.notifications[0].time_ms, message.dropped));
+        seen.borrow_mut().push((message.notifications[0].time_ms, message.dropped.news));
         ready(answer(status))
     };
     queue.deliver_all("test", server).await;
@@ -168,7 +175,7 @@ async fn after_a_refused_large_body_the_whole_text_arrives_and_the_rest_of_the_j
         // A message without a text is retried after 503, but not after a chat's 400.
         let status: u16 = [413, 204, 503, 400, 204, 204][seen.borrow().len()];
         let body = body(&message);
-        assert_eq!(body["dropped"], 0);
+        assert_eq!(body["dropped"], if seen.borrow().len() == 4 { 100 } else { 0 });
         let names = body["text"].as_str().unwrap().matches("mirror-").count();
         seen.borrow_mut().push((names, body["notifications"].as_array().unwrap().len()));
         ready(answer(status))
@@ -192,6 +199,8 @@ async fn people_get_no_empty_message_and_the_text_alone_if_the_receiver_limits_t
     assert!(timeout(Duration::from_secs(3_600), queue.deliver_all("test", server)).await.is_err());
     let seen = seen.into_inner();
     assert!(seen.len() == 2 && seen[1]["text"].as_str().unwrap().starts_with("pingward: 500 nodes are down"));
+    assert_eq!(seen[1]["dropped"], 500);
+    assert!(!seen[1]["text"].as_str().unwrap().contains("could not be delivered"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -208,15 +217,13 @@ async fn what_was_not_delivered_is_sent_after_a_restart_and_only_then() {
         let sink = notifier.sink().unwrap();
         all.into_iter().for_each(|notification| sink.send(notification));
         notifier.finish().await;
-        let texts = seen.lock().await.clone();
-        (texts, sink.undelivered_alerts().map(String::from).collect::<Vec<_>>())
+        seen.lock().await.clone()
     };
     let outage = vec![down(1, "answered 404"), down(2, "answered 404")];
     let text = Message { notifications: outage.clone(), ..Message::default() }.text(TEXT_BYTES);
-    run([outage, vec![Notification::new(Kind::Alert, 0, "no leader").of_alert("no_majority".into())]].concat(), 503)
-        .await;
-    assert_eq!(run(Vec::new(), 200).await, (vec![text], vec!["no_majority".to_owned()]));
-    assert_eq!(run(Vec::new(), 200).await, (vec![], vec![]));
+    run(outage, 503).await;
+    assert_eq!(run(Vec::new(), 200).await, [text]);
+    assert!(run(Vec::new(), 200).await.is_empty());
 }
 
 #[test]
@@ -227,21 +234,125 @@ fn each_line_ends_with_its_link() {
     assert_eq!(body["notifications"][0]["link"], "http://[::1]:8080/");
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_alert_that_ends_while_the_receiver_is_unreachable_is_never_sent() {
-    let alert =
-        |kind: Kind, key: &str| Notification::new(kind, 0, &format!("{} {key}", kind.name())).of_alert(key.into());
-    let (queue, attempts) = (Queue::open(None, Audience::Programs), RefCell::new(Vec::new()));
-    ["no_majority", "history_short"].into_iter().for_each(|key| queue.push(alert(Kind::Alert, key)));
+fn alert(kind: Kind, key: &str) -> Notification {
+    Notification::new(kind, 0, &format!("{} {key}", kind.name())).of_alert(key.into())
+}
+
+/// Empties a queue. `hook` gets the number of each attempt, from 0. Returns the bodies that it has accepted.
+async fn accepted(queue: &Queue, hook: impl Fn(u32, &Message) -> Result<(), DeliveryError>) -> Vec<Value> {
+    let attempts = RefCell::new(0..);
+    let bodies = RefCell::new(Vec::new());
     let server = |message: Arc<Message>| {
-        attempts.borrow_mut().push(message.text(TEXT_BYTES));
-        if attempts.borrow().len() > 1 {
-            return ready(Ok(()));
-        }
-        queue.push(alert(Kind::Resolved, "no_majority"));
-        queue.close();
-        ready(Err(DeliveryError::temporary("no route")))
+        let result = hook(attempts.borrow_mut().next().unwrap(), &message);
+        ready(result.map(|()| bodies.borrow_mut().push(body(&message))))
     };
+
+    queue.close();
     queue.deliver_all("test", server).await;
-    assert_eq!(attempts.borrow()[1..], ["pingward: alert history_short"]);
+    bodies.into_inner()
+}
+
+/// The numbers of notifications that the bodies contain, and that they count as dropped.
+fn totals(bodies: &[Value]) -> (usize, usize) {
+    let contained = bodies.iter().map(|body| body["notifications"].as_array().unwrap().len()).sum();
+    let dropped = bodies.iter().map(|body| body["dropped"].as_u64().unwrap() as usize).sum();
+    (contained, dropped)
+}
+
+fn queue_with_outage(audience: Audience) -> Queue {
+    let queue = Queue::open(None, audience);
+    (0..250).for_each(|number| queue.push(down(number, "answered 404")));
+    queue
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_that_ends_before_its_retry_is_not_repeated_and_its_end_follows_if_it_may_have_arrived() {
+    let lasting = "pingward: alert history_short";
+    let end = "pingward: resolved no_majority";
+
+    for (kind, expected) in [(FailureKind::Unreachable, &[lasting][..]), (FailureKind::Temporary, &[lasting, end])] {
+        let queue = Queue::open(None, Audience::Programs);
+        queue.push(alert(Kind::Alert, "no_majority"));
+        queue.push(alert(Kind::Alert, "history_short"));
+        let hook = |number, _: &Message| {
+            if number > 0 {
+                return Ok(());
+            }
+            queue.push(alert(Kind::Resolved, "no_majority"));
+            Err(kind.error("failed"))
+        };
+
+        let bodies = accepted(&queue, hook).await;
+        assert_eq!(Vec::from_iter(bodies.iter().map(|body| body["text"].as_str().unwrap())), expected);
+        assert_eq!(totals(&bodies), (expected.len(), 3 - expected.len()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_message_is_repeated_whole_after_an_outage_of_the_hook() {
+    for kind in [FailureKind::Unreachable, FailureKind::Temporary, FailureKind::Unexplained] {
+        for failures in [1, 2, 3, 15] {
+            let queue = queue_with_outage(Audience::People);
+            let bodies = accepted(&queue, |number, _| if number < failures { Err(kind.error("")) } else { Ok(()) });
+            assert_eq!(totals(&bodies.await), (250, 0), "{kind:?}, {failures} times");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_fails_at_a_large_body_gets_the_text() {
+    let hook = |_, message: &Message| answer(if totals(&[body(message)]).0 > 100 { 500 } else { 200 });
+
+    for (audience, expected) in [(Audience::People, (0, 250)), (Audience::Programs, (250, 0))] {
+        let bodies = accepted(&queue_with_outage(audience), hook).await;
+        assert!(bodies[0]["text"].as_str().unwrap().starts_with("pingward: 250 nodes are down"));
+        assert_eq!(totals(&bodies), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_any_failures_each_notification_has_arrived_once_or_was_counted_once() {
+    for seed in 0..40 {
+        let random = RefCell::new(Random::new(seed));
+        let queue = queue_with_outage([Audience::People, Audience::Programs][seed as usize % 2]);
+        queue.push(alert(Kind::Alert, "no_majority"));
+        queue.push(Notification { is_symptom: true, ..moved(1, Standing::Warned) });
+        queue.push(alert(Kind::Resolved, "no_majority"));
+
+        let mut bodies = accepted(&queue, |_, _| answer([200, 413, 500, 503][random.borrow_mut().index(4)])).await;
+        queue.push(moved(1, Standing::Good));
+        bodies.extend(accepted(&queue, |_, _| Ok(())).await);
+
+        let (contained, dropped) = totals(&bodies);
+        assert_eq!(contained + dropped, 254, "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_an_alert_outlasts_the_attempts_of_its_message_but_not_for_ever() {
+    for (failures, expected) in [(ATTEMPTS * END_REPEATS, (1, 1)), (u32::MAX, (0, 0))] {
+        let queue = Queue::open(None, Audience::People);
+        queue.push(moved(1, Standing::Banned));
+        queue.push(alert(Kind::Resolved, "no_majority"));
+
+        let bodies = accepted(&queue, |number, _| answer(if number < failures { 503 } else { 200 })).await;
+        assert_eq!(totals(&bodies), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_queue_and_a_restart_keep_the_ends_of_alerts_and_the_count_of_losses() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Queue::open(Some(folder.path().join("queue.json")), Audience::People);
+
+    let queue = open();
+    queue.push(alert(Kind::Resolved, "first"));
+    (0..CAPACITY).for_each(|number| queue.push(moved(number as u16, Standing::Banned)));
+    queue.push(alert(Kind::Resolved, "last"));
+    queue.store().await;
+
+    let bodies = accepted(&open(), |_, _| Ok(())).await;
+    let texts: String = bodies.iter().map(|body| body["text"].as_str().unwrap()).collect();
+    assert_eq!(totals(&bodies), (STORED, CAPACITY + 2 - STORED));
+    assert_eq!(texts.matches("resolved").count(), 2);
 }

@@ -54,9 +54,10 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                _ = ticks.tick() => {
+                tick = ticks.tick() => {
                     if alerts.is_watching() {
-                        reporter.report_alerts(alerts.firing(), leader(), Instant::now());
+                        // By the clock, six ticks often take just under six seconds, and an end would wait for a seventh.
+                        reporter.report_alerts(alerts.firing(), leader(), tick.into_std());
                         reporter.sink.store().await;
                         alerts_file.store(&reporter.alerts.open()).await;
                     }
@@ -110,10 +111,14 @@ struct Reporter {
 
 impl Reporter {
     /// Creates the reporter of the super with this display name. `open` are the alerts of its previous run.
-    fn new(name: String, mut open: Vec<OpenAlert>, sink: Sink) -> Self {
-        // Nobody has read these, so they are sent again if they still fire.
-        open.retain(|alert| sink.undelivered_alerts().all(|key| key != alert.key()));
-        Self { name, sink, url: None, alerts: OpenAlerts::new(open), has_lost_events: false }
+    fn new(name: String, open: Vec<OpenAlert>, sink: Sink) -> Self {
+        let mut alerts = OpenAlerts::new(open);
+        // After a crash, the file of a hook can have an alert that the file of the open alerts lacks.
+        for key in sink.paused_alerts() {
+            alerts.ensure_open(&key);
+        }
+
+        Self { name, sink, url: None, alerts, has_lost_events: false }
     }
 
     fn report_alerts(&mut self, mut firing: Vec<Alert>, leader: Leader, now: Instant) {
@@ -121,11 +126,14 @@ impl Reporter {
             let summary = "too many changes at once, so some were not reported";
             firing.push(AlertCode::ChangesLost.alert(summary, "`pingward nodes` shows all standings"));
         }
+
         for Change { kind, key, text } in self.alerts.update(&firing, leader, now) {
             let text = format!("{} on {}: {text}", kind.name(), self.name);
             self.sink
                 .send(Notification::new(kind, system_time_ms(), &text).of_alert(key).linked_to(self.url.as_deref()));
         }
+
+        self.sink.review_paused_alerts(|key| self.alerts.status(key, &firing));
     }
 
     /// Sends notifications about members, if this super leads.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use api::view::{Alert, AlertCode, AlertScope};
 use notify::Kind;
+use notify::delivery::AlertStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::ALERT_DELAY;
@@ -44,7 +45,7 @@ impl OpenAlert {
         Change { kind, key: self.key(), text }
     }
 
-    pub(super) fn key(&self) -> String {
+    fn key(&self) -> String {
         format!("{} {}", self.code, self.about)
     }
 
@@ -71,6 +72,23 @@ impl OpenAlerts {
 
     pub fn open(&self) -> &[OpenAlert] {
         &self.open
+    }
+
+    /// Makes sure that the alert with this key gets an end. If it was not open, its code serves as its summary.
+    pub fn ensure_open(&mut self, key: &str) {
+        if self.open.iter().all(|open| open.key() != key) {
+            let (code, about) = key.split_once(' ').unwrap_or((key, ""));
+            self.open.push(OpenAlert { code: code.into(), about: about.into(), summary: code.into() });
+        }
+    }
+
+    /// The status of an alert that was open, after an [update](Self::update) with these alerts.
+    pub fn status(&self, key: &str, firing: &[Alert]) -> AlertStatus {
+        match self.open.iter().find(|open| open.key() == key) {
+            None => AlertStatus::Ended,
+            Some(open) if firing.iter().any(|alert| open.is(alert)) => AlertStatus::Firing,
+            Some(_) => AlertStatus::Unknown,
+        }
     }
 
     pub const fn note_round(&mut self) {

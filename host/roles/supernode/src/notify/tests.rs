@@ -1,11 +1,14 @@
 //! The notifications of a super and of a watcher about one member, with the default timing.
 
+use std::future::ready;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use api::view::{NodeDetail, NodeObservation};
 use kernel::members::owner::OwnerAction;
 use kernel::{Command, Leave, Operation, Settings};
 use notify::condition::Condition;
+use notify::delivery::{FailureKind, Message, Notifier};
 use notify::{Kind, Subject};
 use rest::bus::Events;
 
@@ -139,6 +142,63 @@ fn a_super_reports_lost_events() {
     let start = Instant::now();
     (0..10).for_each(|second| reporter.report_alerts(Vec::new(), Leader::This, start + Duration::from_secs(second)));
     assert_eq!(sent(), [Kind::Alert, Kind::Resolved]);
+}
+
+/// Runs a super with two hooks for a minute. Returns the kinds that each hook has accepted.
+async fn run_with_hooks(
+    folder: &Path,
+    open: &mut Vec<OpenAlert>,
+    firing: &[Alert],
+    works: [bool; 2],
+) -> [Vec<Kind>; 2] {
+    let mut notifier = Notifier::new(&config::NotifyConfig::default());
+    let accepted = Arc::new(Mutex::new([Vec::new(), Vec::new()]));
+    for (hook, works) in works.into_iter().enumerate() {
+        let accepted = Arc::clone(&accepted);
+        notifier.add_hook(hook.to_string(), Some(folder.join(hook.to_string())), move |message: Arc<Message>| {
+            if !works {
+                return ready(Err(FailureKind::Temporary.error("busy")));
+            }
+            accepted.lock().unwrap()[hook].extend(message.notifications.iter().map(|it| it.kind));
+            ready(Ok(()))
+        });
+    }
+
+    let mut reporter = Reporter::new("super".into(), open.clone(), notifier.sink().unwrap());
+    let start = Instant::now();
+    // No alert fires at the start of a process.
+    reporter.report_alerts(Vec::new(), Leader::This, start);
+    reporter.report_alerts(firing.to_vec(), Leader::This, start + Duration::from_secs(60));
+
+    *open = reporter.alerts.open().to_vec();
+    notifier.finish().await;
+    accepted.lock().unwrap().clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_restart_only_the_hook_that_lacks_an_alert_gets_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = &mut Vec::new();
+    let firing = [Alert::new("batch_stuck", "stuck", "hint")];
+
+    assert_eq!(run_with_hooks(folder.path(), open, &firing, [true, false]).await, [vec![Kind::Alert], vec![]]);
+    assert_eq!(run_with_hooks(folder.path(), open, &firing, [true, true]).await, [vec![], vec![Kind::Alert]]);
+    assert_eq!(run_with_hooks(folder.path(), open, &[], [true, true]).await, [[Kind::Resolved]; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_hook_and_a_restart_take_the_end_of_an_alert_from_no_hook() {
+    for has_crashed in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let open = &mut Vec::new();
+        run_with_hooks(folder.path(), open, &[Alert::new("batch_stuck", "stuck", "hint")], [true, false]).await;
+        if has_crashed {
+            open.clear();
+        }
+
+        assert_eq!(run_with_hooks(folder.path(), open, &[], [true, true]).await, [[Kind::Resolved]; 2]);
+        assert_eq!(run_with_hooks(folder.path(), open, &[], [true, true]).await.concat(), []);
+    }
 }
 
 /// A cluster, and what a super reports about it.
