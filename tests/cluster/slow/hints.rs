@@ -74,7 +74,7 @@ fn operate(site: &Site, words: &[&str]) -> String {
     })
 }
 
-fn wait_for_voters(site: &Site, count: u64) {
+pub fn wait_for_voters(site: &Site, count: u64) {
     until("the voters", || {
         let status = try_get(&site.api, "/v1/status")?;
         (status["voters"] == count && status["voters_answering"] == count).then_some(())
