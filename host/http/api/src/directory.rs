@@ -77,6 +77,9 @@ pub struct ValidatorSet {
     /// before 0.11.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_ms: Option<u64>,
+    /// Whether the super reached no majority, so that `sealed` may lack newer records. Only nodes receive this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cut_off: bool,
 }
 
 /// The validator sets of an earlier cluster incarnation.
@@ -177,6 +180,7 @@ impl Directory {
                 sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
                 given_up: RecordRange::all_of(&state.given_up_records()),
                 confirmed_ms: Some(state.meta.confirmed_ms()),
+                cut_off: false,
             },
             ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
             closed: state.is_closed(),

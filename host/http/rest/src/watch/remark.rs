@@ -51,7 +51,7 @@ impl Remark {
             Self::GivenUp(records) => format!("the cluster has given up {}", describe(records)),
             Self::Missing(records) => format!("this node lacks {}", describe(records)),
             Self::Unconfirmed => {
-                "this node cannot tell whether it lacks records: it reaches no super and too few validators".into()
+                "this node cannot tell whether it lacks records: it reaches too few supers and validators".into()
             }
             Self::StoresNone => "this node stores no records, because its records.keep is \"none\"".into(),
             Self::Expired => "this node is a super, which lacks expired records and those from before a restore".into(),

@@ -34,9 +34,7 @@ impl RecordSync {
         let cluster = self.cluster.to_string();
         let cached_ms = self.directory.borrow().as_ref().map(|directory| directory.time_ms);
         let oldest_ms = self.dialer.known.time().now_ms().saturating_sub(DIRECTORY_AGE_MS);
-        let is_new = |directory: &Directory| {
-            directory.cluster == cluster && Some(directory.time_ms) != cached_ms && directory.time_ms >= oldest_ms
-        };
+        let is_new = |directory: &Directory| directory.cluster == cluster && is_fresh(directory, cached_ms, oldest_ms);
 
         match self.look_up(|directory| is_new(directory).then_some(())).await {
             Some(()) => Some(RecordSet::default()),
@@ -66,5 +64,26 @@ impl RecordSync {
             }
         }
         Some(stored)
+    }
+}
+
+/// Whether a directory lists all records that were sealed at the request. `cached_ms` is the time of the previous one.
+fn is_fresh(directory: &Directory, cached_ms: Option<u64>, oldest_ms: u64) -> bool {
+    !directory.validators.cut_off && Some(directory.time_ms) != cached_ms && directory.time_ms >= oldest_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::State;
+
+    use super::*;
+
+    #[test]
+    fn a_super_without_a_majority_confirms_no_export() {
+        let mut directory = Directory::of(&State::default(), 9);
+        assert!(is_fresh(&directory, Some(1), 5));
+
+        directory.validators.cut_off = true;
+        assert!(!is_fresh(&directory, Some(1), 5));
     }
 }

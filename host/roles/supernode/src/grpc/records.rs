@@ -81,7 +81,12 @@ impl RecordsService {
     async fn directory(&self, request: Request<pb::DirectoryRequest>) -> Result<Response<pb::DirectoryAnswer>, Status> {
         let node = caller(&request)?;
         let now_ms = self.group.now_ms();
-        let (cluster, directory) = self.group.read(|state| (state.meta.cluster.clone(), Directory::of(state, now_ms)));
+        let leader = self.group.leadership().borrow().leader;
+        let (cluster, mut directory) =
+            self.group.read(|state| (state.meta.cluster.clone(), Directory::of(state, now_ms)));
+        directory.validators.cut_off =
+            leader.is_none_or(|leader| leader == self.key.id() && self.group.problem().is_some());
+
         let named = &request.get_ref().cluster;
         // A node of another incarnation needs the directory to learn that the cluster was restored.
         if !same_cluster(named, &cluster) && self.group.read(|state| state.ancestors_for(named).is_empty()) {
