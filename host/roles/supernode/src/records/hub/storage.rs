@@ -45,10 +45,8 @@ impl Hub {
             Ok(opened) => opened,
             Err(error) => return tracing::warn!(validator = %node, %error, "ignoring an earlier directory"),
         };
-        let (facts, is_trusted) = self.inner.group.read(|state| {
-            let is_ours = same_cluster_id(&directory.cluster, &state.meta.cluster.id);
-            (state.new_record_facts(directory.record_facts()).filter(|_| is_ours), state.vouches_for_sets(signer))
-        });
+        let (facts, is_trusted) =
+            self.inner.group.read(|state| (earlier_facts(state, &directory), state.vouches_for_sets(signer)));
         let Some(facts) = facts else { return };
         if !is_trusted && !facts.sets.is_empty() {
             tracing::warn!(
@@ -141,5 +139,43 @@ impl Hub {
             }
             commands
         })
+    }
+}
+
+/// The new facts in a directory of an earlier incarnation. An import can also bring a directory of the current one,
+/// whose supers must not remain trusted after their removal.
+fn earlier_facts(state: &State, directory: &Directory) -> Option<RecordFacts> {
+    let cluster = &state.meta.cluster;
+    if !same_cluster_id(&directory.cluster, &cluster.id) || directory.cluster == cluster.to_string() {
+        return None;
+    }
+    state.new_record_facts(directory.record_facts())
+}
+
+#[cfg(test)]
+mod tests {
+    use api::directory::SuperEntry;
+    use kernel::{Genesis, testing};
+    use net::keys::NodeKey;
+
+    use super::*;
+
+    #[test]
+    fn keys_of_the_current_incarnation_make_no_super_trusted() {
+        let mut state = State::default();
+        state.meta.cluster = testing::cluster_id();
+
+        let removed = NodeKey::from_seed(&[1; 32]).id();
+        let mut directory = Directory::of(&state, 0);
+        directory.supers.push(SuperEntry {
+            node: removed.to_string(),
+            name: "a".into(),
+            address: "a:1".into(),
+            seat: 0,
+        });
+        assert_eq!(earlier_facts(&state, &directory), None);
+
+        state.meta.cluster.genesis = Genesis([8; 16]);
+        assert!(earlier_facts(&state, &directory).unwrap().past.supers.contains(&removed));
     }
 }
