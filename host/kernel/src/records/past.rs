@@ -4,6 +4,7 @@
 //! A restore takes these facts from the backup and from the files that survived. The validators know what followed,
 //! from their own files or from the keys of an import, so the leader adds that later.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -15,7 +16,7 @@ use super::record_set::RecordSet;
 use super::validators::Validators;
 use crate::base::limits::{RECORD_RANGES, VALIDATOR_KEYS, VALIDATOR_SETS};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Feature, Genesis, NodeId, Rejection, Reply, State};
+use crate::{ChangeSubject, ClusterEvent, Effects, Feature, Genesis, NodeId, Rejection, Reply, RowWrite, State};
 
 /// The sets of validators of an earlier incarnation of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -167,8 +168,15 @@ impl State {
         if self.validators.past.as_ref().map_or(0, ranges) + ranges(&facts.past) > RECORD_RANGES {
             return Err(Rejection::Full { what: format!("the list of past records: at most {RECORD_RANGES} ranges") });
         }
+
+        // Validators with limits give up records all the time, which is no change of their set.
+        let only_gives_up = facts.sets.is_empty() && facts.past.supers.is_empty() && facts.past.sealed.is_empty();
         self.validators.add_facts(facts);
-        self.store_validators(fx);
+        if only_gives_up {
+            fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
+        } else {
+            self.store_validators(fx);
+        }
         Ok(Reply::Done)
     }
 
@@ -202,6 +210,7 @@ impl State {
         let past = PastRecords { given_up, ..PastRecords::default() };
         self.add_record_facts(&RecordFacts { sets: Vec::new(), past }, fx)?;
         if count > 0 {
+            fx.events.push(ClusterEvent::Validators { version: self.validators.version });
             decision.log_change(ChangeSubject::RecordLoss, String::new(), count.to_string(), fx);
         }
         Ok(Reply::Changed { count })

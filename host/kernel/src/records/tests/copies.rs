@@ -88,7 +88,8 @@ fn records_beyond_the_limits_stay_excused_when_their_validators_are_replaced() {
     assert_eq!((copies.lost(), copies.scarce()), (set(NONE), set(NONE)));
     let replaced = vec![stores(3..=6); 4];
     assert_eq!(count(&world, &replaced).lost(), set(1..=2));
-    world.apply(Command::AddRecordFacts(Box::new(copies.facts()))).reply.unwrap();
+    let outcome = world.apply(Command::AddRecordFacts(Box::new(copies.facts())));
+    assert!(outcome.reply.is_ok() && outcome.events.is_empty(), "a deletion is no change of the set");
     assert_eq!(count(&world, &replaced).lost(), set(NONE));
 }
 

@@ -109,6 +109,8 @@ impl Hub {
                 {
                     tracing::warn!(?rejection, "cannot store the validators' facts about past records");
                 }
+                // The validators need a new directory, and given-up records cause no event.
+                self.inner.changed.notify_one();
             }
         }
     }
