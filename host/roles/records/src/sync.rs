@@ -175,7 +175,9 @@ impl RecordSync {
     /// The records that no validator stores or wants.
     fn given_up(&self) -> RecordSet {
         let listed = self.listed(|validators| &validators.given_up);
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        // Once the supers list a deletion, only their list counts, because an import can bring the records back.
+        state.offered.deleted = std::mem::take(&mut state.offered.deleted).without(&listed);
         listed.union(&state.offered.deleted).without(&state.returned)
     }
 

@@ -123,6 +123,29 @@ fn verify_and_import_continue_past_damage_and_name_what_is_missing() {
     assert!(error.contains("sequences 1 to ") && error.contains("beyond the node's records.keep_bytes"), "{error}");
 }
 
+#[test]
+fn a_follower_exports_deleted_records_that_an_import_has_brought_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let (node, process) = start_validator(folder.path(), "node", &site, "[records]\nkeep_bytes = 1\n");
+    let old = seal_record(&node, "old");
+    fs::write(node.folder.join("old.jsonl"), export(&node)).unwrap();
+    seal_record(&node, "new");
+    wait_for(&node, "/v1/records", "/records/0/sequence", &json!(2));
+
+    let (follower, _follower) = start_follower(folder.path(), "follower", &site, "");
+    wait_until_complete(&follower, 1);
+    let command = format!("record watch --after 0 --once --api {}", follower.api);
+    let watch = || run(&follower.folder, &words(&command));
+    until("the deletion", || String::from_utf8_lossy(&watch().stderr).contains("given up").then_some(()));
+
+    process.stop();
+    node.edit_config("keep_bytes = 1\n", "keep_bytes = 1000000\n");
+    let _raised = node.start();
+    node.run_ok(&words("record import old.jsonl"));
+    until("the imported record", || String::from_utf8_lossy(&watch().stdout).contains(&old).then_some(()));
+}
+
 /// A line whose only signature is intact, but not that of a validator.
 fn signed_by_stranger(line: &Value) -> Value {
     let mut line = line.clone();
