@@ -3,6 +3,7 @@
 //! Symptoms have no text. They wait for a message that has one. A hook for programs gets them after a short time in a
 //! message of their own, whose failure must never delay a text.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -138,12 +139,12 @@ impl Queue {
 
             let is_refused = error.kind == FailureKind::Refused;
             if is_refused || number == ATTEMPTS {
-                let count = self.in_flight().notifications.len();
+                let message = self.in_flight();
+                let count = message.notifications.len();
                 tracing::error!(hook, count, error = error.message, "cannot deliver notifications; dropping them");
 
-                let is_repeated =
-                    |it: &Notification| !is_refused && it.kind == Kind::Resolved && it.repeats < END_REPEATS;
-                return self.change(|backlog| backlog.end_undelivered(is_repeated));
+                let repeated = if is_refused { BTreeSet::new() } else { repeated_ids(&message) };
+                return self.change(|backlog| backlog.end_undelivered(|it| repeated.contains(it.id.as_str())));
             }
 
             let wait = delay.after_failure().max(error.retry_after).min(MAX_RETRY_DELAY);
@@ -223,4 +224,22 @@ impl Queue {
         }
         None
     }
+}
+
+/// The ids of the notifications that outlast the attempts of their message: the ends of alerts, and the alerts that began
+/// again after those ends. An end alone would report a lasting problem as solved.
+fn repeated_ids(message: &Message) -> BTreeSet<&str> {
+    let mut ended = BTreeSet::new();
+    let mut repeated = BTreeSet::new();
+
+    for notification in &message.notifications {
+        let subject = (notification.alert.as_deref(), notification.node.as_deref());
+        if notification.kind == Kind::Resolved && notification.repeats < END_REPEATS {
+            ended.insert(subject);
+            repeated.insert(notification.id.as_str());
+        } else if notification.kind == Kind::Alert && ended.contains(&subject) {
+            repeated.insert(notification.id.as_str());
+        }
+    }
+    repeated
 }

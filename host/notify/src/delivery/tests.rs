@@ -341,6 +341,18 @@ async fn the_end_of_an_alert_outlasts_the_attempts_of_its_message_but_not_for_ev
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_repeated_end_does_not_hide_that_its_alert_began_again() {
+    let queue = Queue::open(None, Audience::People);
+    queue.push(alert(Kind::Resolved, "no_majority"));
+    queue.push(alert(Kind::Alert, "history_short"));
+    queue.push(alert(Kind::Alert, "no_majority"));
+
+    let bodies = accepted(&queue, |number, _| answer(if number < ATTEMPTS { 503 } else { 200 })).await;
+    assert_eq!(totals(&bodies), (2, 1));
+    assert_eq!(bodies[0]["notifications"][1]["text"], "alert no_majority");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_queue_and_a_restart_keep_the_ends_of_alerts_and_the_count_of_losses() {
     let folder = tempfile::tempdir().unwrap();
     let open = || Queue::open(Some(folder.path().join("queue.json")), Audience::People);
