@@ -20,6 +20,7 @@ mod authors;
 pub mod certificate;
 pub mod collector;
 pub mod copies;
+pub mod deletion_log;
 pub mod export;
 pub mod filter;
 pub mod order;

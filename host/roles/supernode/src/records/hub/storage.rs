@@ -7,6 +7,7 @@ use std::time::Duration;
 use api::directory::{Directory, same_cluster_id};
 use kernel::base::limits::ANCESTORS;
 use kernel::records::copies::{Copies, StorageReport};
+use kernel::records::deletion_log::DeletionLog;
 use kernel::records::past::RecordFacts;
 use kernel::{Command, Feature, NodeId, State};
 use wire::records::ValidatorHello;
@@ -96,13 +97,19 @@ impl Hub {
 
     /// While this super leads, proposes the facts about past records that only the validators know.
     pub(super) async fn log_record_facts(&self) -> Infallible {
-        let (group, mut last_rejection) = (&self.inner.group, None);
+        let group = &self.inner.group;
+        let start = tokio::time::Instant::now();
+        let mut deletions = DeletionLog::default();
+        let mut last_rejection = None;
+
         loop {
             tokio::time::sleep(FACTS_INTERVAL).await;
             if group.leadership().borrow().leader != Some(self.inner.node) {
+                deletions = DeletionLog::default();
                 continue;
             }
-            for command in self.new_record_facts() {
+
+            for command in self.new_record_facts(&mut deletions, start.elapsed().as_millis() as u64) {
                 // After any other failure, the next check proposes the facts again.
                 if let Ok(Err(rejection)) = group.propose(command).await
                     && last_rejection.replace(rejection.clone()).as_ref() != Some(&rejection)
@@ -115,7 +122,7 @@ impl Hub {
         }
     }
 
-    fn new_record_facts(&self) -> Vec<Command> {
+    fn new_record_facts(&self, deletions: &mut DeletionLog, now_ms: u64) -> Vec<Command> {
         let count_copies = self.copy_counter();
         let directories: Vec<_> =
             self.inner.storage.lock().values().flat_map(|storage| storage.directories.clone()).collect();
@@ -125,13 +132,16 @@ impl Hub {
             }
             let trusted = directories.into_iter().filter(|(signer, _)| state.vouches_for_sets(*signer));
             let copies = count_copies(state);
+            let mut counted = copies.facts();
+            counted.past.given_up = deletions.due(&counted.past.given_up, &state.given_up_records(), now_ms);
+
             let sealed = state.sealed_records();
             // An old directory must not give up a record again that has returned since.
             let without_known = |mut facts: RecordFacts| {
                 facts.past.given_up = facts.past.given_up.without(&sealed);
                 facts
             };
-            let all = trusted.map(|(_, facts)| without_known(facts)).chain([copies.facts()]);
+            let all = trusted.map(|(_, facts)| without_known(facts)).chain([counted]);
             let new = all.filter_map(|facts| state.new_record_facts(facts));
             let mut commands: Vec<_> = new.map(|facts| Command::AddRecordFacts(Box::new(facts))).collect();
 
