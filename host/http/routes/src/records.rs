@@ -116,6 +116,28 @@ fn absence(state: &kernel::State, incarnation: Option<Genesis>) -> Absence {
     Absence::of(forgotten, &given_up, &[])
 }
 
+/// Whether a list begins after all records that the super has forgotten, by its position or by its time.
+fn has_whole_span(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter) -> bool {
+    // The state has all records after this one.
+    let mut forgotten = state.meta.records.sequence;
+
+    for batch in state.batches.values().rev() {
+        if *batch.sequences().end() != forgotten {
+            break;
+        }
+        if filter.from_ms.is_some_and(|from_ms| batch.ordered_ms < from_ms) {
+            return true;
+        }
+        if batch.records.is_empty() {
+            break;
+        }
+        forgotten = batch.first_sequence.saturating_sub(1);
+    }
+
+    // A list after 0 includes the earlier incarnations.
+    matches!(seek, Seek::After(after) if after >= forgotten.max(1))
+}
+
 /// Reads the state for a stream of records.
 struct StateSource {
     group: Group,
@@ -282,7 +304,10 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
         if seek.direction() == Direction::Backward {
             batches.reverse();
         }
-        (stored, seek, oldest.map(|batch| batch.ordered_ms), absence(state, incarnation), batches)
+
+        let absence =
+            if has_whole_span(state, seek, &filter) { Absence::NeverSealed } else { absence(state, incarnation) };
+        (stored, seek, oldest.map(|batch| batch.ordered_ms), absence, batches)
     });
     let views = batches.iter().flat_map(|snapshot| {
         snapshot.views().filter(|(at, _)| is_wanted(&snapshot.batch, *at, seek, &filter)).map(|(_, view)| view)
