@@ -5,6 +5,8 @@ mod imports;
 use std::fs;
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use cluster::kit::{Process, Site, get, request, run, run_err, seal_record, start_super, try_get, until};
 use kernel::Digest;
 use kernel::base::format::format_utc;
@@ -226,6 +228,27 @@ fn every_node_tells_unknown_unreachable_and_deleted_records_apart() {
     }
     wait_until_complete(&archive, 1);
     site.run_ok(&words(&search));
+}
+
+#[test]
+fn a_validator_that_is_cut_off_does_not_say_that_a_record_never_existed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let [(alone, _alone), others @ ..] =
+        ["a", "b", "c", "d"].map(|name| start_validator(folder.path(), name, &site, ""));
+    seal_record(&alone, "old");
+    until("all four in its directory", || {
+        let directory = fs::read(alone.folder.join("data/directory.json")).ok()?;
+        let directory: Value = serde_json::from_slice(&directory).ok()?;
+        let payload = String::from_utf8(STANDARD.decode(directory["payload"].as_str()?).ok()?).ok()?;
+        others.iter().all(|(other, _)| payload.contains(&other.grpc)).then_some(())
+    });
+
+    let unknown = Digest::of(b"new").to_string();
+    wait_for_answer(&alone, (&unknown, "new"), 404, None);
+
+    drop((running, others));
+    wait_for_answer(&alone, (&unknown, "new"), 503, Some("unreachable"));
 }
 
 #[test]

@@ -83,6 +83,8 @@ struct SyncState {
     returned: RecordSet,
     /// Whether new batches arrive as they are sealed.
     is_current: bool,
+    /// Whether a validator has a stream to the leader, which sends the new seals.
+    has_leader: bool,
     /// Until when this node is known to have had all batches of its validator, in the cluster's time, ms since 1970.
     current_until_ms: Option<u64>,
     /// Whether a validator has refused this node's key, and none has accepted it since.
@@ -139,6 +141,11 @@ impl RecordSync {
     /// Whether new batches arrive as they are sealed.
     pub fn is_current(&self) -> bool {
         self.state.lock().is_current
+    }
+
+    /// Reports that a validator's stream to the leader has begun or ended.
+    pub fn set_has_leader(&self, has_leader: bool) {
+        self.state.lock().has_leader = has_leader;
     }
 
     pub fn is_refused(&self) -> bool {

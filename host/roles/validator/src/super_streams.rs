@@ -93,13 +93,13 @@ impl server::SuperLinks for ValidatorView {
 
 /// Removes a super from the view when its stream ends, also if the stream's task is aborted.
 struct ViewEntry<'a> {
-    view: &'a watch::Sender<ValidatorView>,
+    streams: &'a SuperStreams,
     address: &'a str,
 }
 
 impl Drop for ViewEntry<'_> {
     fn drop(&mut self) {
-        self.view.send_modify(|view| view.disconnect(self.address));
+        self.streams.change_view(|view| view.disconnect(self.address));
     }
 }
 
@@ -175,6 +175,13 @@ impl SuperStreams {
         }
     }
 
+    fn change_view(&self, change: impl FnOnce(&mut ValidatorView)) {
+        self.view.send_modify(|view| {
+            change(view);
+            self.sync.set_has_leader(view.leader.is_some());
+        });
+    }
+
     /// Maintains a stream to one super, and reconnects after errors.
     async fn maintain(self, to: PeerAddress, locks: StreamLocks) {
         let address = host_port(&to);
@@ -210,7 +217,7 @@ impl SuperStreams {
     /// Runs one stream from its hello to its end. Returns an error if the super refuses the stream, does not answer, or
     /// sends an invalid message.
     async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), StreamError> {
-        let _entry = ViewEntry { view: &self.view, address };
+        let _entry = ViewEntry { streams: self, address };
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES)
             .max_encoding_message_size(MESSAGE_BYTES);
@@ -274,7 +281,7 @@ impl SuperStreams {
                     is_accepted = true;
                     drop(handshake.take());
                     tracing::info!(%address, "connected to a super");
-                    self.view.send_modify(|view| {
+                    self.change_view(|view| {
                         view.supers.push(address.to_owned());
                         view.refused = None;
                     });
@@ -285,7 +292,7 @@ impl SuperStreams {
                         self.stale.notify_one();
                     }
                     let error = StreamError::Refused(rejection);
-                    self.view.send_modify(|view| view.refused = Some(error.to_string()));
+                    self.change_view(|view| view.refused = Some(error.to_string()));
                     return Err(error);
                 }
                 ToValidator::IsLeader(leads) => {
@@ -293,7 +300,7 @@ impl SuperStreams {
                     if !leads {
                         report_stored();
                     }
-                    self.view.send_modify(|view| {
+                    self.change_view(|view| {
                         if leads {
                             view.leader = Some(key);
                             view.leader_address = Some(address.to_owned());

@@ -6,6 +6,7 @@ use config::PeerAddress;
 use kernel::Digest;
 use kernel::records::absence::{Absence, Unsearched};
 use kernel::records::record_set::RecordSet;
+use kernel::records::validators::least_quorum;
 use store::StoreError;
 use wire::records::Fetched;
 
@@ -19,7 +20,7 @@ impl RecordSync {
     pub(crate) fn unsearched(&self) -> Result<Unsearched, StoreError> {
         let own = self.stores.holdings()?;
         let mut records = self.sealed().union(&own.deleted);
-        if !self.is_current() {
+        if !self.is_current() || self.may_miss_seals() {
             records.insert(self.cluster.genesis, 1..=u64::MAX);
         }
         // Such a node never asks the validators what they store, and they may know more than its directory.
@@ -27,6 +28,12 @@ impl RecordSync {
             self.incarnations().into_iter().for_each(|genesis| records.insert(genesis, 1..=u64::MAX));
         }
         Ok(Unsearched { records: records.without(&own.stored), deleted: self.deleted(&own) })
+    }
+
+    /// Whether this is a validator that is cut off from the leader, and the others can seal without it.
+    fn may_miss_seals(&self) -> bool {
+        let others = self.validators().len();
+        self.mode == SyncMode::Validator && others >= least_quorum(others + 1) && !self.state.lock().has_leader
     }
 
     /// Runs a search of this node's stores. Records that arrive or are deleted meanwhile count as unsearched.
