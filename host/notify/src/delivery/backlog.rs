@@ -35,34 +35,40 @@ pub struct Backlog {
     pub is_closed: bool,
 }
 
-/// The content of a hook's file.
+/// The content of a hook's file. Releases before 0.11.0 read only a list, and must find its notifications after a
+/// downgrade. So the first one carries the count of losses.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum StoredBacklog {
-    /// Releases before 0.11.0 know only this form.
-    Whole(Vec<Stored>),
-    WithLosses {
-        notifications: Vec<Stored>,
-        dropped: Dropped,
-    },
+    List(Vec<Entry>),
+    OnlyLosses(Dropped),
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Entry {
+    #[serde(flatten)]
+    stored: Stored,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dropped: Option<Dropped>,
 }
 
 impl Default for StoredBacklog {
     fn default() -> Self {
-        Self::Whole(Vec::new())
+        Self::List(Vec::new())
     }
 }
 
 impl Backlog {
     pub fn from_stored(stored: StoredBacklog, audience: Audience) -> Self {
-        let (stored, dropped) = match stored {
-            StoredBacklog::Whole(notifications) => (notifications, Dropped::default()),
-            StoredBacklog::WithLosses { notifications, dropped } => (notifications, dropped),
+        let entries = match stored {
+            StoredBacklog::List(entries) => entries,
+            StoredBacklog::OnlyLosses(dropped) => return Self { dropped, ..Self::default() },
         };
+        let dropped = entries.first().and_then(|entry| entry.dropped).unwrap_or_default();
 
         // The last run may have ended between a delivery and the next write of the file.
         let notifications: Vec<Notification> =
-            stored.into_iter().map(|it| Notification { may_have_arrived: true, ..it.into() }).collect();
+            entries.into_iter().map(|it| Notification { may_have_arrived: true, ..it.stored.into() }).collect();
         let outdated = outdated_ids(notifications.iter());
 
         let mut backlog = Self { dropped, ..Self::default() };
@@ -94,12 +100,13 @@ impl Backlog {
         }
 
         all.sort_by_key(|(position, _)| *position);
-        let notifications = all.into_iter().map(|(_, it)| it.clone().into()).collect();
-        if dropped == Dropped::default() {
-            StoredBacklog::Whole(notifications)
-        } else {
-            StoredBacklog::WithLosses { notifications, dropped }
+        let mut entries: Vec<_> =
+            all.into_iter().map(|(_, it)| Entry { stored: it.clone().into(), dropped: None }).collect();
+        if dropped != Dropped::default() {
+            let Some(first) = entries.first_mut() else { return StoredBacklog::OnlyLosses(dropped) };
+            first.dropped = Some(dropped);
         }
+        StoredBacklog::List(entries)
     }
 
     pub fn has_news(&self) -> bool {

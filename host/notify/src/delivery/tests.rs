@@ -363,6 +363,10 @@ async fn a_full_queue_and_a_restart_keep_the_ends_of_alerts_and_the_count_of_los
     queue.push(alert(Kind::Resolved, "last"));
     queue.store().await;
 
+    let file = std::fs::read(folder.path().join("queue.json")).unwrap();
+    let as_earlier_releases_read_it: Vec<crate::notification::Stored> = serde_json::from_slice(&file).unwrap();
+    assert_eq!(as_earlier_releases_read_it.len(), STORED);
+
     let bodies = accepted(&open(), |_, _| Ok(())).await;
     let texts: String = bodies.iter().map(|body| body["text"].as_str().unwrap()).collect();
     assert_eq!(totals(&bodies), (STORED, CAPACITY + 2 - STORED));
