@@ -5,8 +5,7 @@ mod imports;
 use std::fs;
 use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use api::directory::Directory;
 use cluster::kit::{Process, Site, get, request, run, run_err, seal_record, start_super, try_get, until};
 use kernel::Digest;
 use kernel::base::format::format_utc;
@@ -181,6 +180,13 @@ fn a_restore_without_the_old_files_loses_no_record_and_no_signer() {
     let found = get(&follower.api, &format!("/v1/records?body={}", Digest::of(b"after the backup")));
     assert_eq!(digests(&found), [&after]);
     assert!(verify(&site, &export(&follower), &[]).starts_with("valid: 3 records"));
+
+    // A super has only the latest records, so its list is complete only if it begins late enough.
+    let latest = get(&site.api, "/v1/records");
+    assert_eq!(latest["missing"], "unreachable");
+    for query in [format!("after={}", latest["records"][0]["sequence"]), "from=2200-01-01".into()] {
+        assert_eq!(get(&site.api, &format!("/v1/records?{query}"))["complete"], true, "{query}");
+    }
 }
 
 /// Waits until a node gives this status for a digest, and this reason for what a search by body leaves out.
@@ -238,10 +244,9 @@ fn a_validator_that_is_cut_off_does_not_say_that_a_record_never_existed() {
         ["a", "b", "c", "d"].map(|name| start_validator(folder.path(), name, &site, ""));
     seal_record(&alone, "old");
     until("all four in its directory", || {
-        let directory = fs::read(alone.folder.join("data/directory.json")).ok()?;
-        let directory: Value = serde_json::from_slice(&directory).ok()?;
-        let payload = String::from_utf8(STANDARD.decode(directory["payload"].as_str()?).ok()?).ok()?;
-        others.iter().all(|(other, _)| payload.contains(&other.grpc)).then_some(())
+        let keys = alone.run_ok(&["validators", "keys", "--api", &alone.api]);
+        let (directory, _) = Directory::open(keys.as_bytes()).unwrap();
+        (directory.validators.set.len() == 4).then_some(())
     });
 
     let unknown = Digest::of(b"new").to_string();
