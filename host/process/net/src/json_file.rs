@@ -43,7 +43,11 @@ impl JsonFile {
 
         let written = match serde_json::to_vec(value) {
             Ok(json) if self.stored.as_ref() == Some(&json) => return,
-            Ok(json) => write(path.clone(), json).await,
+            Ok(json) => {
+                // The write goes on if this future is dropped, so the file's content is unknown until it has ended.
+                self.stored = None;
+                write(path.clone(), json).await
+            }
             Err(error) => Err(error.into()),
         };
 

@@ -40,7 +40,7 @@ impl Reports {
         while !self.out.is_closed() {
             self.send_imported_keys().await;
             sleep(REPORT_INTERVAL).await;
-            // A store that cannot be read is no copy.
+            // A store that cannot be read is no copy. The task that reopens it logs the failure.
             let holdings = self.stores.holdings().unwrap_or_default();
             if holdings != self.reported {
                 // A super of an earlier release answers each report, so no heartbeat would bring it this index.
