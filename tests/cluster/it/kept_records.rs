@@ -244,8 +244,8 @@ fn a_validator_that_is_cut_off_does_not_say_that_a_record_never_existed() {
         ["a", "b", "c", "d"].map(|name| start_validator(folder.path(), name, &site, ""));
     seal_record(&alone, "old");
     until("all four in its directory", || {
-        let keys = alone.run_ok(&["validators", "keys", "--api", &alone.api]);
-        let (directory, _) = Directory::open(keys.as_bytes()).unwrap();
+        let keys = fs::read(alone.folder.join("data/directory.json")).ok()?;
+        let (directory, _) = Directory::open(&keys).unwrap();
         (directory.validators.set.len() == 4).then_some(())
     });
 
