@@ -102,6 +102,27 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
 }
 
 #[test]
+fn an_alert_gets_its_end_after_a_restore() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "[notify]\ncommand = ['tee', '-a', 'seen']\n");
+    let wait_for_message = |start: &str| {
+        let is_wanted = |part: &str| part.starts_with(start) && part.contains("without a connection");
+        until(start, || fs::read_to_string(site.folder.join("seen")).ok().filter(|seen| seen.split('"').any(is_wanted)))
+    };
+
+    let validator = Site::of_validator(folder.path(), "validator", &site);
+    let stopped = validator.start();
+    site.add_validator(&validator);
+    stopped.kill();
+    wait_for_message("alert on");
+
+    running.stop();
+    site.run_ok(&words("cluster restore --replace"));
+    let _running = [site.start(), validator.start()];
+    wait_for_message("resolved on");
+}
+
+#[test]
 fn a_seal_that_reached_no_validator_is_no_loss() {
     let folder = tempfile::tempdir().unwrap();
     let (site, running) = start_super(folder.path(), "");

@@ -18,6 +18,8 @@ pub const RECORDS_FILE: &str = FileKind::Records.name();
 pub const DAMAGED_EXTENSION: &str = "damaged";
 /// The file in the data folder with the problems that the node has reported to its hooks.
 pub const NOTIFIED_FILE: &str = "notified.json";
+/// The start of that name, and of the names of the other files about notifications.
+pub const NOTIFIED_PREFIX: &str = "notified";
 /// The file in a follower's data folder with its last incident.
 pub const INCIDENT_FILE: &str = "incident.json";
 /// The file in a super's data folder that names its cluster and its key.

@@ -20,7 +20,7 @@ use kernel::{
 use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::NodeKey;
 use net::{files, keys};
-use store::{Backup, Disk, StatementLimits, Store, StoreError};
+use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError};
 
 mod error;
 mod old_folders;
@@ -98,7 +98,6 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
         return Err(RestoreError::Memory { config: config.file.clone() });
     }
     let (state, log) = (config.data_dir.join(STATE_FILE), config.data_dir.join(LOG_FILE));
-    let occupied = [&state, &log].into_iter().find(|path| path.exists());
     if options.replaces && store::is_in_use(&state) {
         return Err(RestoreError::Running { file: state });
     }
@@ -113,6 +112,12 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
     if !options.is_forced {
         Box::pin(check_group_is_down(config, &backup, options.previous)).await?;
     }
+
+    // A start that finds its disk lost leaves an empty state, and advises this command.
+    if !log.exists() {
+        StoppedSuper::remove_if_empty(&state).map_err(|source| RestoreError::Rename { file: state.clone(), source })?;
+    }
+    let occupied = [&state, &log].into_iter().find(|path| path.exists());
     if let Some(file) = occupied.filter(|_| !options.replaces) {
         return Err(RestoreError::Occupied { file: file.clone() });
     }
@@ -225,6 +230,8 @@ fn write_cluster(
         warnings.push(format!("cannot move {}: {error}; move it away before the next restore", old.display()));
         None
     });
+    warnings.extend(old_folders::take_back_notifications(&config.data_dir).err());
+
     let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
     Ok(Restored {
         cluster: cluster.meta.cluster,

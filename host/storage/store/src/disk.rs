@@ -75,6 +75,11 @@ impl fmt::Display for Disk {
     }
 }
 
+/// The file in which the checksums of a file's pages are saved.
+pub(crate) fn checksums_file(path: &Path) -> PathBuf {
+    path.with_extension("checksums")
+}
+
 impl Disk {
     fn new(medium: Medium) -> Self {
         Self { medium, saved_checksums: None, status: Arc::default() }
@@ -89,7 +94,7 @@ impl Disk {
     /// being read. Its store then verifies the rest with `verify_in_background`.
     pub fn large_file(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
-        Self { saved_checksums: Some(path.with_extension("checksums")), ..Self::file(path) }
+        Self { saved_checksums: Some(checksums_file(&path)), ..Self::file(path) }
     }
 
     /// An existing file, whose changes stay in memory.

@@ -66,6 +66,20 @@ impl StoppedSuper {
         }
     }
 
+    /// Deletes a state file that has never had a cluster. One that is in use or cannot be read stays.
+    pub fn remove_if_empty(state_file: &Path) -> std::io::Result<()> {
+        let is_empty = !crate::is_in_use(state_file) && Self::read(state_file).is_ok_and(|it| !it.state.is_created());
+        if !is_empty {
+            return Ok(());
+        }
+
+        let checksums = crate::disk::checksums_file(state_file);
+        if checksums.exists() {
+            std::fs::remove_file(checksums)?;
+        }
+        std::fs::remove_file(state_file)
+    }
+
     /// What these files have beyond the log ends of a cluster. `None` if history does not reach back to them.
     pub fn missed_by(&self, cluster: &[LogEnd]) -> Result<Option<Missed>, StoreError> {
         let Some(mut state) = self.latest_covered_state(cluster)? else { return Ok(None) };

@@ -35,11 +35,11 @@ impl Rejoin {
     pub async fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
         let rejoined = Box::pin(rejoin(&config, self.force)).await;
-        let Rejoined { cluster, replaced, missed_rounds, overridden } =
+        let Rejoined { cluster, replaced, missed_rounds, warnings } =
             rejoined.map_err(|error| Failure::new(error.to_string(), error.hint()))?;
 
-        if let Some(refusal) = overridden {
-            note(&format!("warning: {refusal}"));
+        for warning in warnings {
+            note(&format!("warning: {warning}"));
         }
         if missed_rounds > 0 {
             let rounds = pluralize(&missed_rounds, "later round", "later rounds");

@@ -86,7 +86,7 @@ impl Restore {
             note(&format!(
                 "warning: {} may know more, such as a payout. `pingward doctor` shows there where the files end; if that \
                  is later, leave this super stopped, and restore on that one. Supers that still run stop for good when \
-                 they find this one restored",
+                 they find one of their group restored",
                 others.join(", ")
             ));
         }

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use net::files::{STATE_FILE, create_private_dir};
+use net::files::{NOTIFIED_PREFIX, STATE_FILE, create_private_dir};
 
 /// The folders that have a state, the newest first.
 pub(super) fn candidates(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
@@ -38,6 +38,29 @@ pub(super) fn move_away(data_dir: &Path) -> io::Result<PathBuf> {
         return Err(error);
     }
     create_private_dir(data_dir).map(|()| old)
+}
+
+/// Moves the open alerts and the undelivered notifications from `data.old` back into the data folder. They belong to this
+/// machine's hooks, which outlast the cluster's state. The error is a warning for the operator.
+pub(super) fn take_back_notifications(data_dir: &Path) -> Result<(), String> {
+    let old = data_dir.with_added_extension("old");
+    let move_files = || -> io::Result<()> {
+        for entry in fs::read_dir(&old)? {
+            let name = entry?.file_name();
+            if name.to_string_lossy().starts_with(NOTIFIED_PREFIX) && !data_dir.join(&name).exists() {
+                fs::rename(old.join(&name), data_dir.join(&name))?;
+            }
+        }
+        Ok(())
+    };
+
+    match move_files() {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(format!(
+            "cannot move {}/{NOTIFIED_PREFIX}* into the data folder: {error}; without them, hooks miss the ends of alerts",
+            old.display()
+        )),
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Gives `data.old` the next free number.

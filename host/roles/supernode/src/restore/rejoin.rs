@@ -15,7 +15,7 @@ use net::dial::host_port;
 use net::files::{self, LOG_FILE, STATE_FILE};
 use net::joining::applicant::token_file;
 use net::joining::client::{SetupClient, SetupError};
-use net::joining::token::JoinToken;
+use net::joining::token::{JoinToken, read_token};
 use net::keys::{KeyError, NodeKey};
 use net::known_peers::KnownPeers;
 use store::{StoppedSuper, StoreError};
@@ -60,9 +60,10 @@ impl RejoinError {
             Self::Running => "stop it first",
             Self::Key(_) => "a super with a new key joins with a token: `pingward token create super`",
             Self::NotExpected(_) => {
-                "start the restored super, and name it in cluster.supers. If it was restored without --keep-supers, or \
-                 more than a week ago, run `pingward token create super` there; here, move the data folder away, and \
-                 run `pingward join TOKEN`"
+                "if no super was restored, or this one has rejoined already, just start it. Otherwise start the restored \
+                 super, and name it in cluster.supers. If it was restored without --keep-supers, or more than a week \
+                 ago, run `pingward token create super` there; here, move the data folder away, and run \
+                 `pingward join TOKEN`"
             }
             Self::Decisions(_) | Self::ShortHistory => {
                 "nothing was changed. To keep them, stop all supers, copy this data folder to the restored super, and run \
@@ -85,8 +86,8 @@ pub struct Rejoined {
     pub replaced: Option<PathBuf>,
     /// The number of rounds that only that folder has; 0 if a refusal was overridden.
     pub missed_rounds: u64,
-    /// The refusal that the operator has overridden.
-    pub overridden: Option<RejoinError>,
+    /// They include a refusal that the operator has overridden.
+    pub warnings: Vec<String>,
 }
 
 /// Finds a super that expects this one back. Then moves the data folder away, and leaves a join token in a new one.
@@ -110,6 +111,10 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
         seats = other_supers::of_state(&stopped.state);
         applied.map(|()| stopped)
     });
+    // When the command is repeated, only the token that it has left names the others.
+    if !has_state && let Some(token) = read_token(&token_file(&config.data_dir)) {
+        seats = token.supers;
+    }
     let RestoredGroup { token, log_ends } = find_restored(config, seats).await?;
 
     let (missed_rounds, overridden) = match check_files(stopped.transpose(), &log_ends) {
@@ -121,7 +126,10 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
     let replaced = has_state.then(|| old_folders::move_away(&config.data_dir)).transpose()?;
     files::create_private_dir(&config.data_dir)?;
     files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
-    Ok(Rejoined { cluster: token.cluster, replaced, missed_rounds, overridden })
+
+    let mut warnings = Vec::from_iter(overridden.as_ref().map(ToString::to_string));
+    warnings.extend(old_folders::take_back_notifications(&config.data_dir).err());
+    Ok(Rejoined { cluster: token.cluster, replaced, missed_rounds, warnings })
 }
 
 /// Fails unless the cluster is known to have all decisions of the files. Returns the number of rounds that it lacks.
