@@ -251,7 +251,9 @@ impl RecordVerifier<'_> {
 
         let cluster = certificate.attestation.cluster.to_string();
         if !keys.has_incarnation(&cluster) {
-            return Err(invalid(digest, &format!("the record belongs to {cluster}, the keys to {}", keys.cluster)));
+            let failure = invalid(digest, &format!("the record belongs to {cluster}, the keys to {}", keys.cluster));
+            let hint = "if the cluster was restored since, get newer keys with `pingward validators keys`; otherwise do not trust this record";
+            return Err(Failure { hint: Some(hint.into()), ..failure });
         }
 
         let version = certificate.attestation.set_version;

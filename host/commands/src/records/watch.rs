@@ -100,7 +100,7 @@ impl Printer<'_> {
         let hint = if self.faults.is_empty() {
             format!("check the node's log and the output's disk or pipe; then {RETRY_HINT}")
         } else {
-            format!("choose a validator that misses none in `pingward validators list`; then {RETRY_HINT}")
+            format!("choose the validator that stores most in `pingward validators list`; then {RETRY_HINT}")
         };
         // This includes a closed pipe, which is no failure for other commands.
         if let Err(failure) = result {

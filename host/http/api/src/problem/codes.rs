@@ -210,7 +210,7 @@ codes! {
         "claim earned points into this wallet first, or ask for less; `pingward accounts KEY` shows the balance";
     AskANode "ask_a_node" 403 "supers accept no records",
         "clients send records to followers and validators, which forward them",
-        "send the record to a follower or a validator; `pingward validators list` shows the validators";
+        "send a record or an import to a follower or a validator; `pingward validators list` shows the validators";
     SignIt "sign_it" 401 "the author's signature is missing",
         "the node itself authors and pays for an unsigned body, so only its operator may submit one",
         "send a DSSE envelope, as `pingward record submit --key FILE` does; \
