@@ -185,6 +185,7 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             supers: welcome.supers.into_iter().map(write_super_address).collect(),
             observers: welcome.observers,
             set_version: welcome.validator_set_version,
+            had_validators: welcome.had_validators,
             policies: welcome.policies.map(policies::write),
             time_ms: welcome.time_ms.unwrap_or(0),
             public_url: welcome.public_url.unwrap_or_default(),
@@ -220,6 +221,7 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
         supers: welcome.supers.into_iter().map(read_super_address).collect::<Result<_, _>>()?,
         observers: welcome.observers,
         validator_set_version: welcome.set_version,
+        had_validators: welcome.had_validators,
         policies: welcome.policies.map(policies::read).transpose()?,
         time_ms: Some(welcome.time_ms).filter(|ms| *ms > 0),
         // A follower must not lose its super over a link, so an invalid one is dropped.

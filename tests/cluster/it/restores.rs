@@ -123,6 +123,36 @@ fn an_alert_gets_its_end_after_a_restore() {
 }
 
 #[test]
+fn after_the_loss_of_all_disks_no_node_says_that_the_records_are_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "validator", &site);
+    let lost = validator.start();
+    site.add_validator(&validator);
+    let digest = seal_record(&validator, "lost");
+    site.run_ok(&words("cluster backup lab.backup"));
+
+    drop((running, lost));
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    assert!(run_err(&site.folder, &["run"]).1.contains("pingward cluster restore"));
+    site.run_ok(&words("cluster restore lab.backup"));
+    let _restored = site.start();
+
+    // The restored cluster has no validators yet.
+    let (follower, _follower) = start_followers(&site, folder.path(), 1).remove(0);
+    let ask = |line: &str| run_err(&follower.folder, &words(&format!("record {line} --api {}", follower.api))).1;
+    assert!(ask("watch --after 0 --once").contains("incomplete"));
+    assert!(ask(&format!("get {digest}")).contains("not_ready"));
+
+    let alerts_with = |code: &str| {
+        until(code, || Some(try_get(&site.api, "/v1/status")?["alerts"].to_string()).filter(|it| it.contains(code)))
+    };
+    alerts_with("records_few_copies");
+    site.add_validator(&validator);
+    assert!(alerts_with("validators_missing").contains("records_few_copies"), "nobody knows what it stores");
+}
+
+#[test]
 fn a_seal_that_reached_no_validator_is_no_loss() {
     let folder = tempfile::tempdir().unwrap();
     let (site, running) = start_super(folder.path(), "");

@@ -31,6 +31,8 @@ pub struct Welcome {
     pub observers: u32,
     /// Version of the set of validators; 0 = there never was one.
     pub validator_set_version: u64,
+    /// Whether an earlier incarnation had validators. Records can then exist without a set.
+    pub had_validators: bool,
     /// The active and the scheduled policies; `None` = not reported.
     pub policies: Option<Policies>,
     /// The super's clock, ms since 1970; `None` = not reported.
@@ -146,6 +148,7 @@ impl State {
             supers: holders.map(|holder| SuperAddress { key: holder.node, address: holder.address.clone() }).collect(),
             observers: u32::try_from(settings.observers).unwrap_or(u32::MAX),
             validator_set_version: self.validators.version,
+            had_validators: self.validators.earlier.is_some(),
             policies: Some(policies(self)),
             time_ms: Some(now_ms),
             public_url,

@@ -120,6 +120,11 @@ impl Copies {
         if self.validators.values().any(|copy| copy.is_unknown) {
             return RecordSet::default();
         }
+        self.without_known_copy()
+    }
+
+    /// The records that are lost, unless a validator with unknown holdings has them.
+    pub fn without_known_copy(&self) -> RecordSet {
         self.sealed.clone().without(&self.stored()).without(&self.excused())
     }
 

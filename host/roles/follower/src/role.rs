@@ -116,6 +116,8 @@ pub struct FollowerView {
     pub is_status_old: bool,
     /// Version of the set of validators, as of the last welcome; 0 = there is none.
     pub set_version: u64,
+    /// Whether the cluster has ever had validators, also before a restore, as of the last welcome.
+    pub may_have_records: bool,
     /// The time over which followers spread new connections to a super, as of the last welcome, ms.
     pub reconnect_spread_ms: u64,
     /// The active and scheduled policies; `None` until a super has sent them.

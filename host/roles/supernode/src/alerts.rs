@@ -19,7 +19,7 @@ mod tracker;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::Alert;
+use api::view::{Alert, AlertCode};
 use clock::TimeHealth;
 use copies::CopiesHealth;
 pub(crate) use decisions::suspect_hint;
@@ -239,6 +239,18 @@ impl Alerts {
         self.state.lock()
     }
 
+    /// The present problems, and a reported loss of records whose end is not known yet.
+    fn problems(&self) -> Vec<Alert> {
+        let health = self.health();
+        let mut problems = health.alerts();
+
+        let is_about_copies = |alert: &Alert| alert.code == AlertCode::RecordsFewCopies.name();
+        if health.leads && health.copies.may_be_lost && !problems.iter().any(is_about_copies) {
+            problems.extend(self.firing().into_iter().find(is_about_copies));
+        }
+        problems
+    }
+
     /// Checks the cluster each second until `stop`, and logs each alert when it begins and when it ends.
     pub async fn run(self, stop: CancellationToken) {
         let watching = async {
@@ -248,7 +260,7 @@ impl Alerts {
                     continue;
                 }
                 let alerts = self.clone();
-                let current = tokio::task::spawn_blocking(move || alerts.health().alerts()).await;
+                let current = tokio::task::spawn_blocking(move || alerts.problems()).await;
                 let Ok(problems) = current else { continue };
                 let (begun, resolved) = self.lock().firing.update(Instant::now(), problems);
                 for Alert { code, summary, hint, .. } in begun {

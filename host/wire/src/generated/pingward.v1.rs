@@ -173,6 +173,9 @@ pub struct Welcome {
     /// Whether the super answers a goodbye. The follower must keep its side of the stream open until then.
     #[prost(bool, tag = "14")]
     pub answers_goodbye: bool,
+    /// Whether an earlier incarnation had validators. Records can then exist although `set_version` is 0.
+    #[prost(bool, tag = "15")]
+    pub had_validators: bool,
 }
 /// The super resends the welcome when its content changes, so a follower learns of a new policy before it becomes
 /// active.

@@ -86,6 +86,7 @@ fn fuzz_frames_of_supers() {
         supers: vec![SuperAddress { key: key(2).id(), address: "192.0.2.1:7001".into() }],
         observers: 2,
         validator_set_version: 1,
+        had_validators: false,
         policies: None,
         time_ms: Some(1_767_225_600_000),
         public_url: None,

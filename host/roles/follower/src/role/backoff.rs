@@ -112,6 +112,7 @@ mod tests {
             supers: Vec::new(),
             observers: 0,
             validator_set_version: 0,
+            had_validators: false,
             policies: None,
             time_ms: None,
             public_url: None,

@@ -27,7 +27,7 @@ const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// If opening the stored records takes longer, the node reports that it cannot serve them yet.
 const SLOW_OPEN: Duration = Duration::from_secs(2);
 
-/// Starts the tasks for records. The node opens its stores once a super has reported that there are validators, or at
+/// Starts the tasks for records. The node opens its stores once a super has reported that there are or were validators, or at
 /// once if it has stored records before.
 pub(super) fn start_records(
     base: &Base,
@@ -144,7 +144,7 @@ async fn open_records(
 }
 
 /// Requests a newer directory when a super announces a newer set of validators than the known one, and reports
-/// whether the cluster has none.
+/// whether the cluster has never had any.
 async fn follow_validators(
     mut follower_view: watch::Receiver<FollowerView>,
     directory_cache: DirectoryCache,
@@ -152,11 +152,12 @@ async fn follow_validators(
     draining: CancellationToken,
 ) {
     loop {
-        let (announced, knows_leader) = {
+        let announced = {
             let view = follower_view.borrow_and_update();
-            (view.set_version, view.leader.is_some())
+            has_no_validators.send_replace(view.leader.is_some() && !view.may_have_records);
+            view.set_version
         };
-        has_no_validators.send_replace(knows_leader && announced == 0);
+
         let known = directory_cache.directory().borrow().as_ref().map_or(0, |directory| directory.validators.version);
         if announced > known {
             directory_cache.stale().notify_one();
@@ -170,14 +171,14 @@ async fn follow_validators(
     }
 }
 
-/// Waits until a super reports that there are validators. Returns the cluster's id, or `None` if the node drains first.
+/// Waits until a super reports that there are or were validators. Returns the cluster's id, or `None` if the node drains first.
 async fn wait_for_validators(
     mut follower_view: watch::Receiver<FollowerView>,
     draining: &CancellationToken,
 ) -> Option<ClusterId> {
     tokio::select! {
         () = draining.cancelled() => None,
-        view = follower_view.wait_for(|view| view.set_version > 0 && view.cluster.is_some()) => {
+        view = follower_view.wait_for(|view| view.may_have_records && view.cluster.is_some()) => {
             view.ok()?.cluster.clone()
         }
     }

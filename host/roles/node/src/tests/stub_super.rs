@@ -147,6 +147,7 @@ pub(crate) fn welcome() -> Welcome {
         supers: Vec::new(),
         observers: 0,
         validator_set_version: 0,
+        had_validators: false,
         policies: None,
         time_ms: None,
         public_url: None,

@@ -15,6 +15,8 @@ use crate::metrics::{ByNode, gauge_value};
 pub struct CopiesHealth {
     /// Records without a copy.
     lost: u64,
+    /// Whether some records have no known copy. That raises no alert while a validator may have them, but ends none either.
+    pub(super) may_be_lost: bool,
     /// Records with fewer than `wanted` copies, but at least one.
     scarce: u64,
     wanted: usize,
@@ -25,7 +27,13 @@ pub struct CopiesHealth {
 impl CopiesHealth {
     pub(super) fn of(state: &State, copies: &Copies) -> Self {
         let validators = state.validators.set.iter().map(|row| (row.clone(), copies.counts_of(&row.node))).collect();
-        Self { lost: copies.lost().len(), scarce: copies.scarce().len(), wanted: copies.wanted(), validators }
+        Self {
+            lost: copies.lost().len(),
+            may_be_lost: !copies.without_known_copy().is_empty(),
+            scarce: copies.scarce().len(),
+            wanted: copies.wanted(),
+            validators,
+        }
     }
 
     /// Lost and scarce records share one alert, which lasts while a lost record becomes a scarce one.
@@ -89,11 +97,11 @@ mod tests {
             (row, Some(ValidatorCounts { stored: 0, missing }))
         };
         let validators = vec![validator("old", 0), validator("new", 7)];
-        let complete = CopiesHealth { lost: 0, scarce: 0, wanted: 2, validators };
+        let complete = CopiesHealth { may_be_lost: false, lost: 0, scarce: 0, wanted: 2, validators };
         assert_eq!(complete.alert(), None);
-        let copying = CopiesHealth { scarce: 7, ..complete };
+        let copying = CopiesHealth { may_be_lost: false, scarce: 7, ..complete };
         assert_eq!(copying.alert().unwrap().summary, "fewer than 2 validators store 7 sealed records; incomplete: new");
-        let lost = CopiesHealth { lost: 1, ..copying }.alert().unwrap();
+        let lost = CopiesHealth { may_be_lost: false, lost: 1, ..copying }.alert().unwrap();
         assert_eq!(lost.summary, "no validator stores 1 sealed record");
         assert!(lost.hint.contains("record import") && lost.hint.contains("record accept-loss"), "{lost:?}");
     }

@@ -42,6 +42,7 @@ fn welcome(observers: u32) -> Welcome {
         supers: Vec::new(),
         observers,
         validator_set_version: 0,
+        had_validators: false,
         policies: None,
         time_ms: None,
         public_url: None,
