@@ -29,7 +29,7 @@ pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
         loop {
             codes = alerts.firing().iter().map(|alert| alert.code.clone()).collect::<Vec<_>>();
             // On a busy machine the supers are late in every round, and a policy can miss its deadline.
-            let is_from_load = |code: &str| ["rounds_suspect", "policy_failing"].contains(&code);
+            let is_from_load = |code: &str| ["rounds_suspect", "super_overloaded", "policy_failing"].contains(&code);
             codes.retain(|code| !is_from_load(code) || wanted.contains(&&**code));
             if codes == wanted {
                 return;
