@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use cluster::kit::{
-    Process, Site, program, repeat_during_elections, request, seal_record, start_followers, start_super, try_get,
+    Process, Site, get, program, repeat_during_elections, request, seal_record, start_followers, start_super, try_get,
     until, wait_for_rounds,
 };
 use proxy::{Cut, Proxy};
@@ -25,7 +25,7 @@ const ON_SUPER: &[&str] = &[
     "cluster backup out",
     "audit >out",
     "policy backtest builtin:ban-strikes >out",
-    "explain f-1 --reproduce out",
+    "explain f-1 --round $(cat round) --reproduce out",
     "accounts f-1 --csv out",
     "accounts f-1 --csv - >out",
     "earnings --all --csv out",
@@ -162,6 +162,8 @@ fn a_command_that_is_cut_halfway_gives_its_whole_result_or_fails() {
     site.run_ok(&["owner", "payout-address", "account-7", "--key", "../f-1/node.key", "--api", &site.api]);
     wait_for_rounds(&site.api, 5);
     site.run_ok(&["payout", "close", "first", "--yes"]);
+    // The size of a reproduction depends on its round, because a suspect round calls fewer policies.
+    fs::write(site.folder.join("round"), get(&site.api, "/v1/pool")["round"].to_string()).unwrap();
 
     let mut faults = Vec::new();
     for line in ON_SUPER {

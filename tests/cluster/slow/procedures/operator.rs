@@ -107,9 +107,10 @@ impl Operator {
 
         self.restore(false, 1);
         for (site, running) in &mut self.validators {
-            *running = start_connected(site);
+            *running = site.start();
         }
         self.finish_restore(false);
+        self.validators.iter().for_each(|(_, running)| wait_for_connection(running));
 
         self.full_validator().run_ok(&["record", "import", EXPORT, "--keys", KEYS]);
         self.wait_for_copies();
@@ -170,7 +171,8 @@ impl Operator {
         let (site, running) = &mut self.validators[at];
         running.end();
         meanwhile(site);
-        *running = start_connected(site);
+        *running = site.start();
+        wait_for_connection(running);
     }
 
     fn toggle_limit(&mut self) {
@@ -267,12 +269,6 @@ fn delete_data(site: &Site) {
             fs::remove_dir_all(entry.path()).unwrap();
         }
     }
-}
-
-fn start_connected(validator: &Site) -> Process {
-    let running = validator.start();
-    wait_for_connection(&running);
-    running
 }
 
 fn wait_for_connection(validator: &Process) {
