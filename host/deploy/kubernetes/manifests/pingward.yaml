@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.11.0
   annotations:
-    checksum/pod: "68fecfc0fd44b063171aa222befb0571595d8598bbee2fa7c45cce45f36fe956"
+    checksum/pod: "130445075fb50efd840694e66a37f47049ee786dcc6a645b3f58c49ebbc5fa21"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
