@@ -240,9 +240,13 @@ fn every_node_tells_unknown_unreachable_and_deleted_records_apart() {
 fn a_validator_that_is_cut_off_does_not_say_that_a_record_never_existed() {
     let folder = tempfile::tempdir().unwrap();
     let (site, running) = start_super(folder.path(), "");
-    let [(alone, _alone), others @ ..] =
-        ["a", "b", "c", "d"].map(|name| start_validator(folder.path(), name, &site, ""));
+    let (alone, _alone) = start_validator(folder.path(), "a", &site, "");
+    // It can stream only from that validator.
+    let (follower, _follower) = start_follower(folder.path(), "follower", &site, "");
     seal_record(&alone, "old");
+    wait_until_complete(&follower, 1);
+
+    let others = ["b", "c", "d"].map(|name| start_validator(folder.path(), name, &site, ""));
     until("all four in its directory", || {
         let keys = fs::read(alone.folder.join("data/directory.json")).ok()?;
         let (directory, _) = Directory::open(&keys).unwrap();
@@ -253,7 +257,9 @@ fn a_validator_that_is_cut_off_does_not_say_that_a_record_never_existed() {
     wait_for_answer(&alone, (&unknown, "new"), 404, None);
 
     drop((running, others));
-    wait_for_answer(&alone, (&unknown, "new"), 503, Some("unreachable"));
+    for node in [&alone, &follower] {
+        wait_for_answer(node, (&unknown, "new"), 503, Some("unreachable"));
+    }
 }
 
 #[test]

@@ -31,7 +31,7 @@ impl RecordSync {
     }
 
     /// Whether this is a validator that is cut off from the leader, and the others can seal without it.
-    fn may_miss_seals(&self) -> bool {
+    pub fn may_miss_seals(&self) -> bool {
         let others = self.validators().len();
         self.mode == SyncMode::Validator && others >= least_quorum(others + 1) && !self.state.lock().has_leader
     }

@@ -99,9 +99,9 @@ mod tests {
         let validators = vec![validator("old", 0), validator("new", 7)];
         let complete = CopiesHealth { may_be_lost: false, lost: 0, scarce: 0, wanted: 2, validators };
         assert_eq!(complete.alert(), None);
-        let copying = CopiesHealth { may_be_lost: false, scarce: 7, ..complete };
+        let copying = CopiesHealth { scarce: 7, ..complete };
         assert_eq!(copying.alert().unwrap().summary, "fewer than 2 validators store 7 sealed records; incomplete: new");
-        let lost = CopiesHealth { may_be_lost: false, lost: 1, ..copying }.alert().unwrap();
+        let lost = CopiesHealth { lost: 1, ..copying }.alert().unwrap();
         assert_eq!(lost.summary, "no validator stores 1 sealed record");
         assert!(lost.hint.contains("record import") && lost.hint.contains("record accept-loss"), "{lost:?}");
     }

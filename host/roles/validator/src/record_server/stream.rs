@@ -8,7 +8,7 @@ use kernel::records::sealed_batch::SealedBatch;
 use kernel::{LogIndex, NodeId};
 use records::feed::{PAGE_BATCHES, PAGE_BYTES};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::Status;
 use wire::pb;
 use wire::records::{SealedPart, Wanted, write_sealed_part};
@@ -17,6 +17,8 @@ use super::{RecordServer, read_failed};
 
 /// If no new batch is sealed for this time, the server sends the log index of the last sent batch as a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// Time between two checks whether a validator that was cut off may send its heartbeat.
+const CUT_OFF_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct BatchStream {
     pub(super) server: RecordServer,
@@ -47,8 +49,13 @@ impl BatchStream {
             let wait = if has_caught_up || reader.is_behind() { HEARTBEAT_INTERVAL } else { Duration::ZERO };
             let page = match timeout(wait, reader.next()).await {
                 Ok(page) => page.map_err(read_failed)?,
-                // A gap or a slow disk must not pass for the end. Without heartbeats, the client goes elsewhere.
+                // A gap, a slow disk or a lost leader must not pass for the end. Without heartbeats, the client leaves.
                 Err(_) if reader.is_behind() => continue,
+                Err(_) if self.server.sync.may_miss_seals() => {
+                    has_caught_up = false;
+                    sleep(CUT_OFF_INTERVAL).await;
+                    continue;
+                }
                 Err(_) => {
                     has_caught_up = true;
                     self.server.readers.check(self.node).await?;
