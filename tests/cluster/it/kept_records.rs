@@ -104,9 +104,12 @@ fn the_last_copy_leaves_only_by_force_and_an_export_brings_it_back() {
     assert!(alert.to_string().contains("no validator stores 3 sealed records"), "{alert}");
     let (follower, _follower) = start_follower(folder.path(), "follower", &site, "");
     let newer = seal_record(&follower, "d");
+    // Between hearing of the newer record and storing it, the follower lacks four.
+    wait_for(&follower, "/v1/status", "/records_kept", &json!(1));
     wait_for(&follower, "/v1/status", "/records_missing", &json!(3));
     assert_eq!(get(&follower.api, "/v1/records")["complete"], false);
-    assert!(follower.doctor().contains("lacks 3 sealed records"));
+    let advice = follower.doctor();
+    assert!(advice.contains("lacks 3 sealed records"), "{advice}");
     let partial = run(&follower.folder, &words(&format!("record watch --after 0 --once --api {}", follower.api)));
     let error = String::from_utf8(partial.stderr).unwrap();
     assert!(!partial.status.success() && error.contains("lacks 3 records: sequences 1 to 3"), "{error}");
