@@ -85,9 +85,24 @@ pub fn openapi_text(api: &OpenApi) -> String {
 pub fn openapi() -> OpenApi {
     let mut api = ApiInfo::openapi();
     api.merge(rest::describe(rest::ROUTES));
-    api.merge(rest::describe(records::routes::ROUTES));
-    api.merge(rest::describe(routes::ROUTES));
+    api.merge(served_by("followers and validators", rest::describe(records::routes::ROUTES)));
+    api.merge(served_by("supers", rest::describe(routes::ROUTES)));
     complete_description(api)
+}
+
+/// Names the roles in each operation, because every node serves the description of all routes.
+fn served_by(roles: &str, mut api: OpenApi) -> OpenApi {
+    let sentence = format!("Only {roles} serve this route.");
+
+    for item in api.paths.paths.values_mut() {
+        for operation in [&mut item.get, &mut item.put, &mut item.post, &mut item.delete].into_iter().flatten() {
+            operation.description = Some(match &operation.description {
+                Some(text) => format!("{text}\n\n{sentence}"),
+                None => sentence.clone(),
+            });
+        }
+    }
+    api
 }
 
 /// Completes the description that the routes declare.

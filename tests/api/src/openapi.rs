@@ -299,6 +299,16 @@ async fn the_data_of_every_event_matches_its_schema() {
 }
 
 #[test]
+fn a_route_names_the_roles_that_serve_it() {
+    let api = serde_json::json!(openapi());
+    let text = |method: &str, path: &str| api["paths"][path][method]["description"].to_string();
+
+    assert!(text("post", "/v1/claims").contains("Only supers serve"));
+    assert!(text("post", "/v1/records").contains("Only followers and validators serve"));
+    assert!(!text("get", "/v1/records").contains("serve this route"));
+}
+
+#[test]
 fn the_checked_in_description_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/http/rest/assets/openapi.json");
     test_support::assert_snapshot("openapi", &path, &openapi_text(&openapi()));
