@@ -43,6 +43,15 @@ pub fn slot_of(engine: &policy::Engine, bytes: &[u8], file: &Path) -> Result<Slo
 
 /// Reads a component file, or returns the builtin that `builtin:NAME` names.
 pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
+    // `policy backtest` has this form, because it takes several policies.
+    if let Some((component, _)) = file.to_str().and_then(|text| text.split_once('='))
+        && !file.exists()
+        && (component.starts_with("builtin:") || Path::new(component).is_file())
+    {
+        let hint = format!("name only {component}, and give its config with --policy-config");
+        return Err(Failure::new("this command takes no config after `=`", hint).at(file.display().to_string()));
+    }
+
     if let Some(name) = file.to_str().and_then(|text| text.strip_prefix("builtin:")) {
         return builtin::find(name).map(|builtin| builtin.component.to_vec()).ok_or_else(|| {
             let hint = builtin::unknown_name_hint(name);
@@ -112,6 +121,12 @@ mod tests {
                 "did you mean `builtin:check-http`?"
             );
         }
+    }
+
+    #[test]
+    fn a_config_after_the_component_leads_to_the_option() {
+        let failure = read_component(Path::new(r#"builtin:ban-strikes={"warn":3}"#)).unwrap_err();
+        assert_eq!(failure.hint.unwrap(), "name only builtin:ban-strikes, and give its config with --policy-config");
     }
 
     #[test]
