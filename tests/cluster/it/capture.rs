@@ -163,3 +163,17 @@ fn author_commands_show_the_member_that_causes_a_fault() {
     let stdout = String::from_utf8_lossy(&output.stdout).to_string();
     assert!(stdout.contains("FAULT with 40 members") && stdout.contains("of 40 alone causes the fault"), "{stdout}");
 }
+
+#[test]
+fn a_benchmark_says_when_its_samples_were_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let notes = |config: &str| {
+        let arguments = ["policy", "bench", "builtin:sign-basic", "--records", "2", "--policy-config", config];
+        let output = run(folder.path(), &arguments);
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+
+    assert!(notes(r#"{"max_bytes":1}"#).contains("refused 2 of 2 sample records"));
+    assert!(!notes("{}").contains("refused"));
+}

@@ -28,6 +28,8 @@ pub struct Measurement {
     pub fuel: u64,
     /// Number of measured calls.
     pub calls: usize,
+    /// Records that a signing policy refused in the last call. They may have skipped most of its work.
+    pub refused: usize,
 }
 
 impl Measurement {
@@ -113,16 +115,21 @@ pub fn measure_review(
         facts: Some(AuthorFacts::sample(at.into())),
     };
     let records: Vec<ReviewedRecord<'_>> = (0..records).map(record).collect();
+
     let mut times = Times::begin();
+    let mut refused = 0;
     while times.should_continue(time) {
         let batch = times.calls.len() as u64 + 1;
         let context = BatchContext { batch, round: batch, ordered_ms, set_size: 4 };
         let began = Instant::now();
         let run = policy.review(&Review { config, context, records: &records });
         times.add(began.elapsed(), run.fuel);
-        check_verdicts(&run.result?, records.len(), policy.description())?;
+
+        let codes = run.result?;
+        check_verdicts(&codes, records.len(), policy.description())?;
+        refused = codes.iter().filter(|code| **code != 0).count();
     }
-    Ok(times.finish(records.len() as u32))
+    Ok(Measurement { refused, ..times.finish(records.len() as u32) })
 }
 
 /// Calls a check for about `time`. One measured call prepares `checks` requests and judges as many replies, each with
@@ -179,7 +186,7 @@ impl Times {
     fn finish(mut self, population: u32) -> Measurement {
         self.calls.sort_unstable();
         let call = self.calls.get(self.calls.len() / 2).copied().unwrap_or_default();
-        Measurement { population, call, fuel: self.fuel, calls: self.calls.len() }
+        Measurement { population, call, fuel: self.fuel, calls: self.calls.len(), refused: 0 }
     }
 }
 

@@ -7,7 +7,7 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
-use commands::text::{Columns, pluralize};
+use commands::text::{Columns, note, pluralize};
 use config::builtin;
 use kernel::Settings;
 use kernel::policies::decide::{Fault, Slot};
@@ -87,6 +87,7 @@ impl Bench {
         let (ns, fuel) = (format!("ns_per_{unit}"), format!("fuel_per_{unit}"));
         let body_bytes = self.bytes.unwrap_or(BENCH_BYTES) as usize;
         let mut measurements = Vec::new();
+        let mut refused = 0;
         for size in sizes.iter().copied() {
             let count = pluralize(&size, unit, &units);
             let failure = |fault: &Fault| Failure::plain(format!("with {count}: {fault}")).at(location.clone());
@@ -107,6 +108,7 @@ impl Bench {
                 }
             };
             let own = measure(&admitted.policy, &config)?;
+            refused += own.refused;
             let baseline =
                 baseline.as_ref().zip(builtin).map(|(admitted, builtin)| measure(&admitted.policy, builtin.config));
             let baseline = baseline.transpose()?;
@@ -129,6 +131,15 @@ impl Bench {
             }
             columns.row(row);
         }
+
+        if refused > 0 {
+            let samples = pluralize(&sizes.iter().sum::<u32>(), "sample record", "sample records");
+            note(&format!(
+                "note: the policy refused {refused} of {samples}, so real records may cost much more; \
+                 `pingward policy test` runs your own records within the validators' limits"
+            ));
+        }
+
         let default_policy = builtin.map(|builtin| builtin.name);
         let answer = json!({ "slot": slot.name(), "default_policy": default_policy, "measurements": measurements });
         self.output.print(&answer, |_| columns.text("nothing was measured"))
