@@ -1,6 +1,7 @@
 //! Pays by a table of rules: the first rule that matches a member pays its points.
 //!
-//! Config: `rules` (one rule that pays 10 points), and `max_points` (1,000). `README.md` lists the keys of a rule.
+//! Config: `rules` (one rule that pays 10 points), `max_points` (1,000), `record_fee` (0) and `record_fee_kib` (0).
+//! `README.md` lists the keys of a rule.
 //!
 //! - Only members that are up and not suspended are paid.
 //! - The policy has no memory, so unknown presences and suspect rounds need no special handling.
@@ -20,6 +21,8 @@ use crate::rule::{Condition, Member, Rule};
 
 /// The most bytes that the host accepts for the text of a reason.
 const REASON_BYTES: usize = 200;
+/// The highest value that the host accepts for each part of a fee.
+const MAX_FEE: u64 = 1_000;
 /// The reasons that do not depend on the rules. The codes below are their indices.
 const FIXED_REASONS: [&str; 3] = ["did not answer", "was not observed", "is suspended"];
 const DOWN: Why = Why(0);
@@ -42,6 +45,7 @@ pub struct Table {
     rules: Vec<Rule>,
     labels: labels::Columns,
     numbers: labels::NumberColumns,
+    tariff: Tariff,
 }
 
 impl Table {
@@ -102,7 +106,10 @@ impl Policy for Table {
         let (mut labels, mut numbers) = Default::default();
         let rules = parse::rules(config, &mut labels, &mut numbers)?;
         rule::refuse_unreachable(&rules)?;
-        Ok(Self { rules, labels, numbers })
+
+        let each = config.integer("record_fee", 0, 0..=MAX_FEE)? as u32;
+        let per_kib = config.integer("record_fee_kib", 0, 0..=MAX_FEE)? as u32;
+        Ok(Self { rules, labels, numbers, tariff: Tariff::USUAL.records(each, per_kib) })
     }
 
     fn about(&self) -> About {
@@ -134,7 +141,7 @@ impl RewardPolicy for Table {
                 value: checks.filter(|checks| checks.outcome(&row) == Outcome::Passed).map(|checks| checks.value(&row)),
             }),
         });
-        Ok(settlement.tariff(Tariff::USUAL))
+        Ok(settlement.tariff(self.tariff))
     }
 }
 

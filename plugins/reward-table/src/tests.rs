@@ -104,3 +104,15 @@ fn the_largest_table_fits_the_limits_for_reasons() {
     let reasons = describe::<Table>(&config(&rules.join(","))).unwrap().reasons;
     assert!(reasons.len() <= 1_000 && reasons.iter().all(|text| text.len() <= REASON_BYTES));
 }
+
+#[test]
+fn a_fee_that_the_host_would_ignore_is_refused() {
+    for key in ["record_fee", "record_fee_kib"] {
+        let with = |value: &str| describe::<Table>(&format!(r#"{{"{key}":{value}}}"#));
+        assert!(with("1000").is_ok());
+
+        for wrong in ["1001", "-1", "0.5"] {
+            assert!(with(wrong).unwrap_err().contains(key), "{wrong}");
+        }
+    }
+}

@@ -59,6 +59,7 @@ pub use alert_codes::{AlertCode, AlertScope};
 pub use approvals::{
     ApprovalsView, ApproverView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved,
 };
+pub use builtin_docs::is_earlier_builtin;
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{

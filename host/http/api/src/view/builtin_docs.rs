@@ -161,6 +161,8 @@ static STANDARD: [Docs; 9] = [
                 "1000",
                 "most points that a rule may pay; raise it only together with `guardrails.points_member`",
             ),
+            key("record_fee", "0", "points that an author pays for each record, 0 to 1000"),
+            key("record_fee_kib", "0", "further points for each started KiB of a record's body, 0 to 1000"),
         ],
     },
     Docs {
@@ -188,21 +190,27 @@ pub(super) fn of(name: &str, component: &Digest) -> Option<&'static Docs> {
 }
 
 /// The components of builtins in earlier releases. The name alone would not do: a changed copy can have the same one.
-const EARLIER_VERSIONS: [&str; 9] = [
+const EARLIER_VERSIONS: &[&str] = &[
     "sha256:194124be623b4d0c07894304119126d85e0574c8df2053ec991771fd744801c8", // ban-strikes
     "sha256:7e43765529a1efc6c3e4d6843ac592c078a7a46adb4cacf06a4aa895f74f81be", // ban-uptime
     "sha256:4a17e19c535901a09dec383ddc939bf699ecb9a534e8fb750926e36affd82a07", // check-http
     "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4", // check-http
     "sha256:bac0f1255e11e3627113c5b20d1f261e3671e5e6bb542fec9b9ce7fc069194ed", // check-http
     "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86", // check-ntp
+    "sha256:365a56a9b6abca6b1c1dc6ea9eb1bcd9dc2e3e431916ce130ac3a5423f8d8bfe", // reward-table
     "sha256:c1159f3df65a27aa0560918796539ac1e1079b72a9d258644ce89a5f58d78828", // reward-table
     "sha256:c1e811daec6f8174aa39c581611b6d2854e9e42eb2f2af3c843ecadfb14d1679", // reward-table
     "sha256:5bee77786b14a13382506025428be772a49f2f57a1c21af8258112872f23e77b", // solana-tvc
 ];
 
+/// Whether a component is a builtin of an earlier release, of which this release has a newer version.
+pub fn is_earlier_builtin(component: &Digest) -> bool {
+    EARLIER_VERSIONS.contains(&component.to_string().as_str())
+}
+
 /// Like [`of`], also for an earlier version. The texts fit that too, but the defaults may not.
 pub(super) fn of_any_version(name: &str, component: &Digest) -> Option<&'static Docs> {
-    if EARLIER_VERSIONS.contains(&component.to_string().as_str()) { named(name) } else { of(name, component) }
+    if is_earlier_builtin(component) { named(name) } else { of(name, component) }
 }
 
 fn named(name: &str) -> Option<&'static Docs> {

@@ -102,9 +102,15 @@ pub async fn stage(
     };
     match answer {
         Ok(response) => Ok(response),
-        Err(problem) => {
-            let digest = blocking(move || Digest::of_policy(Digest::of(&bytes), config_digest)).await?;
-            Err(problem.with("digest", digest.to_string()))
+        Err(mut problem) => {
+            let component = blocking(move || Digest::of(&bytes)).await?;
+            if problem.code == Code::NotAdmitted && api::view::is_earlier_builtin(&component) {
+                problem = problem.hint(format!(
+                    "this built-in policy is from an earlier release, and may lack newer keys. Fix the config, or stage \
+                     this release's version: `pingward policy stage {slot} builtin:NAME --policy-config CONFIG`"
+                ));
+            }
+            Err(problem.with("digest", Digest::of_policy(component, config_digest).to_string()))
         }
     }
 }
