@@ -29,6 +29,7 @@ mod demo_screen;
 mod events;
 mod explain;
 mod failed_reads;
+mod fees;
 mod followers;
 mod formats;
 mod guard;

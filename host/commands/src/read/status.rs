@@ -72,6 +72,7 @@ pub fn status_text(status: &view::Status) -> String {
         ("suspect", field(&status.suspect)),
         ("up for", duration_text(status.uptime_ms)),
     ];
+    rows.extend(status.record_fee.and_then(view::RecordFeeView::text).map(|fee| ("record fee", fee)));
     rows.extend(status.own.iter().flat_map(|own| follower_rows(own, status.round)));
     if let Some(validator) = &status.validator {
         rows.push(("attached to", field(&validator.connected_to)));

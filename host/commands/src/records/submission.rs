@@ -12,7 +12,7 @@ use super::record::{reason_of, signers};
 use crate::client::{ApiClient, decode, is_bad_request, is_outcome_unknown};
 use crate::failure::Failure;
 use crate::signed::Request;
-use crate::text::{field, pairs};
+use crate::text::{field, pairs, pluralize};
 
 /// The state of a record to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -60,22 +60,28 @@ impl Submission {
         let answer = answer.map_err(|failure| self.explain(failure))?;
         let receipt: Submitted = decode(&answer).map_err(|failure| self.explain(failure))?;
         let digest = field(&receipt.digest);
+        let charged = fee_text(&receipt)
+            .map(|fee| format!("; its fee of {fee} is paid, and is not returned"))
+            .unwrap_or_default();
         let failure = match receipt.state.as_ref() {
             "signed" => return Ok(answer),
             "ordered" if self.wait == WaitFor::Ordered => return Ok(answer),
             "refused" => Failure::new(
-                format!("the validators refused the record {digest}: {}", reason_of(receipt.certificate.as_ref())),
+                format!(
+                    "the validators refused the record {digest}: {}{charged}",
+                    reason_of(receipt.certificate.as_ref())
+                ),
                 format!(
                     "this verdict is final, and {} shows it. Submit a new record only if the signing policy allows it",
                     self.get_command(&digest)
                 ),
             ),
             _ => Failure::new(
-                format!("the record {digest} is ordered, but the validators have not signed it yet"),
+                format!("the record {digest} is ordered, but the validators have not signed it yet{charged}"),
                 format!("the cluster keeps it until they decide. {}", self.next_steps(Some(&digest))),
             ),
         };
-        Err(failure.with("digest", digest).with("state", receipt.state))
+        Err(failure.with("digest", digest).with("state", receipt.state).with("fee", receipt.fee))
     }
 
     /// Adds the digest and the next steps to the failure of a request.
@@ -117,6 +123,11 @@ impl Submission {
     }
 }
 
+/// `None` if the record was free, or if the node does not know its fee.
+fn fee_text(receipt: &Submitted) -> Option<String> {
+    receipt.fee.filter(|fee| *fee > 0).map(|fee| pluralize(&fee, "point", "points"))
+}
+
 pub(crate) fn receipt_text(answer: &Submitted) -> String {
     let mut rows = vec![
         ("digest", field(&answer.digest)),
@@ -124,6 +135,7 @@ pub(crate) fn receipt_text(answer: &Submitted) -> String {
         ("batch", field(&answer.batch)),
         ("state", field(&answer.state)),
     ];
+    rows.extend(fee_text(answer).map(|fee| ("fee", fee)));
     if let Some(certificate) = &answer.certificate {
         let reason = reason_of(Some(certificate));
         if !reason.is_empty() {

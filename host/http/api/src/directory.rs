@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::envelope::{Envelope, from_base64};
-use crate::view::RecordRange;
+use crate::view::{RecordFeeView, RecordRange};
 
 /// A directory is valid for this time after it was signed, ms.
 pub const VALID_MS: u64 = 7 * 24 * 3_600_000;
@@ -80,6 +80,9 @@ pub struct ValidatorSet {
     /// Whether the super reached no majority, so that `sealed` may lack newer records. Only nodes receive this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cut_off: bool,
+    /// The price of a record. Releases before 0.11.0 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record_fee: Option<RecordFeeView>,
 }
 
 /// The validator sets of an earlier cluster incarnation.
@@ -181,6 +184,7 @@ impl Directory {
                 given_up: RecordRange::all_of(&state.given_up_records()),
                 confirmed_ms: Some(state.meta.confirmed_ms()),
                 cut_off: false,
+                record_fee: Some(RecordFeeView::of(state)),
             },
             ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
             closed: state.is_closed(),

@@ -114,8 +114,8 @@ pub use pool::{
 pub use queue::{Outdated, Queue, QueueEntry};
 pub use reach::{HistoryNeed, HistoryReach};
 pub use records::{
-    CertificateView, ImportRefusal, ImportedRecords, RecordRange, RecordView, RecordsPage, RefusedBatch, SignatureView,
-    SignedTimeView, Submitted, header_text, signature_text,
+    CertificateView, ImportRefusal, ImportedRecords, RecordFeeView, RecordRange, RecordView, RecordsPage, RefusedBatch,
+    SignatureView, SignedTimeView, Submitted, header_text, signature_text,
 };
 pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,

@@ -43,6 +43,7 @@ fn common_status(context: &Context) -> Status {
         suspect: None,
         uptime_ms: context.uptime_ms(),
         time_ms: None,
+        record_fee: None,
         group: None,
         own: None,
         validator: None,

@@ -39,6 +39,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
             // Commands may have been applied since the time was read.
             time_ms: Some(now_ms.max(meta.stamp_ms)),
             suspect: settled.map(|_| meta.suspect),
+            record_fee: Some(view::RecordFeeView::of(state)),
             group: Some(GroupStatus {
                 storage: if in_memory { "memory".into() } else { "disk".into() },
                 public_url,

@@ -22,6 +22,7 @@ pub mod collector;
 pub mod copies;
 pub mod deletion_log;
 pub mod export;
+pub mod fee;
 pub mod filter;
 pub mod order;
 pub mod owner_index;

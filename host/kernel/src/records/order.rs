@@ -12,12 +12,13 @@ use minicbor::{Decode, Encode};
 
 use super::author_facts::AuthorFacts;
 use super::authors::Authors;
+use super::fee::RecordFee;
 use super::record::{Forward, Record};
 use super::seal::StoredSeal;
 use super::validators::Validators;
 use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
 use crate::points::ledger::Account;
-use crate::policies::decide::{Slot, Tariff};
+use crate::policies::decide::Slot;
 use crate::{
     ClusterEvent, ClusterId, Digest, Effects, Feature, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection,
     Reply, RoundId, RowWrite, State,
@@ -65,6 +66,9 @@ pub enum OrderResult {
         sequence: u64,
         #[n(1)]
         batch: u64,
+        /// What its author paid when it was ordered. Supers before 0.11.0 do not send it.
+        #[n(2)]
+        fee: Option<Points>,
     },
     /// It was refused, and costs nothing.
     #[n(1)]
@@ -237,13 +241,6 @@ impl RecordIndex {
     }
 }
 
-/// The fee of a record; `body` is the size of its body in bytes.
-pub fn fee(tariff: &Tariff, body: usize) -> Points {
-    let kib = body.div_ceil(1_024) as u64;
-    let fee = u64::from(tariff.record_fee).saturating_add(u64::from(tariff.record_fee_kib).saturating_mul(kib));
-    Points(i64::try_from(fee).unwrap_or(i64::MAX))
-}
-
 impl State {
     /// Orders the records into one batch. A record that was ordered before keeps its sequence number and batch. A
     /// record is refused if it is invalid or expired, or if its author cannot pay the fee. It then costs nothing and is
@@ -258,7 +255,7 @@ impl State {
         let number = self.meta.records.batch + 1;
         let first_sequence = self.meta.records.sequence + 1;
         let mut entries: Vec<BatchEntry> = Vec::new();
-        let mut sequences = BTreeMap::new();
+        let mut accepted = BTreeMap::new();
         let mut contents = BatchContents::default();
         let mut results = Vec::with_capacity(order.records.len());
         let mut expires_ms = 0;
@@ -267,16 +264,16 @@ impl State {
         let mut authors = Authors::new(&order.forwards, None);
         for submitted in &order.records {
             let digest = submitted.record.digest();
-            let repeated = sequences.get(&digest).map(|sequence| (*sequence, number));
-            if let Some((sequence, batch)) = repeated.or_else(|| self.find_ordered(&digest)) {
-                results.push(OrderResult::At { sequence, batch });
+            if let Some(earlier) = accepted.get(&digest).cloned().or_else(|| self.find_ordered(&digest)) {
+                results.push(earlier);
                 continue;
             }
             match self.admit(submitted, &mut authors, order.via, now_ms, fx) {
                 Ok(cost) => {
                     let sequence = first_sequence + entries.len() as u64;
-                    sequences.insert(digest, sequence);
-                    results.push(OrderResult::At { sequence, batch: number });
+                    let result = OrderResult::At { sequence, batch: number, fee: Some(cost) };
+                    accepted.insert(digest, result.clone());
+                    results.push(result);
                     entries.push(BatchEntry { digest, author: submitted.record.author, fee: cost });
                     expires_ms = expires_ms.max(submitted.expires_ms);
                     let forward = usize::from(submitted.forward);
@@ -325,10 +322,11 @@ impl State {
         Ok(Reply::Ordered(results))
     }
 
-    /// Sequence number and batch of a record that an earlier command has ordered.
-    fn find_ordered(&self, digest: &Digest) -> Option<(u64, u64)> {
-        let (batch, at) = self.record_index.digests.get(digest)?;
-        Some((self.batches.get(batch)?.first_sequence + u64::from(*at), *batch))
+    /// The result for a record that an earlier command has ordered.
+    fn find_ordered(&self, digest: &Digest) -> Option<OrderResult> {
+        let (batch, at) = self.batch_of(digest)?;
+        let fee = batch.records.get(at as usize).map(|entry| entry.fee);
+        Some(OrderResult::At { sequence: batch.first_sequence + u64::from(at), batch: batch.number, fee })
     }
 
     /// Accepts a new record and charges its fee. `via` is the super that proposed it.
@@ -343,7 +341,7 @@ impl State {
         self.check_record(submitted, now_ms)?;
         self.check_records_open()?;
         self.check_reserve(&submitted.record.author)?;
-        let cost = fee(&self.meta.tariff, submitted.record.body().len());
+        let cost = RecordFee::of(&self.meta.tariff).for_body(submitted.record.body().len());
         // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
         if cost > Points::ZERO
             && self.has(Feature::AuthorSignatures)

@@ -91,7 +91,7 @@ fn order_bodies(world: &mut World, bodies: &[&str]) -> Vec<OrderResult> {
 }
 
 const fn ordered_at(sequence: u64, batch: u64) -> OrderResult {
-    OrderResult::At { sequence, batch }
+    OrderResult::At { sequence, batch, fee: Some(Points::ZERO) }
 }
 
 /// Credits a wallet with points: its key joins as a member, is compensated, and claims the points.

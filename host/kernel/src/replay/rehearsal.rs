@@ -6,7 +6,7 @@ use core::fmt;
 
 use crate::base::format::pluralize;
 use crate::policies::columns::{DecisionInputs, Inputs};
-use crate::policies::decide::{Fault, Policy, Slot, presence};
+use crate::policies::decide::{Fault, Policy, Slot, Tariff, presence};
 use crate::round::Report;
 use crate::{Digest, NodeId, Standing, State};
 
@@ -33,10 +33,24 @@ pub enum Concern {
 impl Rehearsal {
     /// `order` has the keys of the report's members. `None` without members, or if the policy decides no rounds.
     pub fn gather(state: &State, policy: Digest, report: &Report, order: &[NodeId]) -> Option<Self> {
-        let row = state.policies.get(&policy).filter(|row| Slot::OF_ROUNDS.contains(&row.slot))?;
         if order.is_empty() || state.queue.is_empty() {
             return None;
         }
+        Self::of_report(state, policy, report, order)
+    }
+
+    /// A round in which no member was observed. A reward policy sets its tariff even then.
+    pub fn without_observations(state: &State, policy: Digest) -> Option<Self> {
+        Self::of_report(state, policy, &Report::default(), &[])
+    }
+
+    /// The tariff that a reward policy would request.
+    pub fn tariff(&self, policy: &dyn Policy) -> Result<Tariff, Fault> {
+        Ok(self.0.reward(policy).result?.tariff)
+    }
+
+    fn of_report(state: &State, policy: Digest, report: &Report, order: &[NodeId]) -> Option<Self> {
+        let row = state.policies.get(&policy).filter(|row| Slot::OF_ROUNDS.contains(&row.slot))?;
         let mut copy = state.copy_for(row.slot);
         copy.activate_candidate(row.slot, policy, row);
         let mut report = Report { round: state.meta.settled.next(), ..report.reorder(order, &state.queue) };

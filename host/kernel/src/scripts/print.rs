@@ -117,7 +117,7 @@ fn reply_line(world: &World, reply: &Result<Reply, Rejection>) -> String {
         Ok(Reply::Staged { memory_empty, .. }) => format!("staged, memory of {memory_empty} would start empty"),
         Ok(Reply::Ordered(answers)) => {
             let describe = |answer: &OrderResult| match answer {
-                OrderResult::At { sequence, batch } => format!("{sequence} in batch {batch}"),
+                OrderResult::At { sequence, batch, .. } => format!("{sequence} in batch {batch}"),
                 OrderResult::Refused(rejection) => reply_line(world, &Err((**rejection).clone())),
             };
             answers.iter().map(describe).collect::<Vec<_>>().join(", ")

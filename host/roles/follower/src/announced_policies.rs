@@ -129,6 +129,10 @@ fn rule_view(policy: &PolicyName) -> RuleView {
 }
 
 impl KnownPolicies {
+    pub(crate) fn active_digest(&self, slot: Slot) -> Option<Digest> {
+        Some(self.slots.get(&slot)?.active.as_ref()?.digest)
+    }
+
     /// The policies as the follower's status shows them.
     pub fn view(&self) -> RulesView {
         let slot = |slot| {

@@ -57,7 +57,8 @@ impl RecordsPart {
 
     /// Adds the fields of a node that accepts records.
     pub fn complete_status(&self, status: Status) -> Status {
-        Status { time_ms: Some(self.ingress.now_ms()), kept: Some(records_status(self)), ..status }
+        let record_fee = self.directory.borrow().as_ref().and_then(|directory| directory.validators.record_fee);
+        Status { time_ms: Some(self.ingress.now_ms()), record_fee, kept: Some(records_status(self)), ..status }
     }
 
     /// Checks whether records can be written to disk, and whether all are there. A node that stores none passes.

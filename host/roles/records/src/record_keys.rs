@@ -11,9 +11,10 @@ use api::directory::Directory;
 use api::header;
 use api::header::NONCE_CHARS;
 use api::problem::{Code, Problem};
+use kernel::base::format::pluralize;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
-use kernel::{Digest, NodeId, Rejection};
+use kernel::{Digest, NodeId, Points, Rejection};
 use parking_lot::Mutex;
 use rest::idempotency::IdempotencyKey;
 use wire::records::RecordWithProof;
@@ -35,6 +36,8 @@ pub struct OrderedRecord {
     pub sequence: u64,
     /// Number of its batch.
     pub batch: u64,
+    /// What its author has paid; `None` if the supers do not say.
+    pub fee: Option<Points>,
 }
 
 /// Submits a body with an idempotency key as a record of `author`, this node, unless an earlier request has done so.
@@ -79,17 +82,30 @@ pub(crate) async fn order_or_find(
     record: Record,
 ) -> Result<Result<OrderedRecord, Rejection>, Problem> {
     match part.ingress.submit(record.clone()).await.map_err(Problem::from)? {
-        OrderResult::At { sequence, batch } => Ok(Ok(OrderedRecord { record, sequence, batch })),
+        OrderResult::At { sequence, batch, fee } => Ok(Ok(OrderedRecord { record, sequence, batch, fee })),
         OrderResult::Refused(rejection) if matches!(*rejection, Rejection::Expired { .. }) => {
             // The supers forget the digest of an expired record once it is sealed.
             Ok(find_sealed(part, node, record.digest()).await?.ok_or(*rejection).map(|found| OrderedRecord {
                 record,
                 sequence: found.proof.sequence(),
                 batch: found.proof.certificate.attestation.batch,
+                fee: None,
             }))
         }
-        OrderResult::Refused(rejection) => Err((*rejection).into()),
+        OrderResult::Refused(rejection) => Err(refusal(*rejection, record.author)),
     }
+}
+
+/// Why the supers have not ordered a record.
+fn refusal(rejection: Rejection, author: NodeId) -> Problem {
+    let Rejection::Insufficient { needed, balance } = rejection else { return rejection.into() };
+
+    let fee = pluralize(&needed, "point", "points");
+    let detail = format!("the fee for this record is {fee}, and the author's wallet has {balance}");
+    Problem { detail, ..rejection.into() }.hint(format!(
+        "nothing was charged. A member fills this wallet with `pingward claim --amount POINTS --to {author}`, or with \
+         `pingward transfer`"
+    ))
 }
 
 /// The end of the step that contains a time.

@@ -134,7 +134,7 @@ pub async fn submit(
             }
         }
     };
-    let OrderedRecord { record, sequence, batch } = ordered;
+    let OrderedRecord { record, sequence, batch, fee } = ordered;
     let digest = record.digest();
     let mut response = Submitted {
         digest: digest.to_string(),
@@ -142,6 +142,7 @@ pub async fn submit(
         batch,
         state: "ordered".into(),
         certificate: None,
+        fee: fee.map(|fee| fee.0),
         expires_ms: None,
         author: Some(record.author.to_string()),
         header: header_text(&record),

@@ -79,6 +79,12 @@ impl Compensate {
         };
         let paid = self.connection.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
         paid.map_err(|failure| {
+            if failure.has_code(Code::UnknownNode) {
+                let hint = "only members can be compensated. To credit another key, compensate a node of your own, and \
+                            run `pingward claim --amount POINTS --to KEY` with that node's config";
+                return Failure { hint: Some(hint.into()), ..failure };
+            }
+
             let hint = "nothing was paid; to pay the same lines again, add `--again`";
             if failure.has_code(Code::PaidBefore) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
         })

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use kernel::records::certificate::{Certificate, Proof};
+use kernel::records::fee::RecordFee;
 use kernel::records::record::Record;
 use kernel::records::record_set::RecordSet;
 use kernel::records::times::SignedTime;
@@ -250,6 +251,28 @@ pub fn signature_text(record: &Record) -> Option<String> {
     record.signature.map(|signature| STANDARD.encode(signature.0))
 }
 
+/// The price of a record, which the reward policy sets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RecordFeeView {
+    /// Points for each record.
+    pub each: u32,
+    /// Further points for each started KiB of its body.
+    pub per_kib: u32,
+}
+
+impl RecordFeeView {
+    /// The active fee.
+    pub const fn of(state: &kernel::State) -> Self {
+        let RecordFee { each, per_kib } = RecordFee::of(&state.meta.tariff);
+        Self { each, per_kib }
+    }
+
+    /// The fee in words, such as `5 points plus 2 per KiB`; `None` if records are free.
+    pub fn text(self) -> Option<String> {
+        (self != Self::default()).then(|| RecordFee { each: self.each, per_kib: self.per_kib }.to_string())
+    }
+}
+
 /// An accepted record. Once it has a certificate, `pingward verify` checks this receipt together with the body.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Submitted {
@@ -263,6 +286,10 @@ pub struct Submitted {
     pub state: Cow<'static, str>,
     /// Proof of the verdict; null until the record is sealed.
     pub certificate: Option<CertificateView>,
+    /// Points that the author has paid, once, and also for a refused record. Null if it is not known: for a repetition
+    /// after the record's expiry, or with supers before 0.11.0.
+    #[serde(default)]
+    pub fee: Option<i64>,
     /// Always null: the fee does not limit how long the record is stored.
     pub expires_ms: Option<u64>,
     /// The author's public key.

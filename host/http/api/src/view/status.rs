@@ -11,8 +11,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{
-    ChecksStatus, HealthView, HistoryReach, IncidentView, MaintenanceWindow, MemberChecks, OutageView, RulesView,
-    ServiceView, StateView, name_of,
+    ChecksStatus, HealthView, HistoryReach, IncidentView, MaintenanceWindow, MemberChecks, OutageView, RecordFeeView,
+    RulesView, ServiceView, StateView, name_of,
 };
 use crate::problem::ProblemView;
 
@@ -45,6 +45,8 @@ pub struct Status {
     /// The cluster's time, ms since 1970; null if this node does not know it. Signed payloads expire by this time, not
     /// by the signer's clock.
     pub time_ms: Option<u64>,
+    /// The price of a record; null if this node does not know it. A follower can take ten minutes to learn of a change.
+    pub record_fee: Option<RecordFeeView>,
     /// Fields of a super.
     #[serde(flatten)]
     pub group: Option<GroupStatus>,
@@ -82,9 +84,22 @@ impl Status {
             suspect: Option<bool>,
             uptime_ms: u64,
             time_ms: Option<u64>,
+            record_fee: Option<RecordFeeView>,
         }
-        let CommonFields { node, name, role, version, protocol, cluster, leader, round, suspect, uptime_ms, time_ms } =
-            CommonFields::deserialize(json)?;
+        let CommonFields {
+            node,
+            name,
+            role,
+            version,
+            protocol,
+            cluster,
+            leader,
+            round,
+            suspect,
+            uptime_ms,
+            time_ms,
+            record_fee,
+        } = CommonFields::deserialize(json)?;
         let is = |wanted: Role| role == wanted.name();
         let group = is(Role::Super).then(|| GroupStatus::deserialize(json)).transpose()?;
         let own = is(Role::Follower).then(|| OwnStatus::deserialize(json)).transpose()?;
@@ -102,6 +117,7 @@ impl Status {
             suspect,
             uptime_ms,
             time_ms,
+            record_fee,
             group,
             own,
             validator,

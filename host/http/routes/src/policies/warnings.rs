@@ -6,7 +6,8 @@ use api::problem::{Code, Problem};
 use api::view::PolicyWarnings;
 use axum::extract::State;
 use kernel::Digest;
-use kernel::policies::decide::Slot;
+use kernel::policies::decide::{Policy, Slot};
+use kernel::records::fee::FeeChange;
 use kernel::replay::rehearsal::{Concern, Rehearsal};
 use policy::{REHEARSAL_TIME, SyntheticRehearsal};
 use rest::capacity::blocking;
@@ -36,7 +37,7 @@ pub struct WarningsQuery {
 
 /// Tries a stored policy again, with the cluster as it is now.
 ///
-/// The answer warns if the policy would fail, pay nobody, or exclude most nodes. Nothing changes.
+/// The answer warns if the policy would fail, pay nobody, change the fee for records, or exclude most nodes. Nothing changes.
 #[utoipa::path(get, path = "/v1/policies/{slot}/warnings", tag = "operator",
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), WarningsQuery),
     responses((status = 200, body = PolicyWarnings)))]
@@ -71,12 +72,27 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
         let synthetic =
             SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
         let fault = synthetic.run(REHEARSAL_TIME);
-        let concern = last_round(&group, &store, digest).map_err(store_failed)?.and_then(|round| round.run(&policy));
+        let round = last_round(&group, &store, digest).map_err(store_failed)?;
+        let concern = round.as_ref().and_then(|round| round.run(&policy));
         // The synthetic rehearsal says more about a fault.
         let concern = concern.filter(|concern| fault.is_none() || !matches!(concern, Concern::Fails(_)));
-        Ok(fault.iter().map(ToString::to_string).chain(concern.iter().map(ToString::to_string)).collect())
+
+        let mut warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
+        warnings.extend(concern.iter().map(ToString::to_string));
+        if slot == Slot::Reward {
+            warnings.extend(fee_change(&group, round, digest, &policy).map(|change| change.to_string()));
+        }
+        Ok(warnings)
     })
     .await?
+}
+
+/// What a reward policy would do to the fee for records.
+fn fee_change(group: &Group, round: Option<Rehearsal>, digest: Digest, policy: &dyn Policy) -> Option<FeeChange> {
+    let round = round.or_else(|| group.read(|state| Rehearsal::without_observations(state, digest)))?;
+    // A fault leaves the fee as it is, and has a warning of its own.
+    let requested = round.tariff(policy).ok()?;
+    group.read(|state| FeeChange::between(&state.meta.tariff, &requested, &state.meta.settings))
 }
 
 /// `None` if there is nothing to try, as before the first round.

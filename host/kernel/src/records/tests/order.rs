@@ -96,11 +96,12 @@ fn an_author_pays_the_fee_or_is_refused() {
         let signature = sign(&author, RECORD_TYPE, &payload);
         SubmittedRecord { record: Record::new(id(&author), payload, Some(signature)), forward: 0, expires_ms }
     };
-    assert_eq!(order(&mut world, vec![with_header("a")]), [ordered_at(1, 1)]);
+    let paid = |number, fee| OrderResult::At { sequence: number, batch: number, fee: Some(Points(fee)) };
+    assert_eq!(order(&mut world, vec![with_header("a")]), [paid(1, 5)]);
     assert_eq!(world.state.wallets[&id(&author)].balance, Points(2));
     let unpaid = OrderResult::Refused(Box::new(Rejection::Insufficient { needed: Points(5), balance: Points(2) }));
     // An empty body has no fee per KiB.
-    assert_eq!(order(&mut world, ["b", "a", ""].map(with_header).into()), [unpaid, ordered_at(1, 1), ordered_at(2, 2)]);
+    assert_eq!(order(&mut world, ["b", "a", ""].map(with_header).into()), [unpaid, paid(1, 5), paid(2, 2)]);
     assert_eq!(world.state.wallets[&id(&author)].balance, Points(0));
 }
 

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::{ClusterId, Genesis, LogIndex};
+use kernel::policies::decide::Slot;
+use kernel::{ClusterId, Genesis, LogIndex, NodeId};
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use net::tasks::infallible;
@@ -42,6 +43,8 @@ pub(super) fn start_records(
     let supers = watch_supers(directory_cache.known(), Some(follower_view.clone()), tasks);
     let (ingress, forwarding) = Ingress::paced(dialer.clone(), supers.clone(), draining.clone());
     tasks.spawn("forwarding records", infallible(forwarding));
+    let following = follow_fee(follower_view.clone(), directory_cache.clone(), dialer.key.id(), draining.clone());
+    tasks.spawn("following the fee", infallible(following));
     // Without validators there are no records, and no directory is needed.
     let (is_needed_tx, is_needed) = watch::channel(false);
     let refreshing =
@@ -141,6 +144,38 @@ async fn open_records(
         }
         sleep(delay).await;
     }
+}
+
+/// Requests a newer directory when another reward policy has decided a round, because the directory has the fee.
+async fn follow_fee(
+    mut view: watch::Receiver<FollowerView>,
+    directory_cache: DirectoryCache,
+    node: NodeId,
+    draining: CancellationToken,
+) {
+    let policy = |view: &FollowerView| view.policies.as_ref()?.active_digest(Slot::Reward);
+    let round = |view: &FollowerView| view.status.as_ref().map(|last| last.status.round);
+
+    let following = async {
+        let mut known = None;
+        while view.wait_for(|view| policy(view) != known).await.is_ok() {
+            known = policy(&view.borrow());
+
+            // The next status can still be that of the previous policy's last round.
+            for _ in 0..2 {
+                let last = round(&view.borrow());
+                if view.wait_for(|view| round(view) != last).await.is_err() {
+                    return;
+                }
+            }
+
+            // All followers learn of the change at once, so their keys spread the requests.
+            let spread = Duration::from_millis(view.borrow().reconnect_spread_ms);
+            sleep(spread / 256 * u32::from(node.0[0])).await;
+            directory_cache.stale().notify_one();
+        }
+    };
+    draining.run_until_cancelled(following).await;
 }
 
 /// Requests a newer directory when a super announces a newer set of validators than the known one, and reports

@@ -37,7 +37,7 @@ export function Health({ summary, isPlain }) {
 
 export function Figures({ status, summary, hidesPoints }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
-  const treasury = useResource("v1/accounts/treasury").data;
+  const issued = useResource("v1/rewards?limit=1").data?.total_issued;
   const checks = status.service_checks;
   return html`<div class="stats">
     ${
@@ -49,7 +49,7 @@ export function Figures({ status, summary, hidesPoints }) {
     ${
       summary?.pays &&
       !hidesPoints &&
-      html`<${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
+      html`<${Stat} label="Points issued" value=${number(issued)}
       note=${round && `${number(round.issued)} in the last round`} />`
     }
   </div>`;

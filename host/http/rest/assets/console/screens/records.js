@@ -49,6 +49,11 @@ const Stored = ({ status }) => html`
   ${storageNotice(status)}
   <div class="stats">${storedStat(status)}<${Stat} label="Latest sequence" value=${number(status.last_sequence)} /></div>`;
 
+function feeText(fee) {
+  if (!fee?.each && !fee?.per_kib) return "";
+  return ` The fee for a record is ${count(fee.each, "point", "points")}${fee.per_kib ? ` plus ${fee.per_kib} per KiB` : ""}.`;
+}
+
 function lookUp(event) {
   event.preventDefault();
   location.hash = `#/records/${event.target.elements.digest.value.trim()}`;
@@ -58,7 +63,7 @@ export default function Records({ status }) {
   const search = html`<form class="actions" role="search" onSubmit=${lookUp}>
     <${Search} name="digest" label="Digest, or its first 8 digits" required /><button>Look up</button>
   </form>`;
-  return html`<${Page} title="Records" about="Open a record to check its proof in this browser." actions=${search}>
+  return html`<${Page} title="Records" about="Open a record to check its proof in this browser.${feeText(status.record_fee)}" actions=${search}>
     <${status.role === "super" ? Flow : Stored} status=${status} />
     <${Card} title="Latest records"><${RecordList} /><//>
   <//>`;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kernel::policies::decide::Slot;
 use kernel::records::attempts::LostAttempts;
+use kernel::records::fee::RecordFee;
 use kernel::records::order::Batch;
 use kernel::records::past::PastRecords;
 use kernel::records::sealed_batch::SealedBatch;
@@ -37,6 +38,8 @@ pub(super) struct SentState {
     setup: Option<(Digest, u64, BTreeSet<Digest>, LogIndex)>,
     /// The past records at the last setup. After a change, the validator needs a new directory too.
     past: Option<PastRecords>,
+    /// The fee at the last setup, for the same reason.
+    fee: RecordFee,
     policies: BTreeSet<Digest>,
     /// The unsealed batches that were sent, each with its attempt.
     batches: BTreeSet<(u64, u32)>,
@@ -82,10 +85,12 @@ impl ValidatorStream {
         let policies = signing_policies(state);
         let setup =
             Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
-        if self.sent.setup == setup && self.sent.past == state.validators.past {
+        let fee = RecordFee::of(&state.meta.tariff);
+        if self.sent.setup == setup && self.sent.fee == fee && self.sent.past == state.validators.past {
             return true;
         }
         self.sent.setup = setup;
+        self.sent.fee = fee;
         self.sent.past.clone_from(&state.validators.past);
         self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
             validators: Validators { earlier: None, past: None, ..state.validators.clone() },
