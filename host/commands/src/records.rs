@@ -2,6 +2,7 @@
 
 mod import;
 mod list;
+mod reader;
 pub mod record;
 mod resume;
 pub mod saved;

@@ -1,6 +1,7 @@
 //! Sealed records stay, spread and are found while validators come and go.
 
 mod imports;
+mod private;
 
 use std::fs;
 use std::path::Path;

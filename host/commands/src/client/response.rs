@@ -55,6 +55,9 @@ fn own_hint(problem: &Value) -> Option<String> {
              `pingward owner token KEY` into --token-file FILE; operators put their own token there"
                 .into(),
         ),
+        Code::NoToken if problem.get("named_tokens") == Some(&Value::Bool(false)) => Some(
+            "give this node's config with --config FILE, or its data_dir/admin.token with --token-file FILE".into(),
+        ),
         Code::NoToken => Some(
             "give an operator's token with --token-file FILE or in PINGWARD_TOKEN; an admin creates one with \
              `pingward operators add NAME --role auditor`"

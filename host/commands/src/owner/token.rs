@@ -12,7 +12,7 @@ use crate::options::connection::ConnectionOptions;
 use crate::options::duration::duration_ms;
 use crate::signed::load_key;
 
-/// Print a token that reads about your own nodes
+/// Print a token that reads about your own nodes and records
 ///
 /// You need it where reads are private or payout addresses hidden: to sign in to the console, or for --token-file. It
 /// changes nothing. It cannot be revoked, and ends with its time or with a restore of the cluster.

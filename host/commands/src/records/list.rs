@@ -6,6 +6,7 @@ use api::view::{MissingRecords, RecordsPage};
 use clap::Args;
 use kernel::{Digest, NodeId};
 
+use super::reader::ReaderOptions;
 use super::record::{body_of, reason_of};
 use super::submit::read_body;
 use crate::client::{decode, query_parameters};
@@ -26,7 +27,7 @@ use crate::text::{Columns, NONE, field, note, short, time};
   pingward record list --author 8a88e3dd… --from 2026-01-31T12:00:00Z
   pingward record list --file release.sha256")]
 pub struct List {
-    /// Show only records of this author: a key of 64 hex digits
+    /// Show only records of this author: a key of 64 hex digits; the default is that of --key
     #[arg(long, value_name = "KEY", value_parser = public_key)]
     author: Option<NodeId>,
     /// Show only records that were ordered at this time or later: a date in UTC, or a time as in RFC 3339
@@ -42,6 +43,8 @@ pub struct List {
     #[arg(long, value_name = "GENESIS")]
     cluster: Option<String>,
     #[command(flatten)]
+    reader: ReaderOptions,
+    #[command(flatten)]
     source: ReadOptions,
     #[command(flatten)]
     page: PageOptions,
@@ -50,15 +53,16 @@ pub struct List {
 impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let body = self.file.as_deref().map(read_body).transpose()?;
+        let author = self.author.or(self.reader.signer()?.map(|signer| signer.id()));
         let query = query_parameters(&[
-            ("author", &self.author.map(|author| author.to_string())),
+            ("author", &author.map(|author| author.to_string())),
             ("from", &self.from),
             ("to", &self.to),
             ("body", &body.map(|body| Digest::of(&body).to_string())),
             ("cluster", &self.cluster),
         ]);
         let api = self.source.with_level(self.source.connection.node_api()?);
-        let answer = api.get(&(self.page.route("/v1/records")? + &query)).await?;
+        let answer = self.reader.get(&api, &(self.page.route("/v1/records")? + &query)).await?;
         let page: RecordsPage = decode(&answer)?;
         let is_complete = page.complete != Some(false);
 

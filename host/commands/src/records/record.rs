@@ -8,6 +8,7 @@ use http::Method;
 
 use super::import::Import;
 use super::list::List;
+use super::reader::ReaderOptions;
 use super::submit::Submit;
 use super::watch::Watch;
 use crate::block_on;
@@ -81,12 +82,15 @@ pub struct Get {
     #[arg(long)]
     body: bool,
     #[command(flatten)]
+    reader: ReaderOptions,
+    #[command(flatten)]
     source: ConnectionOptions,
 }
 
 impl Get {
     async fn run(self) -> Result<(), Failure> {
-        let answer = self.source.node_api()?.get(&format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
+        let api = self.source.node_api()?;
+        let answer = self.reader.get(&api, &format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
         if !self.body {
             return self.source.output.show(&answer, record_text);
         }

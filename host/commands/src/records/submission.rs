@@ -45,6 +45,8 @@ pub(crate) struct Submission {
     pub repeat: String,
     /// Whether that command reads the body from standard input.
     pub needs_input: bool,
+    /// The option `--key` after a space, with which the author reads its record; empty without a key file.
+    pub key_option: String,
     /// The options of the connection, each after a space.
     pub connection: String,
 }
@@ -119,7 +121,7 @@ impl Submission {
     }
 
     fn get_command(&self, digest: &str) -> String {
-        format!("`pingward record get {digest}{}`", self.connection)
+        format!("`pingward record get {digest}{}{}`", self.key_option, self.connection)
     }
 }
 
@@ -160,7 +162,14 @@ mod tests {
 
     fn submission(wait: WaitFor) -> Submission {
         let (repeat, connection) = ("pingward record submit a --resume 1".into(), " --api b".into());
-        Submission { digest: Some(Digest::of(b"record")), wait, repeat, needs_input: false, connection }
+        Submission {
+            digest: Some(Digest::of(b"record")),
+            wait,
+            repeat,
+            needs_input: false,
+            key_option: String::new(),
+            connection,
+        }
     }
 
     #[test]

@@ -123,14 +123,14 @@ impl Submit {
 
     fn submission(&self, digest: Option<Digest>, id: Option<&ResumeId>) -> Submission {
         let word = |path: &Path| shell_word(&path.display().to_string());
-        let mut repeat = format!("pingward record submit {}", word(&self.file));
-        repeat.extend(self.key.as_deref().map(|key| format!(" --key {}", word(key))));
+        let key_option = self.key.as_deref().map(|key| format!(" --key {}", word(key))).unwrap_or_default();
+        let mut repeat = format!("pingward record submit {}{key_option}", word(&self.file));
         repeat.extend(id.map(|id| format!(" --resume {id}")));
         if self.wait == WaitFor::Ordered {
             repeat.push_str(" --wait ordered");
         }
         let needs_input = self.file.as_os_str() == "-";
-        Submission { digest, wait: self.wait, repeat, needs_input, connection: self.connection.as_typed() }
+        Submission { digest, wait: self.wait, repeat, needs_input, key_option, connection: self.connection.as_typed() }
     }
 
     /// Prints the receipt if there is one, also of a record that is not signed.

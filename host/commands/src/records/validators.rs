@@ -1,18 +1,20 @@
 //! Commands for the set of validators.
 
+use api::problem::Code;
 use api::request::{self, Reason};
 use api::view::{Changed, ValidatorsView};
 use clap::{Args, Subcommand};
 use http::Method;
 use serde::de::IgnoredAny;
 
+use super::reader::ReaderOptions;
 use crate::block_on;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::options::values::{KeyedAddress, parse_keyed_address};
-use crate::text::{Columns, field, pairs, pluralize, short};
+use crate::text::{Columns, field, note, pairs, pluralize, short};
 
 const ROUTE: &str = "/v1/validators";
 
@@ -110,18 +112,32 @@ fn validators_text(answer: &ValidatorsView) -> String {
 /// Print the keys of current and earlier validators, as JSON that the super has signed
 ///
 /// Save the output to a file for `pingward verify --keys`. A wrong file can make a forged record look valid, so get it
-/// from a super that you trust.
+/// from a super that you trust. A follower or validator sends its own copy, without the signature.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward validators keys > keys.json")]
 pub struct Keys {
+    #[command(flatten)]
+    reader: ReaderOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 impl Keys {
     async fn run(self) -> Result<(), Failure> {
-        let directory = self.connection.api()?.get("/v1/directory").await?;
+        let api = self.connection.api()?;
+        let directory = match self.reader.get(&api, "/v1/directory").await {
+            // An author may know only the node that takes its records.
+            Err(failure) if failure.has_code(Code::WrongRole) => {
+                let copy = self.reader.get(&api, "/v1/validators/keys").await?;
+                note(
+                    "note: this is the node's unsigned copy; ask a super if you do not trust the node, and for backups",
+                );
+                copy
+            }
+            answer => answer?,
+        };
+
         crate::text::print(&format!("{directory}\n"))
     }
 }

@@ -111,6 +111,7 @@ impl Submit {
             wait: WaitFor::Sealed,
             repeat: format!("pingward submit {} --yes", files.join(" ")),
             needs_input: false,
+            key_option: String::new(),
             connection: self.connection.as_typed(),
         };
         submission.check(submission.send(&self.connection.node_api()?, request).await)

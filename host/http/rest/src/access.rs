@@ -5,15 +5,13 @@
 //! [`Right`], and the [`guard`] checks it. A handler takes [`Caller`] or [`OperatorAuth`] only if it needs to know who
 //! is asking.
 //!
-//! The key of a node or owner signs a [`KeyToken`]. It has no role, and opens only the routes with [`Right::Own`].
+//! The key of a node, owner or author signs a [`KeyToken`]. It has no role, and opens only the routes with [`Right::Own`].
 
 mod admin_token;
 mod cross_site;
 pub(crate) mod guard;
 pub(crate) mod token_headers;
 pub(crate) mod whoami;
-
-use std::sync::Arc;
 
 use api::key_token::{self, KeyToken};
 use api::problem::{Code, Problem};
@@ -27,6 +25,7 @@ use kernel::{AuthMethod, Author, Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 
 use crate::App;
+use crate::directory::known_directory;
 use crate::idempotency::IdempotencyKey;
 use crate::input::ReadLevel;
 pub use admin_token::{AdminAuth, TokenError, generate_token};
@@ -45,7 +44,8 @@ pub enum Right {
     Public,
     /// Anybody, or any operator if `rest.public` is `false`.
     Read,
-    /// Like `Read`, and a key may read about itself. The handler must heed [`Caller::only_about`].
+    /// Like `Read`, and a key may read about itself. The handler must heed [`Caller::only_about`] or [`OnlyAbout`],
+    /// unless every key may read its answer.
     #[serde(rename(serialize = "read"))]
     Own,
     Auditor,
@@ -204,6 +204,23 @@ impl<S: AsRef<App> + Sync> FromRequestParts<S> for Caller {
     }
 }
 
+/// [`Caller::only_about`] as an extractor. It ignores the token if reads are public, because an operator's token for the
+/// supers must not make a public read fail on another node.
+#[derive(Clone, Copy, Debug)]
+pub struct OnlyAbout(pub Option<NodeId>);
+
+impl<S: AsRef<App> + Sync> FromRequestParts<S> for OnlyAbout {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Problem> {
+        let app: &App = app.as_ref();
+        if app.context.public_reads {
+            return Ok(Self(None));
+        }
+
+        Ok(Self(Caller::of(app, parts).await?.only_about(app)))
+    }
+}
+
 /// How fresh the state must be against which a request's token is checked: as fresh as the state that it reads.
 fn token_level(parts: &Parts) -> ReadLevel {
     let asks_for_local = parts.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "read=local"));
@@ -218,12 +235,12 @@ fn token_level(parts: &Parts) -> ReadLevel {
 
 async fn verify_key_token(app: &App, headers: &HeaderMap) -> Result<Option<KeyToken>, Problem> {
     let Some(token) = read_token(headers)? else { return Ok(None) };
-    if app.context.role != Role::Super {
-        return Err(Problem::new(Code::BadToken, "only supers accept key tokens").hint("ask a super of the cluster"));
-    }
-    let directory = Arc::clone(&app.context.part).directory(app).await?;
-    let directory = directory.ok_or_else(|| Problem::of(Code::ClusterNotCreated))?;
-    KeyToken::verify(token, &directory.cluster, directory.time_ms).map(Some)
+    let Some(now_ms) = app.context.part.now_ms() else {
+        return Err(Problem::new(Code::BadToken, "this node accepts no key tokens").hint("ask a super of the cluster"));
+    };
+
+    let directory = known_directory(app).await?;
+    KeyToken::verify(token, &directory.cluster, now_ms).map(Some)
 }
 
 /// Only the holder of the token gets this error, so it may name the operator.

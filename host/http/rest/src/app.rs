@@ -19,11 +19,11 @@ use crate::{
 /// The routes of all roles.
 pub const ROUTES: &[Route<App>] = &[
     route!(Read: status::status),
-    route!(Read: records::list),
-    route!(Read: records::get_record),
+    route!(Own: records::list),
+    route!(Own: records::get_record),
     route!(Read: watch::watch),
-    route!(Read: directory::directory),
-    route!(Read: directory::validator_keys),
+    route!(Own: directory::directory),
+    route!(Own: directory::validator_keys),
     route!(Auditor: profiling::record_profile),
     route!(Read: events::events),
     route!(Public: whoami::whoami),

@@ -70,6 +70,11 @@ pub trait Part: Any + Send + Sync {
     /// The directory by which this node checks certificates; `None` until a super has sent one.
     fn directory(self: Arc<Self>, app: &App) -> Answer<'_, Option<Directory>>;
 
+    /// This node's estimate of the cluster's time, ms since 1970. A node without one accepts no key tokens.
+    fn now_ms(&self) -> Option<u64> {
+        None
+    }
+
     /// The directory in an envelope that a super has signed.
     fn signed_directory(self: Arc<Self>, app: &App) -> Answer<'_, Response> {
         Box::pin(std::future::ready(Err(self.refusal(app.context().role, "/v1/directory"))))

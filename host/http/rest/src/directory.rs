@@ -1,4 +1,4 @@
-//! The directory of supers and validators.
+//! The directory of supers and validators. Every key may read it, as it may over gRPC.
 
 use std::sync::Arc;
 
@@ -26,8 +26,10 @@ pub async fn directory(State(app): State<App>) -> Result<Response, Problem> {
 /// Nodes of all roles answer, also without a leader. `pingward verify --keys` reads the answer.
 #[utoipa::path(get, path = "/v1/validators/keys", tag = "records", responses((status = 200, body = Directory)))]
 pub async fn validator_keys(State(app): State<App>) -> Result<Json<Directory>, Problem> {
-    let directory = Arc::clone(&app.context.part).directory(&app).await?;
-    directory
-        .map(Json)
-        .ok_or_else(|| Problem::new(Code::NoSuper, "this node has not received a directory from a super yet"))
+    known_directory(&app).await.map(Json)
+}
+
+pub(crate) async fn known_directory(app: &App) -> Result<Directory, Problem> {
+    let directory = Arc::clone(&app.context.part).directory(app).await?;
+    directory.ok_or_else(|| Problem::new(Code::NoSuper, "this node has not received a directory from a super yet"))
 }

@@ -1,6 +1,6 @@
 //! Reads users' records with their certificates. The role of a node decides where they come from.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
@@ -13,11 +13,12 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
 use kernel::records::filter::RecordFilter;
-use kernel::{Digest, Genesis, IdPrefix};
+use kernel::{Digest, Genesis, IdPrefix, NodeId};
 use serde::Deserialize;
 use store::Seek;
 use utoipa::IntoParams;
 
+use crate::access::OnlyAbout;
 use crate::input::{QueryParams, ReadLevel};
 use crate::paging::{self, Cursor, HISTORY_PAGE};
 use crate::short_ids::single;
@@ -90,18 +91,45 @@ pub struct PageRequest {
 /// Returns a record with its certificate.
 ///
 /// A node that does not store it fetches it from a validator. A super knows records until they expire, and their bodies
-/// until they are sealed.
+/// until they are sealed. If reads are private, a key token shows only the records of that key.
 #[utoipa::path(get, path = "/v1/records/{digest}", operation_id = "one", tag = "records",
     params(("digest" = String, Path, description = "`sha256:` and 64 hex digits, or at least 8 of the digits")),
     responses((status = 200, body = RecordView), (status = 404, description = "unknown_record, unknown_record_here"),
         (status = 410, description = "record_deleted"), (status = 503, description = "not_ready: the record may exist")))]
 pub async fn get_record(
     State(app): State<App>,
+    OnlyAbout(reader): OnlyAbout,
     text: Result<Path<String>, PathRejection>,
 ) -> Result<Json<RecordView>, Problem> {
     let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
     let records = app.context.part.records()?;
-    Ok(Json(records.get(find_digest(records, &text).await?).await?))
+
+    match find_record(records, &text, reader).await {
+        Err(problem) if problem.code == Code::UnknownRecord && reader.is_some() => {
+            Err(Problem::new(Code::UnknownRecord, "this node knows no such record by your key").hint(
+                "check the digest, and use its author's key: reads are private here. Only supers know a record \
+                 before it is sealed",
+            ))
+        }
+        found => found.map(Json),
+    }
+}
+
+/// Finds a record by its digest or its first digits. With `author`, the records of other keys count as unknown.
+async fn find_record(records: &dyn RecordReader, text: &str, author: Option<NodeId>) -> Result<RecordView, Problem> {
+    let author = author.map(|author| author.to_string());
+    let mut found = BTreeMap::new();
+    for digest in matching_digests(records, text).await? {
+        let record = records.get(digest).await?;
+        if author.as_ref().is_none_or(|author| *author == record.author) {
+            found.insert(digest, record);
+        }
+    }
+
+    let unknown = || Problem::of(Code::UnknownRecord);
+    let ambiguous = || (Code::BadPath, format!("several records begin with {text}"));
+    let digest = single(found.keys().copied().collect(), unknown, ambiguous)?;
+    found.remove(&digest).ok_or_else(unknown)
 }
 
 /// Parameters of the list of records.
@@ -136,14 +164,18 @@ pub struct RecordsQuery {
 ///
 /// Without a position, this is the newest page. Without `author`, `from`, `to` and `body`, the list has the records that
 /// this node stores. With one of them, a follower or validator asks the validators for the records that it lacks. A
-/// super knows only the records that have not expired.
+/// super knows only the records that have not expired. If reads are private, a key token implies its key as `author`.
 #[utoipa::path(get, path = "/v1/records", tag = "records", params(RecordsQuery), responses((status = 200, body = RecordsPage)))]
-pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<RecordsQuery>) -> Result<Response, Problem> {
+pub async fn list(
+    State(app): State<App>,
+    OnlyAbout(reader): OnlyAbout,
+    QueryParams(query): QueryParams<RecordsQuery>,
+) -> Result<Response, Problem> {
     let RecordsQuery { limit, after, before, read: _, cluster, author, from, to, body } = query;
     let unreadable = |text: &str| Problem::new(Code::BadQuery, format!("cluster: `{text}` is not `id#genesis`"));
     let period = Period::parse(from.as_deref(), to.as_deref())?;
     let filter = RecordFilter {
-        author: parse_parameter("author", author.as_deref())?,
+        author: permitted_author(parse_parameter("author", author.as_deref())?, reader)?,
         body: parse_parameter("body", body.as_deref())?,
         from_ms: from.map(|_| period.from_ms),
         to_ms: to.map(|_| period.to_ms),
@@ -155,6 +187,20 @@ pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<Record
         seek: paging::seek(after.as_deref(), before.as_deref())?,
     };
     Ok(Json(app.context.part.records()?.page(request).await?).into_response())
+}
+
+/// The author to search for. `reader` is the key of a client that may read only its own records.
+fn permitted_author(wanted: Option<NodeId>, reader: Option<NodeId>) -> Result<Option<NodeId>, Problem> {
+    match (wanted, reader) {
+        (Some(wanted), Some(reader)) if wanted != reader => {
+            Err(Problem::new(Code::NoToken, "in this private network, a key reads only its own records")
+                .hint("use the key of that author, or an operator's token")
+                .with("needs", "auditor")
+                .with("key_token", true))
+        }
+        (_, Some(reader)) => Ok(Some(reader)),
+        (wanted, None) => Ok(wanted),
+    }
 }
 
 /// Parses an optional key or digest of a query.
@@ -169,10 +215,10 @@ pub(crate) fn parse_parameter<T: FromStr<Err: fmt::Display>>(
 /// that they store.
 ///
 /// # Errors
-/// `bad_path`, also if several records begin with the digits; `unknown_record` if none does.
-async fn find_digest(records: &dyn RecordReader, text: &str) -> Result<Digest, Problem> {
+/// `bad_path`; `unknown_record` if no record begins with the digits.
+async fn matching_digests(records: &dyn RecordReader, text: &str) -> Result<BTreeSet<Digest>, Problem> {
     let error = match text.parse::<Digest>() {
-        Ok(digest) => return Ok(digest),
+        Ok(digest) => return Ok(BTreeSet::from([digest])),
         Err(error) => error,
     };
     let prefix = IdPrefix::parse(text);
@@ -180,8 +226,5 @@ async fn find_digest(records: &dyn RecordReader, text: &str) -> Result<Digest, P
         Problem::new(Code::BadPath, format!("the digest: {error}"))
             .hint("use `sha256:` and 64 hex digits, or at least 8 of the digits")
     })?;
-    let digits = prefix.digits().to_owned();
-    let found = records.complete(prefix).await?;
-    let unknown = || Problem::of(Code::UnknownRecord);
-    single(found, unknown, || (Code::BadPath, format!("several records begin with {digits}")))
+    records.complete(prefix).await
 }

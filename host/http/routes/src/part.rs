@@ -92,6 +92,10 @@ impl Part for SuperApi {
         Box::pin(async move { status::add_series(&self.app(app), series).await })
     }
 
+    fn now_ms(&self) -> Option<u64> {
+        Some(self.part.group.now_ms())
+    }
+
     fn directory(self: Arc<Self>, app: &rest::App) -> Answer<'_, Option<Directory>> {
         let (now_ms, app) = (self.part.group.now_ms(), self.app(app));
         Box::pin(

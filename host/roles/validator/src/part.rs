@@ -34,6 +34,10 @@ impl Part for ValidatorPart {
         RecordsPart::LINKS
     }
 
+    fn now_ms(&self) -> Option<u64> {
+        Some(self.records.ingress.now_ms())
+    }
+
     fn directory(self: Arc<Self>, _: &App) -> Answer<'_, Option<Directory>> {
         Box::pin(async move { Ok(self.records.directory.borrow().as_deref().cloned()) })
     }

@@ -13,6 +13,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::Method;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
+use config::Role;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use kernel::Digest;
 use kernel::operator::names::{OperatorError, OperatorRole};
@@ -61,7 +62,10 @@ async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Ne
     if right == Right::Own && Caller::of(app, &mut parts).await?.key().is_some() {
         return Ok(next.run(Request::from_parts(parts, body)).await);
     }
-    let operator = require(OperatorAuth::of(app, &mut parts).await?, right)?;
+    let operator = require(OperatorAuth::of(app, &mut parts).await?, right).map_err(|problem| {
+        // Only supers know named operators, so the command line must not advise their tokens elsewhere.
+        problem.with("named_tokens", app.context.role == Role::Super)
+    })?;
     let is_read = parts.method.is_safe();
     let response = next.run(Request::from_parts(parts, body)).await;
     // The state may have advanced since the check, for example on a super that catches up. For a change, `apply` checks
@@ -90,7 +94,7 @@ pub(crate) fn require(operator: Option<OperatorAuth>, right: Right) -> Result<Op
         None if right == Right::Own => {
             Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false")
                 .hint(
-                    "a node's or owner's key reads about itself: send `Authorization: Bearer` with the \
+                    "a key reads its own nodes and records: send `Authorization: Bearer` with the \
                  token from `pingward owner token KEY`; operators use their own token",
                 )
                 .with("key_token", true)

@@ -6,7 +6,6 @@ use api::problem::Problem;
 use api::view::WhoAmI;
 use axum::Json;
 use axum::extract::{Request, State};
-use config::Role;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -26,11 +25,11 @@ pub struct Identity {
     pub shows_addresses: bool,
     /// The key that has signed the client's token; null for other clients.
     pub key: Option<String>,
-    /// Whether a key token shows more than no token: on a super, if reads are private or payout addresses hidden.
+    /// Whether a key token shows more than no token: if reads are private or payout addresses hidden.
     pub wants_key: bool,
     /// The cluster, as `id#genesis`; null if this node does not know it yet.
     pub cluster: Option<String>,
-    /// The cluster's time; null unless this node is a super.
+    /// The cluster's time; null on a bootstrap node.
     pub time_ms: Option<u64>,
 }
 
@@ -49,6 +48,7 @@ pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Ide
     let hides_some = !app.context.public_reads || part.hides_payout_addresses(&app).await.unwrap_or(true);
     let named = operator.as_ref().and_then(OperatorAuth::named);
     let directory = Arc::clone(&app.context.part).directory(&app).await.unwrap_or_default();
+    let time_ms = app.context.part.now_ms();
     Ok(Json(Identity {
         client: WhoAmI {
             name: named.map(|named| named.name.clone()),
@@ -59,9 +59,8 @@ pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Ide
         public: app.context.public_reads,
         shows_addresses: app.shows_addresses(caller),
         key: caller.key().map(|key| key.to_string()),
-        wants_key: hides_some && app.context.role == Role::Super,
-        // Other nodes have a copy of the directory, with an old time.
-        time_ms: directory.as_ref().filter(|_| app.context.role == Role::Super).map(|directory| directory.time_ms),
+        wants_key: hides_some && time_ms.is_some(),
+        time_ms,
         cluster: directory.map(|directory| directory.cluster),
     }))
 }

@@ -1,0 +1,44 @@
+//! The key with which an author reads in a private network.
+
+use std::path::PathBuf;
+
+use api::problem::Code;
+use clap::Args;
+use serde_json::Value;
+
+use crate::client::ApiClient;
+use crate::failure::Failure;
+use crate::signed::{Signer, load_key};
+
+#[derive(Debug, Args)]
+pub(super) struct ReaderOptions {
+    /// Sign the read with the key in this file; where reads are private, a key gets its own records and the validators' keys
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+}
+
+impl ReaderOptions {
+    pub(super) fn signer(&self) -> Result<Option<Signer>, Failure> {
+        let Some(file) = &self.key else { return Ok(None) };
+        Ok(Some(load_key(file)?.into()))
+    }
+
+    /// Reads a route. The key takes the place of any token.
+    pub(super) async fn get(&self, api: &ApiClient, route: &str) -> Result<Value, Failure> {
+        let (api, hint) = match self.signer()? {
+            Some(signer) => (
+                api.clone().authorized(None).reading_as(&signer),
+                "use the author's key, and ask a node of release 0.11.0 or later that is connected to its cluster",
+            ),
+            None => (
+                api.clone(),
+                "authors and owners add --key FILE; the node's operator adds --config FILE or --token-file FILE",
+            ),
+        };
+
+        match api.get(route).await {
+            Err(failure) if failure.has_code(Code::NoToken) => Err(Failure { hint: Some(hint.into()), ..failure }),
+            answer => answer,
+        }
+    }
+}
