@@ -27,6 +27,7 @@ mod memory;
 mod rollback;
 pub mod stage;
 mod switch;
+pub mod upload;
 
 pub use failure::PolicyFailure;
 pub use memory::{Memory, encode_delta, inflate_delta};

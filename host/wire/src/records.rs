@@ -30,7 +30,7 @@ use crate::pb;
 use crate::rejection::RecordRejection;
 use crate::text::Alphabet;
 
-/// Maximum size of a message about records, in bytes. The largest messages contain a component, or the largest
+/// Maximum size of a message about records, in bytes. The largest messages contain a small component, or the largest
 /// batch that the settings allow with its certificate.
 pub const MESSAGE_BYTES: usize = 10 << 20;
 /// Maximum number of keys about which a validator asks a super at once.

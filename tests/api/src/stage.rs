@@ -104,7 +104,7 @@ async fn an_invalid_component_is_rejected_before_it_reaches_the_cluster() {
         send(&rig, path, "multipart/form-data; boundary=x", cut[..cut.len() / 2].to_vec()).await.code(),
         "bad_form"
     );
-    assert_eq!(send(&rig, path, "multipart/form-data; boundary=x", vec![0; 5 << 20]).await.code(), "body_too_large");
+    assert_eq!(send(&rig, path, "multipart/form-data; boundary=x", vec![0; 33 << 20]).await.code(), "body_too_large");
     assert_eq!(rig.fingerprint(), before);
 }
 
@@ -237,4 +237,11 @@ async fn operators_start_and_end_a_simulation() {
     assert_eq!(set_shadow(json!({ "digest": slot["active"]["digest"] })).await.code(), "malformed");
     assert_eq!(set_shadow(json!({ "digest": null })).await.status, StatusCode::ACCEPTED);
     assert_eq!(rig.read("/v1/policies").await["slots"]["ban"]["shadow"], Value::Null);
+}
+
+#[tokio::test]
+async fn a_component_of_the_largest_size_reaches_admission() {
+    let rig = Rig::new().await;
+    let answer = upload(&rig, "/v1/policies/ban", &[("component", &vec![0; 32 << 20])]).await;
+    assert!(answer.text.contains("this is not a WebAssembly file"), "{}", answer.text);
 }

@@ -85,13 +85,16 @@ pub const HELLOS_ROUND: u32 = 10;
 /// settlement of the next round may already be in flight.
 pub const NOTICE_ROUNDS: u64 = 2;
 /// Largest component of a policy, bytes. Limits the compile time and the size of a snapshot.
-pub const COMPONENT_BYTES: usize = 4 << 20;
-/// Longest time for compiling a component, s. The compiler has low priority, so a busy machine needs many times its
-/// processor time.
+pub const COMPONENT_BYTES: usize = 32 << 20;
+/// Largest component that every release accepts, bytes. A larger one usually contains an interpreter.
+pub const SMALL_COMPONENT_BYTES: usize = 4 << 20;
+/// Longest time for compiling a small component, s. The compiler has low priority, so a busy machine needs many times
+/// its processor time. The largest component gets three times as long.
 pub const COMPILE_S: u64 = 300;
-/// Longest time until a node has compiled a staged component, s. A node compiles one at a time, and may have just begun
-/// another one.
-pub const STAGE_S: u64 = 2 * COMPILE_S;
+/// Longest time for sending a component to a node, s. The largest one then needs about 1 Mbit/s.
+pub const COMPONENT_TRANSFER_S: u64 = 300;
+/// Longest time until a node has received and compiled a staged component, s.
+pub const STAGE_S: u64 = COMPONENT_TRANSFER_S + 3 * COMPILE_S;
 /// A component goes through the log in pieces of at most this size, so that no log entry delays heartbeats.
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// Most candidates per slot. A candidate is a policy that is staged and not in use.

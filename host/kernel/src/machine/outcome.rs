@@ -208,8 +208,8 @@ pub enum RowWrite {
     Policy(Digest, Option<Box<PolicyRow>>),
     /// A complete component; `None` = dropped.
     Component(Digest, Option<Arc<[u8]>>),
-    /// An incomplete upload: size of the component and the bytes so far; `None` = complete or abandoned.
-    Upload(Digest, Option<(u32, Vec<u8>)>),
+    /// The part of an incomplete upload at an offset, with the size of the component; `None` = complete or abandoned.
+    Upload(Digest, u32, Option<(u32, Vec<u8>)>),
     /// Policy memory of one block of members.
     Memory {
         /// Slot of the policy.

@@ -11,14 +11,14 @@ use alloc::vec::Vec;
 
 use crate::base::limits::{
     APPROVAL_MS, CANDIDATE_ROUNDS, CANDIDATES, CHUNK_BYTES, COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES,
-    UNUSED_COMPONENTS,
+    SMALL_COMPONENT_BYTES, UNUSED_COMPONENTS,
 };
 use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::{
-    ChangeLogEntry, ChangeSubject, Chunk, ClusterEvent, Digest, Effects, PolicyEventKind, PolicyStep, Ready, Rejection,
-    Removed, Reply, RoundId, RowWrite, Seat, Stage, State, Unready,
+    ChangeLogEntry, ChangeSubject, Chunk, ClusterEvent, Digest, Effects, Feature, PolicyEventKind, PolicyStep, Ready,
+    Rejection, Removed, Reply, RoundId, RowWrite, Seat, Stage, State, Unready,
 };
 
 impl State {
@@ -29,11 +29,12 @@ impl State {
             }
             return Ok(Reply::Received { bytes: chunk.size });
         }
-        let received = self.uploads.get(&chunk.component).map_or(0, |(_, bytes)| bytes.len());
+        let received = self.uploaded_bytes(&chunk.component);
         let reject = |why: &str| Err(Rejection::BadChunk { received: received as u32, why: why.to_string() });
         let offset = chunk.offset as usize;
-        if chunk.size as usize > COMPONENT_BYTES || chunk.size == 0 {
-            return reject("a component must have 1 byte to 4 MiB");
+        let max_bytes = if self.has(Feature::LargeComponents) { COMPONENT_BYTES } else { SMALL_COMPONENT_BYTES };
+        if chunk.size as usize > max_bytes || chunk.size == 0 {
+            return reject(&alloc::format!("a component must have 1 byte to {} MiB", max_bytes >> 20));
         }
         if chunk.bytes.is_empty() || chunk.bytes.len() > CHUNK_BYTES {
             return reject("a piece must have 1 byte to 256 KiB");
@@ -55,13 +56,11 @@ impl State {
         let (_, bytes) = self.uploads.entry(chunk.component).or_insert_with(|| (chunk.size, Vec::new()));
         bytes.extend_from_slice(&chunk.bytes);
         if bytes.len() < chunk.size as usize {
-            let row = (chunk.size, bytes.clone());
-            let bytes = row.1.len() as u32;
-            fx.writes.push(RowWrite::Upload(chunk.component, Some(row)));
+            let bytes = bytes.len() as u32;
+            self.write_upload(chunk.component, offset, fx);
             return Ok(Reply::Received { bytes });
         }
-        let component = self.uploads.remove(&chunk.component).map(|(_, bytes)| bytes).unwrap_or_default();
-        fx.writes.push(RowWrite::Upload(chunk.component, None));
+        let component = self.remove_upload(chunk.component, fx).expect("the piece was added to this upload");
         if Digest::of(&component) != chunk.component {
             self.meta.unused_components.retain(|(component, _)| *component != chunk.component);
             return Err(Rejection::BadChunk { received: 0, why: "the complete component has another digest".into() });
@@ -225,9 +224,7 @@ impl State {
             unused.into_iter().enumerate().partition(|(at, (_, since))| selects(*at, *since));
         self.meta.unused_components = kept.into_iter().map(|(_, component)| component).collect();
         for (_, (component, _)) in dropped {
-            if self.uploads.remove(&component).is_some() {
-                fx.writes.push(RowWrite::Upload(component, None));
-            }
+            self.remove_upload(component, fx);
             self.drop_components(|unused| *unused == component, fx);
         }
     }

@@ -29,7 +29,7 @@ pub(crate) struct StoredRows {
     slots: BTreeMap<Slot, Box<SlotRow>>,
     policies: BTreeMap<Digest, Box<PolicyRow>>,
     components: BTreeMap<Digest, std::sync::Arc<[u8]>>,
-    uploads: BTreeMap<Digest, (u32, Vec<u8>)>,
+    uploads: BTreeMap<(Digest, u32), (u32, Vec<u8>)>,
     memory: BTreeMap<(Slot, bool, u32), Vec<u8>>,
     validators: Option<Box<Validators>>,
     batches: BTreeMap<u64, std::sync::Arc<Batch>>,
@@ -54,7 +54,7 @@ impl StoredRows {
                 RowWrite::Slot(slot, row) => put(&mut self.slots, slot, Some(row)),
                 RowWrite::Policy(digest, row) => put(&mut self.policies, digest, row),
                 RowWrite::Component(digest, bytes) => put(&mut self.components, digest, bytes),
-                RowWrite::Upload(digest, upload) => put(&mut self.uploads, digest, upload),
+                RowWrite::Upload(digest, offset, upload) => put(&mut self.uploads, (digest, offset), upload),
                 RowWrite::Memory { slot, saved, block, bytes } => put(&mut self.memory, (slot, saved, block), bytes),
                 RowWrite::Validators(row) => self.validators = Some(row),
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
@@ -105,8 +105,8 @@ impl StoredRows {
         for (digest, bytes) in &self.components {
             state.load(RowWrite::Component(*digest, Some(bytes.clone())));
         }
-        for (digest, upload) in &self.uploads {
-            state.load(RowWrite::Upload(*digest, Some(upload.clone())));
+        for ((digest, offset), upload) in &self.uploads {
+            state.load(RowWrite::Upload(*digest, *offset, Some(upload.clone())));
         }
         for ((slot, saved, block), bytes) in &self.memory {
             state.load(RowWrite::Memory { slot: *slot, saved: *saved, block: *block, bytes: Some(bytes.clone()) });

@@ -175,9 +175,11 @@ impl State {
         }
         self.drop_undone_requests(fx);
         // Uploads in progress belong to the original cluster.
-        let uploads: Vec<Digest> = core::mem::take(&mut self.uploads).into_keys().collect();
+        let uploads: Vec<Digest> = self.uploads.keys().copied().collect();
         self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
-        fx.writes.extend(uploads.into_iter().map(|component| RowWrite::Upload(component, None)));
+        for component in uploads {
+            self.remove_upload(component, fx);
+        }
         let to = self.meta.cluster.to_string();
         fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
         Ok(Reply::Done)

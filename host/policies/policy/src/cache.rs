@@ -25,8 +25,8 @@ use crate::engine::Fingerprint;
 
 /// Maximum number of files in the cache: enough for all current policies of a cluster, and some earlier ones.
 pub const CACHE_FILES: usize = 32;
-/// Maximum size of the cache, bytes.
-pub const CACHE_BYTES: u64 = 128 << 20;
+/// Maximum size of the cache, bytes: enough for the largest code in each of the four slots.
+pub const CACHE_BYTES: u64 = 4 * ARTEFACT_BYTES as u64;
 /// Extension of cached files.
 const EXTENSION: &str = "compiled";
 /// Extension of a file that is still being written.
@@ -82,6 +82,12 @@ impl Cache {
         // harm.
         let _best_effort = file.set_modified(SystemTime::now());
         Ok(code)
+    }
+
+    /// Marks the code of a component as recently used, if it is cached.
+    pub(crate) fn touch(&self, component: Digest, engine: &Fingerprint) {
+        let _best_effort =
+            File::open(self.path(component, engine)).and_then(|file| file.set_modified(SystemTime::now()));
     }
 
     /// Warns about an unusable file and removes it.
@@ -267,11 +273,13 @@ mod tests {
             file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(age as u64)).unwrap();
         }
         assert!(cache.get(digests[0], &ENGINE).is_some(), "reading makes it the most recently used file");
+        cache.touch(digests[1], &ENGINE);
         fs::write(cache.dir.join("left.draft"), "by a power cut").unwrap();
         cache.put(Digest::of(b"one more"), &ENGINE, CODE);
         assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), CACHE_FILES);
         assert!(cache.get(digests[0], &ENGINE).is_some());
-        assert!(cache.get(digests[1], &ENGINE).is_none());
+        assert!(cache.get(digests[1], &ENGINE).is_some());
+        assert!(cache.get(digests[2], &ENGINE).is_none());
 
         // A sparse file, so that the test writes few bytes.
         let large = cache.path(Digest::of(b"large"), &ENGINE);

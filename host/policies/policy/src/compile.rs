@@ -20,8 +20,9 @@ use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use kernel::Digest;
-use kernel::base::limits::COMPILE_S;
+use kernel::base::limits::{COMPILE_S, COMPONENT_BYTES, SMALL_COMPONENT_BYTES};
 use kernel::base::plain;
+use kernel::policies::upload::is_large;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::engine::Reservation;
@@ -30,8 +31,8 @@ use crate::finding::Findings;
 
 pub(crate) mod child;
 
-/// Largest machine code of one component, bytes. The largest legitimate component that was tested needs a tenth of it.
-pub const ARTEFACT_BYTES: usize = 64 << 20;
+/// Largest machine code of one component, bytes. That of an interpreter is up to five times as large as its component.
+pub const ARTEFACT_BYTES: usize = 8 * COMPONENT_BYTES;
 /// The environment variable that sets the number of threads in a child's thread pool.
 pub(crate) const THREADS: &str = "RAYON_NUM_THREADS";
 /// The environment variable that makes the child compile for [`Reservation::Small`].
@@ -62,7 +63,7 @@ pub struct Child {
     pub program: PathBuf,
     /// The arguments that make the program run as a compiler.
     pub arguments: Vec<OsString>,
-    /// Limits of the process.
+    /// Limits of the process for a small component. They grow with the size of a larger one.
     pub limits: CompileLimits,
 }
 
@@ -82,11 +83,43 @@ pub struct CompileLimits {
 
 impl Default for CompileLimits {
     fn default() -> Self {
-        // The largest legitimate policy that was tested, JavaScript with its interpreter (1.7 MB), takes 5 s and 256
-        // MiB. A compiler that is not optimised needs many times as long.
+        // JavaScript with QuickJS (1.7 MB) takes 5 s and 256 MiB. A compiler that is not optimised needs many times as
+        // long.
         let cpu_s = if cfg!(debug_assertions) { 200 } else { 20 };
         Self { memory_bytes: 1 << 30, cpu_s, wall: Duration::from_secs(COMPILE_S), threads: 1 }
     }
+}
+
+impl CompileLimits {
+    /// The limits for a component of this size. They grow evenly, from those of a small component to a multiple.
+    fn for_size(self, size: usize) -> Self {
+        const MAX_EXTRA_MIB: u32 = ((COMPONENT_BYTES - SMALL_COMPONENT_BYTES) >> 20) as u32;
+        let extra_mib = size.saturating_sub(SMALL_COMPONENT_BYTES).div_ceil(1 << 20) as u32;
+
+        Self {
+            memory_bytes: self.memory_bytes + self.memory_bytes * 2 * u64::from(extra_mib) / u64::from(MAX_EXTRA_MIB),
+            cpu_s: self.cpu_s * (1 + extra_mib),
+            wall: self.wall + Duration::from_secs((self.wall * 2 * extra_mib / MAX_EXTRA_MIB).as_secs()),
+            threads: self.threads,
+        }
+    }
+}
+
+/// Refuses a component that an unoptimised compiler would give up on only after many minutes. Data costs it little, so
+/// only the code counts.
+pub(crate) fn check_build_can_compile(bytes: &[u8]) -> Result<(), CompileError> {
+    if !cfg!(debug_assertions) || !is_large(bytes.len()) {
+        return Ok(());
+    }
+
+    let mut code_bytes = 0;
+    // The compiler reports a damaged component.
+    for payload in wasmparser::Parser::new(0).parse_all(bytes).map_while(Result::ok) {
+        if let wasmparser::Payload::CodeSectionStart { size, .. } = payload {
+            code_bytes += size as usize;
+        }
+    }
+    if is_large(code_bytes) { Err(CompileError::Unoptimised { code_bytes }) } else { Ok(()) }
 }
 
 /// Why compiling failed.
@@ -104,6 +137,8 @@ pub(crate) enum CompileError {
     Deadline { wall: Duration },
     /// The machine code exceeds [`ARTEFACT_BYTES`].
     TooBig { bytes: u64 },
+    /// This program is a debug build, whose compiler is too slow for this much code.
+    Unoptimised { code_bytes: usize },
     /// The process ended without an answer.
     Crashed(String),
     /// A problem of this machine: the process could not start, or its pipes failed.
@@ -141,6 +176,10 @@ impl CompileError {
             Self::TooBig { bytes } => {
                 (format!("its machine code has {bytes} bytes; the limit is {ARTEFACT_BYTES}"), smaller)
             }
+            Self::Unoptimised { code_bytes } => (
+                format!("this pingward is an unoptimised build, too slow to compile {} MiB of code", code_bytes >> 20),
+                "use an optimised one, from `cargo build --release` or `cargo install`",
+            ),
             Self::Crashed(how) => (format!("the compiler crashed: {}", plain::shortened(how, SHOWN_BYTES)), bug),
             Self::Host(why) => (
                 format!("this machine could not compile it: {}", plain::shortened(why, SHOWN_BYTES)),
@@ -188,7 +227,7 @@ impl Child {
         let (Some(stdin), Some(stdout), Some(stderr)) = pipes else {
             return Err(CompileError::Host("the compiler process has no pipes".into()));
         };
-        let limits = self.limits;
+        let limits = self.limits.for_size(bytes.len());
         thread::scope(|scope| {
             let answered = (|| {
                 spawn_thread(scope, move || child::write_request(stdin, &limits, bytes))?;
@@ -392,7 +431,7 @@ mod tests {
             (ended(Signal::KILL.as_raw(), ""), "compile", "ran out of memory"),
             (ended(3 << 8, ""), "compile", "it sent no answer: exit status: 3"),
             (CompileError::Deadline { wall: limits.wall }, "compile", "timed out after 300 s"),
-            (CompileError::TooBig { bytes: 70_000_000 }, "compile", "70000000 bytes; the limit is 67108864"),
+            (CompileError::TooBig { bytes: 300_000_000 }, "compile", "300000000 bytes; the limit is 268435456"),
             (
                 CompileError::Panicked("index out of bounds".into()),
                 "compile",
@@ -414,5 +453,24 @@ mod tests {
         for why in ["mmap: Cannot allocate memory (os error 12)", "unhandled out-of-memory error: out of memory"] {
             assert_eq!(answer_error(AnswerKind::Panicked, why, &limits), CompileError::Memory { bytes: 1 << 30 });
         }
+    }
+
+    #[test]
+    fn the_limits_grow_with_the_size() {
+        let small = CompileLimits { cpu_s: 20, ..CompileLimits::default() };
+        assert_eq!(small.for_size(SMALL_COMPONENT_BYTES), small);
+
+        let largest = small.for_size(COMPONENT_BYTES);
+        assert_eq!((largest.memory_bytes, largest.cpu_s, largest.wall.as_secs()), (3 << 30, 580, 3 * COMPILE_S));
+    }
+
+    #[test]
+    fn an_unoptimised_build_refuses_much_code_but_not_much_data() {
+        // Each section has 5 MiB, and declares that size in LEB128.
+        let module = |id: u8| [&b"\0asm\x01\0\0\0"[..], &[id, 0x80, 0x80, 0xc0, 0x02], &vec![0; 5 << 20]].concat();
+        let (code, data) = (module(10), module(11));
+
+        assert_eq!(check_build_can_compile(&data), Ok(()));
+        assert_eq!(check_build_can_compile(&code).is_err(), cfg!(debug_assertions));
     }
 }

@@ -22,7 +22,7 @@ use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, Wa
 
 use crate::cache::Cache;
 use crate::compile::child::{self, panic_message};
-use crate::compile::{Child, CompileError, Compiler};
+use crate::compile::{Child, CompileError, Compiler, check_build_can_compile};
 use crate::sandbox::{
     EVALUATIONS, EvaluationGate, INSTANCES, MEMORIES, RESIDENT_BYTES, STACK_BYTES, TABLE_ELEMENTS, TABLES,
 };
@@ -46,6 +46,7 @@ struct Inner {
     /// The component that was loaded last, so that it is not loaded again: tools inspect, admit and test the same
     /// component one after the other.
     last: Mutex<Option<(Digest, Component)>>,
+    compiling: Mutex<()>,
 }
 
 /// Options for how an engine compiles and caches components.
@@ -116,7 +117,8 @@ impl Engine {
             .spawn(move || timer_gate.tick(&timer_engine))
             .map_err(|error| engine_error(error.to_string()))?;
         let fingerprint = fingerprint(&engine);
-        let inner = Inner { engine, gate, pooled, options, fingerprint, last: Mutex::default() };
+        let inner =
+            Inner { engine, gate, pooled, options, fingerprint, last: Mutex::default(), compiling: Mutex::default() };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -128,19 +130,39 @@ impl Engine {
         &self.inner.gate
     }
 
-    /// Loads a component. Blocks while another thread loads or compiles one.
+    /// Keeps the cached code of these components longer than that of others. A running policy never reads its file
+    /// again, so later candidates would otherwise displace it.
+    pub fn keep_cached(&self, components: &[Digest]) {
+        let Some(cache) = &self.inner.options.cache else { return };
+        for component in components {
+            cache.touch(*component, &self.inner.fingerprint);
+        }
+    }
+
+    /// Loads a component. If it must be compiled, this blocks while another thread compiles one.
     pub(crate) fn load(&self, bytes: &[u8]) -> Result<Component, CompileError> {
         let digest = Digest::of(bytes);
-        let mut last = self.inner.last.lock();
-        if let Some((_, component)) = last.as_ref().filter(|(known, _)| *known == digest) {
-            return Ok(component.clone());
+        if let Some(component) = self.load_compiled(digest) {
+            return Ok(component);
         }
-        let component = match self.load_cached(digest) {
-            Some(component) => component,
-            None => self.compile(digest, bytes)?,
-        };
-        *last = Some((digest, component.clone()));
+
+        let _compiling = self.inner.compiling.lock();
+        // The thread that held the lock may have compiled the same component.
+        if let Some(component) = self.load_compiled(digest) {
+            return Ok(component);
+        }
+
+        let component = self.compile(digest, bytes)?;
+        *self.inner.last.lock() = Some((digest, component.clone()));
         Ok(component)
+    }
+
+    fn load_compiled(&self, digest: Digest) -> Option<Component> {
+        let mut last = self.inner.last.lock();
+        if last.as_ref().is_none_or(|(known, _)| *known != digest) {
+            *last = Some((digest, self.load_cached(digest)?));
+        }
+        last.as_ref().map(|(_, component)| component.clone())
     }
 
     fn load_cached(&self, digest: Digest) -> Option<Component> {
@@ -156,6 +178,8 @@ impl Engine {
     }
 
     fn compile(&self, digest: Digest, bytes: &[u8]) -> Result<Component, CompileError> {
+        check_build_can_compile(bytes)?;
+
         let options = &self.inner.options;
         let code = match &options.compiler {
             _ if options.trusted.contains(&bytes) => self.trusted_code(digest, bytes)?,

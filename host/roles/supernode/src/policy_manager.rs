@@ -9,6 +9,7 @@ mod config_file;
 mod file_alerts;
 mod pending;
 mod staging;
+mod upload;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -16,10 +17,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use api::problem::{Code, Problem};
-use kernel::policies::decide::LimitSettings;
+use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::upload::is_large;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat};
 use parking_lot::RwLock;
 use policy::{Engine, Findings, PreparedPolicy};
+use tokio::task::JoinError;
 
 use crate::group::{Group, GroupError};
 
@@ -127,6 +130,32 @@ impl PolicyManager {
             Some(Preparation::Ready(prepared)) => Some(prepared.clone()),
             Some(Preparation::Failed { .. }) | None => None,
         })
+    }
+
+    /// The components of the active policies, whose cached code must outlast any number of candidates.
+    fn active_components(&self) -> Vec<Digest> {
+        self.inner.group.read(|state| {
+            Slot::ALL.into_iter().filter_map(|slot| state.active(slot)).map(|(_, row)| row.component).collect()
+        })
+    }
+
+    /// Runs work that may compile a component of this size, on a thread that may block.
+    async fn with_engine<T: Send + 'static>(
+        &self,
+        size: usize,
+        work: impl FnOnce(&Engine) -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        if is_large(size) {
+            tracing::info!(bytes = size, "loading a large component; its first compilation can take minutes");
+        }
+
+        let engine = self.inner.engine.clone();
+        let active = self.active_components();
+        let run = move || {
+            engine.keep_cached(&active);
+            work(&engine)
+        };
+        tokio::task::spawn_blocking(run).await
     }
 
     fn read_prepared<T>(&self, f: impl FnOnce(&BTreeMap<Digest, Preparation>) -> T) -> T {

@@ -11,6 +11,7 @@
 pub mod connections;
 pub mod metrics;
 mod part;
+mod policy_loader;
 pub mod readers;
 pub mod record_server;
 mod reports;

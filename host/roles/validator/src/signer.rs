@@ -270,9 +270,14 @@ impl Signer {
         self.notify_changed();
     }
 
+    /// Whether a signing policy can run on this validator.
+    pub fn is_prepared(&self, digest: &Digest) -> bool {
+        matches!(self.inner.policies.borrow().get(digest), Some(Preparation::Ready(_)))
+    }
+
     /// Compiles a signing policy.
     pub async fn prepare(&self, digest: Digest, component: Vec<u8>, config: String) -> Result<(), PrepareError> {
-        if let Some(Preparation::Ready(_)) = self.inner.policies.borrow().get(&digest) {
+        if self.is_prepared(&digest) {
             return Ok(());
         }
         let actual = Digest::of_policy(Digest::of(&component), Digest::of(config.as_bytes()));

@@ -30,6 +30,7 @@ use wire::records::{
 };
 use wire::rejection::{RecordRejection, RejectionCode};
 
+use crate::policy_loader::PolicyLoader;
 use crate::reports::Reports;
 use crate::signer::Signer;
 
@@ -191,7 +192,7 @@ impl SuperStreams {
             let result = match self.dialer.connect(&to).await {
                 Ok((_, key)) if self.dialer.known.is_removed(key) => Err(StreamError::Removed),
                 Ok((channel, key)) => match locks.of(key).try_lock_owned() {
-                    Ok(_guard) => self.stream(&address, channel, key).await,
+                    Ok(_guard) => self.stream(&to, channel, key).await,
                     Err(_) => {
                         drop(channel);
                         drop(locks.of(key).lock_owned().await);
@@ -216,7 +217,8 @@ impl SuperStreams {
 
     /// Runs one stream from its hello to its end. Returns an error if the super refuses the stream, does not answer, or
     /// sends an invalid message.
-    async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), StreamError> {
+    async fn stream(&self, to: &PeerAddress, channel: Channel, key: NodeId) -> Result<(), StreamError> {
+        let address = &host_port(to);
         let _entry = ViewEntry { streams: self, address };
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES)
@@ -251,6 +253,12 @@ impl SuperStreams {
         let reports =
             Reports { out: out.clone(), stores: stores.clone(), reported: holdings, folder, cluster, imported_keys };
         let _reporting = AbortOnDropHandle::new(tokio::spawn(reports.run()));
+        let loader = PolicyLoader::new(
+            self.signer.clone(),
+            self.dialer.clone(),
+            PeerAddress { key: Some(key), ..to.clone() },
+            out.clone(),
+        );
         let (mut is_accepted, mut heartbeat_sent) = (false, false);
         // Whether this super is the leader, and the validators whose equivocation was reported to it.
         let (mut is_leader, mut reported) = (false, BTreeSet::new());
@@ -315,15 +323,10 @@ impl SuperStreams {
                     self.signer.apply_setup(*set);
                 }
                 ToValidator::Policy { digest, component, config } => {
-                    let (signer, out) = (self.signer.clone(), out.clone());
-                    self.signer.spawn(async move {
-                        let error = signer.prepare(digest, component, config).await.err().map(|why| why.to_string());
-                        if let Some(why) = &error {
-                            tracing::error!(policy = %digest, why, "signing policy cannot run on this validator");
-                        }
-                        let readiness = FromValidator::PolicyReadiness { policy: digest, error };
-                        let _gone = out.send(write_validator_message(&readiness)).await;
-                    });
+                    self.signer.spawn(Arc::clone(&loader).prepare(digest, component, config));
+                }
+                ToValidator::LargePolicy { digest, component, config } => {
+                    self.signer.spawn(Arc::clone(&loader).download_and_prepare(digest, component, config));
                 }
                 ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
                 ToValidator::BecomeCollector { batch, attempt } => {

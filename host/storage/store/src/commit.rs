@@ -31,7 +31,7 @@ pub(crate) enum Row {
     Slot(Slot),
     Policy(Digest),
     Component(Digest),
-    Upload(Digest),
+    Upload(Digest, u32),
     Memory(Slot, bool, u32),
     Validators,
     Batch(u64),
@@ -199,7 +199,7 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Slot(slot, _) => Some(Row::Slot(*slot)),
         RowWrite::Policy(digest, _) => Some(Row::Policy(*digest)),
         RowWrite::Component(digest, _) => Some(Row::Component(*digest)),
-        RowWrite::Upload(digest, _) => Some(Row::Upload(*digest)),
+        RowWrite::Upload(digest, offset, _) => Some(Row::Upload(*digest, *offset)),
         RowWrite::Memory { slot, saved, block, bytes: _ } => Some(Row::Memory(*slot, *saved, *block)),
         RowWrite::Validators(_) => Some(Row::Validators),
         RowWrite::Batch(number, _) => Some(Row::Batch(*number)),
@@ -231,7 +231,7 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         RowWrite::Slot(slot, row) => slot::write(transaction, *slot, row),
         RowWrite::Policy(digest, row) => policy::write(transaction, digest, row.as_deref()),
         RowWrite::Component(digest, bytes) => component::write(transaction, digest, bytes.as_ref()),
-        RowWrite::Upload(digest, row) => upload::write(transaction, digest, row.as_ref()),
+        RowWrite::Upload(digest, offset, row) => upload::write(transaction, digest, *offset, row.as_ref()),
         RowWrite::Memory { slot, saved, block, bytes } => {
             memory::write(transaction, *slot, *saved, *block, bytes.as_deref())
         }

@@ -37,7 +37,7 @@ pub(crate) const SLOTS: U64Table = TableDefinition::new("06 slots");
 pub(crate) const POLICIES: BytesTable = TableDefinition::new("07 policies");
 /// Digest → the component's bytes.
 pub(crate) const COMPONENTS: BytesTable = TableDefinition::new("08 components");
-/// Digest → size, and the bytes received so far.
+/// Digest, offset → size, and a part of the bytes received so far.
 pub(crate) const UPLOADS: BytesTable = TableDefinition::new("09 uploads");
 /// Slot, active or previous policy, member number / 256 → policy memory of those members.
 pub(crate) const MEMORY: U64Table = TableDefinition::new("10 memory");

@@ -3112,6 +3112,9 @@ pub mod to_validator {
         /// JSON, exactly as it was hashed.
         #[prost(string, tag = "3")]
         pub config: ::prost::alloc::string::String,
+        /// 32 bytes, in place of a `component` of more than 4 MiB. The validator gets that from `Statements.Component`.
+        #[prost(bytes = "vec", tag = "4")]
+        pub component_digest: ::prost::alloc::vec::Vec<u8>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Batch {

@@ -106,6 +106,8 @@ pub enum ToValidator {
         /// Its config, exactly in the form that was hashed.
         config: String,
     },
+    /// Like [`Self::Policy`], with the digest of a component that would hold up the batches on this stream.
+    LargePolicy { digest: Digest, component: Digest, config: String },
     /// A batch to judge.
     Batch(Box<Batch>, Box<BatchContents>),
     /// Makes the validator the collector of a batch's signatures.
@@ -228,9 +230,18 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             limits: encode(&set.limits),
             policies: set.policies.iter().map(|digest| digest.0.to_vec()).collect(),
         }),
-        ToValidator::Policy { digest, component, config } => {
-            What::Policy(Policy { digest: digest.0.to_vec(), component: component.clone(), config: config.clone() })
-        }
+        ToValidator::Policy { digest, component, config } => What::Policy(Policy {
+            digest: digest.0.to_vec(),
+            component: component.clone(),
+            config: config.clone(),
+            component_digest: Vec::new(),
+        }),
+        ToValidator::LargePolicy { digest, component, config } => What::Policy(Policy {
+            digest: digest.0.to_vec(),
+            component: Vec::new(),
+            config: config.clone(),
+            component_digest: component.0.to_vec(),
+        }),
         ToValidator::Batch(batch, contents) => {
             What::Batch(Batch { batch: encode(&**batch), contents: encode(&**contents) })
         }
@@ -258,6 +269,11 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
             limits: decode(&set.limits, "limits that cannot be read")?,
             policies: set.policies.iter().map(|bytes| read_digest(bytes)).collect::<Result<_, _>>()?,
         })),
+        What::Policy(policy) if !policy.component_digest.is_empty() => ToValidator::LargePolicy {
+            digest: read_digest(&policy.digest)?,
+            component: read_digest(&policy.component_digest)?,
+            config: policy.config,
+        },
         What::Policy(policy) => ToValidator::Policy {
             digest: read_digest(&policy.digest)?,
             component: policy.component,

@@ -133,6 +133,7 @@ fn fuzz_messages_of_validators() {
     messages(sent, |message| records::write_validator_message(&message), records::read_validator_message);
     let received = [
         ToValidator::Welcome { cluster, lost },
+        ToValidator::LargePolicy { digest: policy, component: policy, config: "{}".into() },
         ToValidator::Policy { digest: policy, component: vec![0; 8], config: "{}".into() },
         ToValidator::BecomeCollector { batch: 4, attempt: 1 },
     ];

@@ -61,8 +61,7 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
     input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
         let similar = file.to_str().and_then(builtin::suggestion);
         let hint = if input::is_too_large(&error) {
-            "build it in release mode without debug information, as `pingward policy build` does; Python interpreters \
-             and SpiderMonkey are too large: for JavaScript, use `pingward policy new NAME --lang js`"
+            "build it in release mode without debug information, as `pingward policy build` does"
         } else if error.kind() == ErrorKind::NotFound {
             similar.as_deref().unwrap_or("`pingward policy build DIR` creates one")
         } else {
@@ -109,7 +108,10 @@ mod tests {
 
     #[test]
     fn an_endless_component_is_rejected() {
-        assert_eq!(read_component(Path::new("/dev/zero")).unwrap_err().message, "the file has more than 4194304 bytes");
+        assert_eq!(
+            read_component(Path::new("/dev/zero")).unwrap_err().message,
+            "the file has more than 33554432 bytes"
+        );
     }
 
     #[test]

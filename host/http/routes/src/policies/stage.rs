@@ -3,6 +3,7 @@
 //! This node checks each component before it sends it to the cluster. Only the compilation runs in a separate process.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use api::view::{
@@ -10,13 +11,13 @@ use api::view::{
     TrialView, name_of, non_empty, replicas,
 };
 use axum::body::Body;
-use axum::extract::{FromRequest as _, Multipart, Request, State};
+use axum::extract::{DefaultBodyLimit, FromRequest as _, Multipart, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use config::builtin;
 use config::json::canonical;
 use kernel::State as Cluster;
-use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
+use kernel::base::limits::{COMPONENT_BYTES, COMPONENT_TRANSFER_S, CONFIG_BYTES};
 use kernel::base::plain::shortened;
 use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
@@ -25,7 +26,7 @@ use kernel::{Digest, NodeId};
 use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
 use rest::capacity::blocking;
-use rest::input::{QueryParams, body};
+use rest::input::{QueryParams, body_within};
 use rest::layers::STAGE_ROUTE;
 use rest::store_failed;
 use serde::Deserialize;
@@ -47,7 +48,7 @@ const BODY_BYTES: usize = COMPONENT_BYTES + 4 * CONFIG_BYTES + (64 << 10);
 #[derive(Clone, Debug, ToSchema)]
 #[allow(dead_code, reason = "this type only describes the form, whose parts are read one by one")]
 pub struct StageBody {
-    /// The component, at most 4 MiB. Without it and without `builtin`, the component of the active policy is used.
+    /// The component, at most 32 MiB. Without it and without `builtin`, the component of the active policy is used.
     #[schema(value_type = String, required = false, format = Binary, content_media_type = "application/wasm")]
     component: Vec<u8>,
     /// In place of `component`: the name of a component that is built into this super, such as `ban-strikes`.
@@ -236,9 +237,13 @@ impl StageForm {
         let (parts, sent_body) = request.into_parts();
         let request = Request::from_parts(parts.clone(), sent_body);
         // Read the complete body first. Until then the request uses no capacity, so slow clients do not block others.
-        let bytes = body(request, BODY_BYTES).await?;
+        let bytes = body_within(request, BODY_BYTES, Duration::from_secs(COMPONENT_TRANSFER_S)).await?;
+        let mut request = Request::from_parts(parts, Body::from(bytes));
+        // The parser of forms has a limit of its own, which is 2 MB by default.
+        DefaultBodyLimit::max(BODY_BYTES).apply(&mut request);
+
         let bad = |detail: String| Problem::new(Code::BadForm, detail);
-        let form = Multipart::from_request(Request::from_parts(parts, Body::from(bytes)), &()).await;
+        let form = Multipart::from_request(request, &()).await;
         let mut form = form.map_err(|error| bad(error.body_text()))?;
         let Self { mut component, mut builtin, mut config } = Self::default();
         while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {

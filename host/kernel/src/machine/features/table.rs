@@ -334,6 +334,8 @@ features! {
     KeptSeals = 10,
     /// An admin can add the sets of validators that were saved with an export.
     ImportedSets = 10,
+    /// A component can have more than 4 MiB.
+    LargeComponents = 10,
     /// Given-up records need copies again once a validator stores them, and are no part of the tag of the validators.
     ReturnedRecords = 10,
 }

@@ -41,7 +41,13 @@ impl State {
             RowWrite::Slot(slot, row) => self.slot_mut(slot).row = *row,
             RowWrite::Policy(digest, row) => set(&mut self.policies, digest, row.map(|row| *row)),
             RowWrite::Component(digest, bytes) => set(&mut self.components, digest, bytes),
-            RowWrite::Upload(digest, upload) => set(&mut self.uploads, digest, upload),
+            RowWrite::Upload(digest, offset, Some((size, part))) => {
+                let upload = self.uploads.entry(digest).or_default();
+                upload.0 = size;
+                upload.1.truncate(offset as usize);
+                upload.1.extend(part);
+            }
+            RowWrite::Upload(digest, _, None) => drop(self.uploads.remove(&digest)),
             RowWrite::Memory { slot, saved, block, bytes } => {
                 let slot = self.slot_mut(slot);
                 let memory = if saved { &mut slot.saved_memory } else { &mut slot.memory };

@@ -173,7 +173,7 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
         &sh(r#"printf 'PWA1\0\377\377\377\377\377\377\377\0'; exec cat /dev/zero"#, AMPLE.wall),
         BAN_STRIKES,
         "compile",
-        "its machine code has 72057594037927935 bytes; the limit is 67108864",
+        "its machine code has 72057594037927935 bytes; the limit is 268435456",
     );
     // The child's environment contains only the limits of threads and memory, and variables that the shell adds.
     assert_rejected(

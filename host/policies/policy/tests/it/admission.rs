@@ -71,7 +71,7 @@ fn config_error_contains_the_policys_message() {
 #[test]
 fn other_files_are_identified() {
     assert_rejected(admit_ban(b""), "size", &["the file is empty"]);
-    assert_rejected(admit_ban(&vec![0; (4 << 20) + 1]), "size", &["4194305 bytes", "the limit is 4194304"]);
+    assert_rejected(admit_ban(&vec![0; (32 << 20) + 1]), "size", &["33554433 bytes", "the limit is 33554432"]);
     assert_rejected(
         admit_ban(b"fn main() {}\x1b[31m"),
         "component",

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{ClusterEvent, Command, Digest, Unready};
+use kernel::policies::upload::is_large;
+use kernel::{ClusterEvent, Command, Digest, State, Unready};
 use net::retry::doubled;
-use policy::{Findings, PreparedPolicy, admit, prepare};
+use policy::{Engine, Findings, PreparedPolicy, admit, prepare};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
@@ -35,6 +36,25 @@ impl PolicyManager {
     /// Compiles the policies of the state that are not compiled on this super. Removes compiled policies that the state
     /// no longer contains. `known` contains the state's policies at the last call; this function updates it.
     pub async fn compile_missing(&self, known: &mut BTreeSet<Digest>) -> Result<(), PolicyError> {
+        self.compile_selected(known, |_, _| true).await
+    }
+
+    /// Compiles the policies that a start waits for. Large ones that decide no round could delay it by minutes, so
+    /// [`Self::run`] compiles them later.
+    pub async fn compile_for_start(&self) -> Result<(), PolicyError> {
+        let is_awaited = |state: &State, policy: Digest| {
+            let Some(row) = state.policies.get(&policy) else { return false };
+            let slot = &state.slot(row.slot).row;
+            [slot.active, slot.target()].contains(&Some(policy)) || !is_large(state.uploaded_bytes(&row.component))
+        };
+        self.compile_selected(&mut BTreeSet::new(), is_awaited).await
+    }
+
+    async fn compile_selected(
+        &self,
+        known: &mut BTreeSet<Digest>,
+        selects: fn(&State, Digest) -> bool,
+    ) -> Result<(), PolicyError> {
         let (now, seat) = (Instant::now(), self.seat());
         let needs_no_work = |preparation: &Preparation| match preparation {
             Preparation::Ready(_) => true,
@@ -48,7 +68,7 @@ impl PolicyManager {
             let mut missing: Vec<_> = state
                 .policies
                 .iter()
-                .filter(|(digest, _)| !up_to_date.contains(digest))
+                .filter(|(digest, _)| !up_to_date.contains(digest) && selects(state, **digest))
                 .filter_map(|(digest, row)| {
                     let bytes = state.components.get(&row.component)?;
                     let was_admitted = seat.is_some_and(|seat| row.ready_seats.contains(&seat));
@@ -129,12 +149,12 @@ impl PolicyManager {
         limits: LimitSettings,
         was_admitted: bool,
     ) -> Result<PreparedPolicy, CompileError> {
-        let engine = self.inner.engine.clone();
-        let run = move || match was_admitted {
-            true => prepare(&engine, slot, &bytes, &config, &limits),
-            false => admit(&engine, slot, &bytes, &config, &limits).map(|admitted| admitted.policy),
+        let size = bytes.len();
+        let run = move |engine: &Engine| match was_admitted {
+            true => prepare(engine, slot, &bytes, &config, &limits),
+            false => admit(engine, slot, &bytes, &config, &limits).map(|admitted| admitted.policy),
         };
-        match tokio::task::spawn_blocking(run).await {
+        match self.with_engine(size, run).await {
             Ok(prepared) => prepared.map_err(CompileError::Rejected),
             Err(_) => Err(CompileError::Panicked),
         }

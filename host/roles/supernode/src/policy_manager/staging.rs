@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
-use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
+use kernel::base::limits::COMPONENT_BYTES;
 use kernel::checks::instructions::Instructions;
 use kernel::policies::IncomingMemory;
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{AuthMethod, Author, Chunk, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
+use kernel::policies::upload::feature_for_size;
+use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
@@ -124,6 +125,7 @@ impl PolicyManager {
     ) -> Result<Result<Staged, Findings>, PolicyError> {
         // A super of an earlier release could not decode a command that names a newer slot.
         self.require(&format!("the slot {slot}"), slot.feature())?;
+        self.require("a component of more than 4 MiB", feature_for_size(bytes.len()))?;
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
             Ok(admitted) => admitted,
@@ -197,35 +199,9 @@ impl PolicyManager {
         config: String,
         limits: LimitSettings,
     ) -> Result<Result<Admitted, Findings>, PolicyError> {
-        let engine = self.inner.engine.clone();
-        tokio::task::spawn_blocking(move || admit(&engine, slot, &bytes, &config, &limits))
+        self.with_engine(bytes.len(), move |engine| admit(engine, slot, &bytes, &config, &limits))
             .await
             .map_err(|_| PolicyError::Compiler)
-    }
-
-    async fn upload(&self, component: Digest, bytes: &[u8]) -> Result<(), PolicyError> {
-        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let mut offset = 0_u32;
-        // Allow one more attempt than there are chunks: an earlier upload may be unfinished, and the first reply then
-        // names the offset at which to continue.
-        let mut tries = bytes.len().div_ceil(CHUNK_BYTES) + 1;
-        while offset < size {
-            let rest = bytes.get(offset as usize..).unwrap_or_default();
-            let bytes = rest.get(..CHUNK_BYTES).unwrap_or(rest).to_vec();
-            let chunk = Chunk { component, size, offset, bytes };
-            offset = match self.propose("uploading", Command::Chunk(chunk)).await {
-                Ok(Reply::Received { bytes }) => bytes,
-                Ok(other) => return Err(unexpected_reply("uploading", &other)),
-                Err(PolicyError::Rejected { reject: Rejection::BadChunk { received, .. }, .. })
-                    if tries > 0 && received != offset =>
-                {
-                    received
-                }
-                Err(error) => return Err(error),
-            };
-            tries = tries.saturating_sub(1);
-        }
-        Ok(())
     }
 
     pub(super) async fn read_source(
@@ -250,7 +226,7 @@ impl PolicyManager {
                 match read.map_err(|_| PolicyError::Compiler)? {
                     Ok(bytes) => Ok(Ok(bytes.into())),
                     Err(error) if config::input::is_too_large(&error) => {
-                        refused(format!("{error}; build it with `pingward policy build`"))
+                        refused(format!("{error}; build it with optimisation and without debug information"))
                     }
                     Err(error) => {
                         refused(format!("the file cannot be read: {error}; check the path and its permissions"))

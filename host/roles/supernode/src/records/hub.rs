@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use api::directory::same_cluster;
 use kernel::policies::decide::Slot;
+use kernel::policies::upload::feature_for_size;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
@@ -216,8 +217,11 @@ impl Hub {
             }
             FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
             FromValidator::PolicyReadiness { policy, error } => {
-                // An older release does not know the policy's interface, and blames the component.
-                let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.feature()));
+                // An older release does not know the policy's interface or size, and blames the component.
+                let needed = group.read(|state| {
+                    let row = state.policies.get(&policy)?;
+                    Some(row.description.feature().max(feature_for_size(state.uploaded_bytes(&row.component))))
+                });
                 let is_too_old = self
                     .attached()
                     .get(&node)

@@ -1,6 +1,5 @@
 //! The last steps of a start, which need the cluster's state.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +78,7 @@ impl Startup {
         let (part, replica) = (&self.part, &self.replica);
         // Compile the active policies before any round opens, even if this super reported them as ready before it
         // restarted.
-        part.policies.compile_missing(&mut BTreeSet::new()).await?;
+        part.policies.compile_for_start().await?;
         // A start must not wait for other supers, so in a group the task of `run_policies` applies the file.
         if part.policies.is_alone() {
             self.apply_file().await?;

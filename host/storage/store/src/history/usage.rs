@@ -1,15 +1,17 @@
 //! Measures history for [`kernel::history_reach`].
 
+use kernel::base::limits::CHUNK_BYTES;
 use kernel::history_reach::HistoryUsage;
+use kernel::{Command, LogIndex};
 use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
 
 use super::{AUDIT_DIVISOR, row_space};
 use crate::error::{StoreError, disk_error};
-use crate::rows::{file_format, meta, pieces, round};
+use crate::rows::{entry, file_format, meta, pieces, round};
 use crate::tables::{COLUMNS, ENTRIES, KEYFRAMES, ROUNDS};
 use crate::{KEYFRAME_ROUNDS, Store};
 
-/// Number of recent rounds whose median is the typical size. An upload or a wave of joins does not change a median.
+/// Number of recent rounds whose median is the typical size. A wave of joins does not change a median.
 const SAMPLED_ROUNDS: usize = 15;
 const MIN_SAMPLED_ROUNDS: usize = 3;
 /// Once this many bytes are measured, the least number of rounds is enough.
@@ -47,8 +49,21 @@ fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreErro
         let Some(end) = next_settlement.replace(index) else { continue };
         let mut size = row_space(8, head.value().len());
         size += columns.get(key.value()).map_err(disk_error)?.map_or(0, |row| row_space(8, row.value().len()));
-        for entry in entries.range(index..end).map_err(disk_error)? {
-            size += pieces::space(entry.map_err(disk_error)?.1.value());
+        let mut largest = None;
+        for row in entries.range(index..end).map_err(disk_error)? {
+            let (key, row) = row.map_err(disk_error)?;
+            let space = pieces::space(row.value());
+            size += space;
+            if key.value() > index && space <= 2 * CHUNK_BYTES as u64 {
+                largest = largest.max(Some((space, key.value())));
+            }
+        }
+
+        // The upload of a large component can last for most of these rounds, and would then pass for growth.
+        if let Some((_, at)) = largest
+            && matches!(entry::read(reader, LogIndex(at))?, Some(Command::Chunk(_)))
+        {
+            continue;
         }
         sizes.push(size);
         if sizes.len() >= MIN_SAMPLED_ROUNDS && sizes.iter().sum::<u64>() >= SAMPLED_BYTES {

@@ -1,4 +1,5 @@
-//! An incomplete component. The row has its final size in four bytes, then the bytes received so far.
+//! A part of an incomplete component. The key is the digest, followed by the part's offset unless that is 0. The row has
+//! the component's final size in four bytes, then the bytes of the part.
 
 use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
@@ -23,20 +24,30 @@ fn decode(key: &[u8], row: &[u8]) -> Result<(u32, Vec<u8>), StoreError> {
 
 pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
     each_bytes_row(reader, UPLOADS, |key, row| {
-        take(RowWrite::Upload(Digest(key32(TABLE, key)?), Some(decode(key, row)?)));
+        let (digest, offset) = match key.split_last_chunk() {
+            Some((digest, offset)) if digest.len() == size_of::<Digest>() => (digest, u32::from_be_bytes(*offset)),
+            _ => (key, 0),
+        };
+        take(RowWrite::Upload(Digest(key32(TABLE, digest)?), offset, Some(decode(key, row)?)));
         Ok(())
     })
 }
 
 pub(crate) fn write(
     transaction: &WriteTransaction,
-    key: &Digest,
+    digest: &Digest,
+    offset: u32,
     upload: Option<&(u32, Vec<u8>)>,
 ) -> Result<(), StoreError> {
+    let mut key = digest.0.to_vec();
+    if offset > 0 {
+        key.extend(offset.to_be_bytes());
+    }
+
     let mut table = transaction.open_table(UPLOADS).map_err(disk_error)?;
     match upload {
-        Some((size, bytes)) => table.insert(key.0.as_slice(), encode(*size, bytes).as_slice()).map_err(disk_error)?,
-        None => table.remove(key.0.as_slice()).map_err(disk_error)?,
+        Some((size, bytes)) => table.insert(key.as_slice(), encode(*size, bytes).as_slice()).map_err(disk_error)?,
+        None => table.remove(key.as_slice()).map_err(disk_error)?,
     };
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! The loaded state is equal to the applied state.
 
-use kernel::{FeatureLevel, State};
+use kernel::base::limits::{CHUNK_BYTES, SMALL_COMPONENT_BYTES};
+use kernel::testing::PolicyUpload;
+use kernel::{FeatureLevel, RowWrite, State};
 use proptest::prelude::{Just, ProptestConfig, Strategy, any};
 use proptest::{prop_assert_eq, prop_oneof, proptest};
 use test_support::seeds;
@@ -32,6 +34,32 @@ proptest! {
         }
         assert!(accepted > 0);
     }
+}
+
+#[test]
+fn a_large_upload_writes_only_its_new_rows_and_leaves_none_behind() {
+    let store = Store::open(&Disk::memory(), PLENTY).unwrap();
+    let (mut player, steps) = Player::with_members(1, 1);
+    commit(&store, &steps).unwrap();
+
+    let component = b"seven 7".repeat(SMALL_COMPONENT_BYTES / 6);
+    let chunks = PolicyUpload { component, ..PolicyUpload::native("flat") }.chunks();
+    for batch in chunks.chunks(7) {
+        let steps: Vec<_> = batch.iter().map(|chunk| player.apply(chunk.clone())).collect();
+        for step in &steps {
+            let mut written = 0;
+            for write in &step.writes {
+                if let RowWrite::Upload(_, _, Some((_, bytes))) = write {
+                    written += bytes.len();
+                }
+            }
+            assert!(step.accepted && written <= 2 * CHUNK_BYTES, "{written}");
+        }
+
+        commit(&store, &steps).unwrap();
+        assert!(store.load().unwrap() == player.state);
+    }
+    assert!(player.state.uploads.is_empty());
 }
 
 #[test]

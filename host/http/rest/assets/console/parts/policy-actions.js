@@ -13,9 +13,9 @@ import { Differences } from "./differences.js";
 import { ACTIVE, PolicyFields, Reasons } from "./policy-config.js";
 import { Table } from "./table.js";
 
-const MAX_COMPONENT_BYTES = 4 << 20;
+const MAX_COMPONENT_BYTES = 32 << 20;
 /** Longer than the node waits for its compiler. */
-const COMPILE_TIMEOUT_MS = 660_000;
+const COMPILE_TIMEOUT_MS = 1_260_000;
 const NO_CHANGE = "Its component and its values are those of the active policy.";
 const EMPTY_SLOT = {
   active: null,
@@ -37,7 +37,8 @@ const SIGNING_DRY_RUN = html`<p>
 
 export const decidesRounds = (slot) => slot === "ban" || slot === "reward";
 
-const download = async (policy) => (await request(`v1/history/components/${policy.component}`)).blob();
+const download = async (policy) =>
+  (await request(`v1/history/components/${policy.component}`, { timeoutMs: COMPILE_TIMEOUT_MS })).blob();
 
 /** `component` is a file, or the name of a built-in one. */
 async function upload(path, component, config) {
@@ -123,7 +124,7 @@ export const stage = (slot, active) => ({
   async preview({ source, file, config: text }) {
     if (file?.size > MAX_COMPONENT_BYTES) {
       throw new Problem({
-        detail: `${file.name} is larger than 4 MiB`,
+        detail: `${file.name} is larger than 32 MiB`,
         hint: "Choose the output of `pingward policy build`.",
       });
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::policies::decide::Slot;
+use kernel::policies::upload::is_large;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::fee::RecordFee;
 use kernel::records::order::Batch;
@@ -104,13 +105,19 @@ impl ValidatorStream {
     fn send_policies(&mut self, state: &State) -> bool {
         let current = signing_policies(state);
         self.sent.policies.retain(|digest| current.contains(digest));
-        for digest in current {
+        // The active policy comes first, because batches wait for it.
+        for digest in state.slot(Slot::Signing).row.active.into_iter().chain(current) {
             if self.sent.policies.contains(&digest) {
                 continue;
             }
             let Some(row) = state.policies.get(&digest) else { continue };
             let Some(component) = state.components.get(&row.component) else { continue };
-            let policy = ToValidator::Policy { digest, component: component.to_vec(), config: row.config.clone() };
+            let config = row.config.clone();
+            let policy = if is_large(component.len()) {
+                ToValidator::LargePolicy { digest, component: row.component, config }
+            } else {
+                ToValidator::Policy { digest, component: component.to_vec(), config }
+            };
             if !self.send(policy) {
                 return false;
             }
