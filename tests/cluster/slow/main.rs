@@ -28,6 +28,7 @@ mod formats;
 mod hints;
 mod lab;
 mod languages;
+mod large_components;
 mod manual;
 mod mirrors;
 mod outage_messages;

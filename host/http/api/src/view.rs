@@ -106,7 +106,7 @@ pub use payouts::{
     PayoutSum, PayoutTerms, PayoutView, PayoutWarning, Payouts, ReturnAnswer, ReturnPayoutBody,
 };
 pub use policies::{
-    FailureView, PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas,
+    FailureView, PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, UploadView, replicas,
 };
 pub use pool::{
     AddressFamily, EndpointOrigin, OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolState, PoolView,

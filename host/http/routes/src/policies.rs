@@ -21,7 +21,9 @@ use crate::conditions::Tagged;
 
 /// The `ETag` for a tag of the policies. Their view shows rounds as durations, so it also depends on the interval.
 pub fn etag(tag: Digest, state: &Cluster) -> Tag {
-    Tag::with_variant(tag, state.meta.settings.interval_ms)
+    // The answer also shows the progress of uploads. An interval fits into the lower half of the number.
+    let uploaded: u64 = state.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
+    Tag::with_variant(tag, (uploaded << 32) + state.meta.settings.interval_ms)
 }
 
 /// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.

@@ -28,7 +28,7 @@ use super::stage::policies_of_slot;
 use super::units::{rounds_for, settled_round};
 use crate::commands::author::check::warnings_text;
 
-/// How long a swap waits for all nodes. After that, a node that is down must not delay it.
+/// How long a swap waits for all nodes, at least. After that, a node that is down must not delay it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Activate a staged policy from a given round
@@ -99,6 +99,7 @@ impl ActivationOptions {
         api: &ApiClient,
         slot: Slot,
         staged: &StagedView,
+        staging_time: Duration,
         confirm: ConfirmOptions,
     ) -> Result<Activation, Failure> {
         let digest = staged.digest.as_str();
@@ -114,7 +115,9 @@ impl ActivationOptions {
         }
         ask_after(&staged.warnings, confirm)?;
         let mut progress = Progress::new(api, slot, digest);
-        progress.wait_at_most(if self.emergency { Duration::ZERO } else { PATIENCE }).await?;
+        // The others compile about as long as the first super did. A leader that is not ready in time must step down.
+        let patience = PATIENCE.max(2 * staging_time);
+        progress.wait_at_most(if self.emergency { Duration::ZERO } else { patience }).await?;
         let activation = loop {
             match self.activate(api, slot, digest).await {
                 Err(failure) if failure.has_code(Code::PolicyNotReady) && !progress.is_complete() => {

@@ -1,6 +1,9 @@
 //! Stages a policy on a live network, and shows its state on the supers.
 
+mod upload;
+
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
 use api::view::{Difference, DryRunView, PoliciesView, PolicyView, StagedView, to_json};
@@ -12,7 +15,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{Columns, field, note, pairs, pluralize, sentences, short};
-use kernel::base::limits::{CANDIDATES, COMPILE_S};
+use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::IncomingMemory;
 use kernel::policies::decide::Slot;
@@ -32,7 +35,7 @@ use crate::commands::author::component::{read_component, take_policy_config};
 ///
 /// Without --activate, nothing changes yet. The component must pass the checks of `pingward policy check`;
 /// otherwise the answer lists the problems and how to fix them. The command waits while the super compiles the
-/// component, which can take up to 5 minutes on a busy machine.
+/// component, which takes a minute or more if it contains an interpreter.
 ///
 /// The config is public, and stays in the history. For a check's credential, write {secret}: each super replaces it
 /// with the content of its `checks.secret_file`.
@@ -118,17 +121,16 @@ impl Stage {
             }
         }
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
-        note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
-        note(&format!("waiting while the super compiles it; on a busy machine, that can take {} min", COMPILE_S / 60));
-        let answer = api.upload(&route, &[("component", &component), ("config", config.as_bytes())]).await?;
+        let began = Instant::now();
+        let answer = Box::pin(upload::send(&api, &route, &component, &config)).await?;
         if self.dry_run {
             return self.connection.output.show(&answer, |answer| dry_run_text(self.slot, answer));
         }
-        Box::pin(self.finish(&api, answer)).await
+        Box::pin(self.finish(&api, answer, began.elapsed())).await
     }
 
     /// Shows the super's answer. Then waits and activates, if the options ask for that.
-    async fn finish(&self, api: &ApiClient, mut answer: Value) -> Result<(), Failure> {
+    async fn finish(&self, api: &ApiClient, mut answer: Value, staging_time: Duration) -> Result<(), Failure> {
         let (staged, output) = (decode::<StagedView>(&answer)?, self.connection.output);
         if self.activate {
             // The warnings must come before the activation, but JSON is one document, which is complete only after it.
@@ -142,7 +144,7 @@ impl Stage {
         if !self.activate {
             return Ok(());
         }
-        let activation = self.activation.activate_when_ready(api, self.slot, &staged, self.confirm).await;
+        let activation = self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm).await;
         let activation = activation.map_err(|failure| failure.with("digest", staged.digest))?;
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
             all.extend(more);

@@ -19,6 +19,20 @@ use crate::kinds::{PolicyState, Readiness};
 pub struct PoliciesView {
     /// The slots, by name.
     pub slots: Slots,
+    /// The components of which the supers have only a part so far; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uploads: Vec<UploadView>,
+}
+
+/// A component that one super is sending to the others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UploadView {
+    /// SHA-256 of the whole component.
+    pub component: String,
+    /// Size of the whole component.
+    pub bytes: u64,
+    /// The bytes that a majority of the supers has stored.
+    pub received_bytes: u64,
 }
 
 /// The slots of the cluster.
@@ -59,7 +73,12 @@ impl PoliciesView {
     pub fn of(state: &State, rounds: &[RoundRecord]) -> Self {
         let view = |slot| SlotView::of(slot, state, rounds);
         let [reward, ban, signing, check] = [Slot::Reward, Slot::Ban, Slot::Signing, Slot::Check].map(view);
-        Self { slots: Slots { reward, ban, signing, check } }
+        let uploads = state.uploads.iter().map(|(component, (size, received))| UploadView {
+            component: component.to_string(),
+            bytes: u64::from(*size),
+            received_bytes: received.len() as u64,
+        });
+        Self { slots: Slots { reward, ban, signing, check }, uploads: uploads.collect() }
     }
 }
 

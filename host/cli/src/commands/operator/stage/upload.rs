@@ -1,0 +1,60 @@
+//! Sends a policy to a super, and shows the progress until the super answers.
+
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use api::view::PoliciesView;
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::text::note;
+use kernel::Digest;
+use kernel::base::format::format_duration;
+use serde_json::Value;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest time without a line.
+const QUIET_TIME: Duration = Duration::from_secs(15);
+/// The share of the component for which a line appears, percent.
+const STEP_PERCENT: u64 = 10;
+
+pub(super) async fn send(api: &ApiClient, route: &str, component: &[u8], config: &str) -> Result<Value, Failure> {
+    note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
+    note("waiting while the super compiles it");
+
+    let parts = [("component", component), ("config", config.as_bytes())];
+    tokio::select! {
+        answer = api.upload(route, &parts) => answer,
+        never = show_progress(api, Digest::of(component)) => match never {},
+    }
+}
+
+async fn show_progress(api: &ApiClient, component: Digest) -> Infallible {
+    let api = api.clone().with_read_level(Some("local"));
+    let began = Instant::now();
+    let mut last_line = began;
+    let mut shown_percent = None;
+
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let percent = stored_percent(&api, component).await;
+
+        let step = match percent {
+            Some(percent) if shown_percent.is_none_or(|shown| percent >= shown + STEP_PERCENT) => {
+                shown_percent = Some(percent);
+                format!("the supers have stored {percent} % of it")
+            }
+            _ if last_line.elapsed() < QUIET_TIME => continue,
+            _ if shown_percent.is_none() => "still sending or compiling".to_owned(),
+            _ => "still waiting for the supers".to_owned(),
+        };
+        note(&format!("{step}, after {}", format_duration(began.elapsed().as_secs() * 1_000)));
+        last_line = Instant::now();
+    }
+}
+
+/// `None` unless the supers have a part of the component. If the super fails, the upload itself reports that.
+async fn stored_percent(api: &ApiClient, component: Digest) -> Option<u64> {
+    let policies: PoliciesView = api.read("/v1/policies").await.ok()?;
+    let upload = policies.uploads.iter().find(|upload| upload.component == component.to_string())?;
+    Some(upload.received_bytes.saturating_mul(100).checked_div(upload.bytes)?.min(100))
+}

@@ -1,0 +1,83 @@
+//! The way of a large component through a cluster. A small policy with padding stands in for an interpreter, which only
+//! `.ci/interpreters` compiles.
+
+use std::fs;
+use std::path::Path;
+
+use cluster::kit::{
+    get, get_round, last_round, repository_file, run_ok, run_with_leader, start_demo, stretched, until, wait_for_rounds,
+};
+use kernel::Digest;
+
+const PADDING_BYTES: u64 = 18 << 20;
+
+/// `sign-basic` with a custom section that cannot be compressed.
+fn padded_component(seed: u64) -> Vec<u8> {
+    let mut bytes = fs::read(repository_file("plugins/prebuilt/sign-basic.wasm")).unwrap();
+    // The section's id, its size in LEB128, and its name.
+    bytes.extend([0, 0x82, 0x80, 0x80, (PADDING_BYTES >> 21) as u8, 1, b'x']);
+
+    // Deflate finds no repetition at this distance.
+    let noise: Vec<u8> = (0..4_096).flat_map(|at| Digest::of(format!("{seed} {at}").as_bytes()).0).collect();
+    bytes.extend(noise.repeat(PADDING_BYTES as usize / noise.len()));
+    bytes
+}
+
+fn size_of_files(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| size_of_files(&entry.unwrap().path())).sum(),
+        Err(_) => fs::metadata(path).map_or(0, |file| file.len()),
+    }
+}
+
+#[test]
+fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let options = "--supers 3 --validators 1 --followers 1 --flaky 0 --data-dir data --round-ms";
+    let (mut demo, api) = start_demo(folder, &format!("{options} {}", stretched(3_000)));
+    demo.wait_for_line("a round with the follower", |line| line.contains(" up 1,"));
+
+    let operate = |arguments: &[&str]| {
+        let output = run_with_leader(
+            folder,
+            &[arguments, &["--api", &api, "--token-file", "data/super-1/admin.token"]].concat(),
+        );
+        let notes = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{arguments:?}: {notes}");
+        notes
+    };
+    let backup_size = |name: &str| {
+        operate(&["cluster", "backup", name]);
+        size_of_files(&folder.join(name))
+    };
+
+    // Both ends delay both directions, so a round trip takes 300 ms.
+    for number in 1..=3 {
+        demo.type_and_expect(&format!("lag super-{number} 75ms"), &["delayed by 75 ms"]);
+    }
+
+    // A busy machine can cause an election too, so one upload without any is enough.
+    let kept_leader = (0..3).any(|seed| {
+        fs::write(folder.join("large.wasm"), padded_component(seed)).unwrap();
+        let first = last_round(&api);
+        let notes = operate(&["policy", "stage", "signing", "large.wasm", "--wait"]);
+        let last = last_round(&api);
+
+        assert!(notes.contains("the supers have stored") && notes.contains("ready on 4 of 4"), "{notes}");
+        last > first + 1 && get_round(&api, first)["term"] == get_round(&api, last)["term"]
+    });
+    assert!(kept_leader);
+    demo.type_and_expect("heal", &["the network is whole again"]);
+
+    let before = backup_size("before");
+    operate(&["policy", "stage", "signing", "large.wasm", "--policy-config", r#"{"max_bytes":9999}"#, "--activate"]);
+    until("the active policy", || {
+        (get(&api, "/v1/policies")["slots"]["signing"]["active"]["config"]["max_bytes"] == 9_999).then_some(())
+    });
+    wait_for_rounds(&api, 1);
+
+    assert!(backup_size("after") < before + PADDING_BYTES / 10, "another config must not store the component again");
+    assert!((1..PADDING_BYTES).contains(&size_of_files(&folder.join("data/follower-1"))));
+    run_ok(folder, &["audit", "after"]);
+}
