@@ -4,6 +4,7 @@ pub mod backtest;
 pub mod bench;
 pub mod build;
 pub mod builtins;
+mod cache;
 pub mod capture;
 pub mod check;
 pub mod component;

@@ -16,7 +16,7 @@ use policy::{REHEARSAL_TIME, SyntheticRehearsal};
 use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text, reasons_text};
 use super::overrides::SettingOverrides;
-use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+use crate::commands::author::component::{create_engine_for, read_component, read_config, rejected, slot_of};
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
 ///
@@ -48,7 +48,7 @@ impl Check {
         let location = self.file.display().to_string();
         let settings = self.under.settings()?;
         let limits = settings.policy_limits();
-        let engine = create_engine()?;
+        let engine = create_engine_for(&bytes)?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,
@@ -136,7 +136,7 @@ pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Set
         Component::File(file) => read_component(file)?,
         Component::Builtin(name) => read_component(Path::new(&format!("builtin:{name}")))?,
     };
-    let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits());
+    let admitted = policy::admit(&create_engine_for(&bytes)?, slot, &bytes, &source.config, &settings.policy_limits());
     admitted
         .map(|_| ())
         .map_err(|findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings))

@@ -6,16 +6,26 @@ use std::path::Path;
 use commands::failure::Failure;
 use commands::files::{read_failure, read_text};
 use commands::options::connection::ConnectionOptions;
+use commands::text::note;
 use config::{builtin, input, json};
 use kernel::Settings;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::policies::decide::Slot;
+use kernel::policies::upload::is_large;
 
 pub fn create_engine() -> Result<policy::Engine, Failure> {
     create_engine_with(None)
 }
 
-pub fn create_engine_with(cache: Option<policy::Cache>) -> Result<policy::Engine, Failure> {
+/// An engine that keeps the code of this component for the next command, if compiling it takes long.
+pub fn create_engine_for(component: &[u8]) -> Result<policy::Engine, Failure> {
+    if is_large(component.len()) {
+        note(&format!("loading {} MB; the first time, compiling can take a minute", component.len() / 1_000_000));
+    }
+    create_engine_with(super::cache::for_component(component))
+}
+
+fn create_engine_with(cache: Option<policy::Cache>) -> Result<policy::Engine, Failure> {
     compiler::engine(compiler::author_compiler(), cache)
         .map_err(|error| Failure::plain(format!("cannot start the engine: {error}")))
 }

@@ -1,7 +1,5 @@
 //! `pingward policy test`: runs a policy's test cases, and shows differences and faults.
 
-mod cache;
-
 use std::path::PathBuf;
 
 use authoring::CaseError;
@@ -19,7 +17,7 @@ use serde_json::json;
 use super::capture::MAX_CASES_BYTES;
 use super::fault::explain_fault;
 use crate::commands::author::check::explain_self_test_fault;
-use crate::commands::author::component::{create_engine_with, read_component, read_config, slot_of};
+use crate::commands::author::component::{create_engine_for, read_component, read_config, slot_of};
 
 /// Run a policy's test cases, and show where its decisions differ from the expected ones
 ///
@@ -57,7 +55,7 @@ impl Test {
         let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
         let config = self.config.as_deref().map(read_config).transpose()?;
         let cases = authoring::cases(&text).map_err(|error| case_failure(&error, &location))?;
-        let engine = create_engine_with(cache::for_component(&bytes))?;
+        let engine = create_engine_for(&bytes)?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,

@@ -1,4 +1,4 @@
-//! The user's cache of compiled components, with which `policy test` compiles an interpreter only once.
+//! The user's cache of compiled components, with which the commands for authors compile an interpreter only once.
 //!
 //! The cache is not in the project's folder: it contains native code, and a project may come from somebody else.
 
