@@ -142,7 +142,7 @@ settings! {
     21 moves_bp: "guardrails.moves_bp", number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";
     22 moves_min: "guardrails.moves_min", number, 1, 1_000_000, 5, "members that may always be suspended or banned within `moves_rounds`";
     23 moves_rounds: "guardrails.moves_rounds", number, 1, 1_000_000, 360, "period for `moves_bp` and `moves_min`, rounds; the default lasts at most 6 hours";
-    24 points_member: "guardrails.points_member", number, 0, 1_000_000_000, 1_000, "most points issued per round, per member of the queue";
+    24 points_member: "guardrails.points_member", number, 0, 1_000_000_000, 1_000, "most points issued per round, per member, including absent ones";
     25 wallet_fee: "guardrails.wallet_fee", number, 0, 1_000, 1, "fee for the first credit to a new wallet, points";
     26 tariff_max: "guardrails.tariff_max", number, 0, 1_000, 1_000, "upper limit for the minimum penalty and for record fees, points";
     27 fuel_base: "policy_limits.fuel_base", number, 1_000_000, 1_000_000_000_000, 200_000_000, "fuel of one evaluation";

@@ -267,7 +267,7 @@ impl Preview<'_> {
             return;
         }
         let (points, members) = self.state.meta.policy_usage.map_or((1, 1), |needed| (needed.points, needed.members));
-        let limit = guardrails::points_limit(members as usize, &self.next);
+        let limit = guardrails::points_limit(self.state.members_for_points(members as usize), &self.next);
         if i128::from(points) <= limit {
             return;
         }

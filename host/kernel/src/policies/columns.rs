@@ -92,7 +92,7 @@ impl DecisionInputs {
             },
             settings_version: meta.settings_version,
             state_index: meta.applied,
-            settings: settings.clone(),
+            settings: state.call_settings(),
             members: columns(state, &report, now_ms),
             ban_policy,
             ban,

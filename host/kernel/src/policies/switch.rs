@@ -72,6 +72,11 @@ impl State {
             if slot == Slot::Ban {
                 self.forget_pending_bans(fx);
             }
+            if slot == Slot::Reward
+                && let Some(usage) = &mut self.meta.policy_usage
+            {
+                usage.most_members = None;
+            }
         }
         let raised = Some(&self.meta.settings).filter(|_| self.has(Feature::LoweredLimits));
         let raised = raised.and_then(|settings| guardrails::raised_limits(None, settings));

@@ -21,13 +21,13 @@ use crate::{BanColumns, BasisPoints, Effects, Feature, Mode, RewardColumns, Roun
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
 /// because there is no fair way to cut them.
-pub fn check_points(points: &[i64], settings: &Settings) -> Result<(), Fault> {
+pub fn check_points(points: &[i64], members: usize, settings: &Settings) -> Result<(), Fault> {
     let given = sum_positive(points);
-    let cap = points_limit(points.len(), settings);
+    let cap = points_limit(members, settings);
     if given <= cap {
         return Ok(());
     }
-    let text = format!("{given} points for {} members; guardrails.points_member allows {cap}", points.len());
+    let text = format!("{given} points for {members} members; guardrails.points_member allows {cap}");
     Err(Fault::new(FaultKind::Points, &text))
 }
 
@@ -118,6 +118,34 @@ pub(crate) fn highest_limit(name: &str, raised: Option<&[(String, u64)]>) -> u64
 }
 
 impl State {
+    /// The number by which `guardrails.points_member` is multiplied, in a round with `queued` members. It does not fall
+    /// while a reward policy is active. Otherwise an owner who leaves could make a policy with a fixed pool fail.
+    pub(crate) fn members_for_points(&self, queued: usize) -> usize {
+        if !self.has(Feature::SteadyShares) {
+            return queued;
+        }
+        let earlier = self.meta.policy_usage.and_then(|usage| usage.most_members).unwrap_or(0);
+        self.members.len().max(earlier as usize)
+    }
+
+    pub(crate) fn note_most_members(&mut self, members: usize) {
+        if self.has(Feature::SteadyShares) {
+            self.meta.policy_usage.get_or_insert_default().most_members = Some(members as u32);
+        }
+    }
+
+    /// The settings for a call of a policy, whose check knows only the queue. The limit of points is spread over the
+    /// queue and rounded up; `apply` enforces the exact limit.
+    pub fn call_settings(&self) -> Settings {
+        let mut settings = self.meta.settings.clone();
+        let queued = self.queue.len();
+        if queued > 0 {
+            let limit = settings.points_member.saturating_mul(self.members_for_points(queued) as u64);
+            settings.points_member = limit.div_ceil(queued as u64);
+        }
+        settings
+    }
+
     /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
     pub(crate) fn note_raised_limits(&mut self, fx: &mut Effects) {
         if !self.has(Feature::LoweredLimits) {
@@ -147,7 +175,8 @@ impl State {
         // The requested points are known, so a policy that also exceeds the earlier limit is still to blame.
         if fault == FaultKind::Points
             && let Some(needed) = self.meta.policy_usage
-            && needed.points > highest_limit(name, raised).saturating_mul(needed.members.into())
+            && let members = self.members_for_points(needed.members as usize)
+            && needed.points > highest_limit(name, raised).saturating_mul(members as u64)
         {
             return None;
         }
@@ -190,13 +219,14 @@ pub(crate) fn check_ban<'a>(
 pub(crate) fn check_reward<'a>(
     columns: &'a RewardColumns,
     population: usize,
+    members_for_points: usize,
     description: &Description,
     settings: &Settings,
     mode: Mode,
 ) -> Result<Cow<'a, [u8]>, Fault> {
     decide::check_lengths(&[("points", columns.points.len()), ("reasons", columns.reasons.len())], population)?;
     decide::check_reason_codes(&columns.reasons, description)?;
-    check_points(&columns.points, settings)?;
+    check_points(&columns.points, members_for_points, settings)?;
     memory_change(&columns.delta, population, description, settings, mode)
 }
 
@@ -276,6 +306,41 @@ pub(crate) fn limit_exclusions(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scripts::world::{SimulatedRound, World, node, policy};
+    use crate::{Answer, Command, FeatureLevel};
+
+    /// Whether a round may pay these points to one member.
+    fn may_pay(world: &World, points: i64) -> bool {
+        let mut settle = world.settlement(&SimulatedRound::default());
+        let Answer::Columns(columns) = &mut settle.reward.answer else { panic!("the policy has failed") };
+        columns.points.fill(0);
+        columns.points[0] = points;
+
+        let index = crate::LogIndex(world.state.meta.applied.0 + 1);
+        let writes = world.state.clone().apply_in(Mode::Stored, index, &Command::Settle(settle.into())).writes;
+        writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 == points))
+    }
+
+    #[test]
+    fn the_limit_of_points_does_not_fall_while_a_policy_is_active() {
+        for (level, limit) in [(FeatureLevel(9), 2_000), (FeatureLevel::NEWEST, 3_000)] {
+            let mut world = World::at_level(level, Settings::default(), &["flat"]);
+            for name in ["A", "B", "C"] {
+                world.apply(Command::Join(world.join(name))).reply.unwrap();
+            }
+            world.settle(&SimulatedRound::default());
+            world.stage("all", true).reply.unwrap();
+
+            world.state.queue = world.state.queue.iter().copied().filter(|key| *key != node("C")).collect();
+            world.state.forget_member(node("C"), &mut Effects::default());
+            assert!(may_pay(&world, limit) && !may_pay(&world, limit + 1));
+            assert_eq!(world.state.call_settings().points_member * 2, limit.unsigned_abs());
+
+            let next = world.state.policies.get(&policy("all")).unwrap().clone();
+            world.state.activate_candidate(Slot::Reward, policy("all"), &next);
+            assert!(may_pay(&world, 2_000) && !may_pay(&world, 2_001));
+        }
+    }
 
     fn request(at: usize, last_up: u64, ban: bool, counted: bool) -> ExclusionRequest {
         ExclusionRequest { last_up: RoundId(last_up), index: at, ban, counted }
@@ -348,8 +413,8 @@ mod tests {
 
     #[test]
     fn a_sum_that_overflows_is_a_fault_and_does_not_panic() {
-        let fault = check_points(&[i64::MAX, i64::MAX, i64::MIN], &Settings::default()).unwrap_err();
+        let fault = check_points(&[i64::MAX, i64::MAX, i64::MIN], 3, &Settings::default()).unwrap_err();
         assert_eq!(fault.kind, FaultKind::Points);
-        check_points(&[1_000, 1_000, -5], &Settings::default()).unwrap();
+        check_points(&[1_000, 1_000, -5], 3, &Settings::default()).unwrap();
     }
 }

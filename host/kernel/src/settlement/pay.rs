@@ -10,7 +10,7 @@ use crate::{Effects, Feature, Points, RoundId};
 impl Settlement<'_> {
     /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing, nor
     /// does a listed one before it has an owner and has passed. In a suspect round and after a goodbye, only members that are up are paid.
-    pub(super) fn pay(&mut self, fx: &mut Effects) {
+    pub(super) fn pay(&mut self, members_for_points: usize, fx: &mut Effects) {
         let suspect = self.settle.report.guard_result.is_suspect();
         let level = self.meta.level;
         let settled = self.meta.settled;
@@ -23,15 +23,21 @@ impl Settlement<'_> {
                 && (!member.is_listed() || member.owner_key().is_some() && member.hot.last_up > RoundId(0))
                 && (!suspect || member.hot.presence == Presence::Up)
         };
-        let answer =
-            match self.check_answer(self.reward.row.active, &self.settle.reward.answer, guardrails::check_reward) {
-                Ok(Some(answer)) => answer,
-                Ok(None) => return self.record.points.resize(self.rows.len(), 0),
-                Err(fault) => {
-                    self.record.points.resize(self.rows.len(), 0);
-                    return self.set_fault(Slot::Reward, fault);
-                }
-            };
+        let checked = self.check_answer(
+            self.reward.row.active,
+            &self.settle.reward.answer,
+            |columns, queued, description, settings, mode| {
+                guardrails::check_reward(columns, queued, members_for_points, description, settings, mode)
+            },
+        );
+        let answer = match checked {
+            Ok(Some(answer)) => answer,
+            Ok(None) => return self.record.points.resize(self.rows.len(), 0),
+            Err(fault) => {
+                self.record.points.resize(self.rows.len(), 0);
+                return self.set_fault(Slot::Reward, fault);
+            }
+        };
         let columns = answer.columns;
         for (at, (_, member)) in self.rows.iter_mut().enumerate() {
             // `check_reward` has checked the lengths of the columns.

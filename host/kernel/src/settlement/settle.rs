@@ -39,10 +39,12 @@ impl State {
         if fx.mode != Mode::Simulated {
             self.note_facts(&settle.report, &mut record, fx);
         }
+        let members_for_points = self.members_for_points(self.queue.len());
+        self.note_most_members(members_for_points);
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
         settlement.judge(fx);
-        settlement.pay(fx);
+        settlement.pay(members_for_points, fx);
         if fx.mode != Mode::Simulated {
             if !self.has(Feature::RoundExceptions) {
                 record.exceptions = None;
@@ -325,9 +327,6 @@ pub(crate) struct CheckedAnswer<'a, T> {
     pub memory_change: Cow<'a, [u8]>,
 }
 
-/// Checks the columns of an answer for a number of members. Returns the change of the policy's memory.
-pub(crate) type Check<T> = for<'a> fn(&'a T, usize, &Description, &Settings, Mode) -> Result<Cow<'a, [u8]>, Fault>;
-
 impl<'a> Settlement<'a> {
     /// Stores the observations of each member.
     fn apply_observations(&mut self, fx: &mut Effects) {
@@ -400,7 +399,7 @@ impl<'a> Settlement<'a> {
         &self,
         policy: Option<Digest>,
         answer: &'a Answer<T>,
-        check: Check<T>,
+        check: impl FnOnce(&'a T, usize, &Description, &Settings, Mode) -> Result<Cow<'a, [u8]>, Fault>,
     ) -> Result<Option<CheckedAnswer<'a, T>>, Fault> {
         let policies = self.policies;
         let Some(policy) = policy else { return Ok(None) };

@@ -338,6 +338,8 @@ features! {
     LargeComponents = 10,
     /// Given-up records need copies again once a validator stores them, and are no part of the tag of the validators.
     ReturnedRecords = 10,
+    /// The limit of a round's points does not fall when members leave, and a table of labels follows a replaced key.
+    SteadyShares = 10,
 }
 
 #[cfg(test)]

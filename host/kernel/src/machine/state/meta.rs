@@ -224,4 +224,7 @@ pub struct PolicyUsage {
     /// `None` below feature level 9.
     #[n(5)]
     pub pay_flow: Option<PayFlow>,
+    /// Most members in any round of the active reward policy, including absent ones; `None` below feature level 10.
+    #[n(6)]
+    pub most_members: Option<u32>,
 }

@@ -131,7 +131,7 @@ pub(super) fn reward_delta(
     mode: Mode,
 ) -> Result<Vec<u8>, Fault> {
     check_reward(reward, members.len(), description)?;
-    check_points(&reward.points, settings)?;
+    check_points(&reward.points, members.len(), settings)?;
     if round.suspect {
         revert_members_not_up(reward, &members.presence, memory);
     }

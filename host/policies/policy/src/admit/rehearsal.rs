@@ -65,6 +65,11 @@ impl SyntheticRehearsal<'_> {
 
     fn run_until_pay_day(&self, classes: &[u32], rounds: u64, deadline: Instant) -> Option<RehearsalFault> {
         let (mut inputs, interval_ms) = (self.first_inputs(classes), self.settings.interval_ms);
+        // A fixed pool can fit the cluster, but not a few members. Without memory, the run with all members shows the pay.
+        if classes.len() < self.classes.len() && self.policy.description().memory_bytes == 0 {
+            inputs.settings.points_member = u64::MAX;
+        }
+
         for round in 1..=rounds {
             if Instant::now() >= deadline {
                 return None;
