@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 
 use csv::{ReaderBuilder, StringRecord};
+use kernel::base::decimal::{Decimal, is_mark};
 
 use crate::files::unify_line_ends;
 
@@ -274,65 +275,22 @@ pub fn has_mail_address(text: &str) -> bool {
 /// `1.250` and `1,250` are rejected, because they are 1250 in some regions and a fraction in others. The separator of
 /// the columns does not tell: some programs write decimal commas in quotes between commas.
 pub fn whole_number(text: &str) -> Result<i128, NumberError> {
-    let compact = text.trim().replace('_', "");
-    let (is_negative, digits) = match compact.strip_prefix(['-', '\u{2212}']) {
-        Some(digits) => (true, digits),
-        None => (false, compact.strip_prefix('+').unwrap_or(&compact)),
+    let number = match ['.', ','].map(|mark| Decimal::parse(text, mark)) {
+        [Some(with_point), Some(with_comma)] if with_point != with_comma => {
+            let mark = if text.contains('.') { '.' } else { ',' };
+            return Err(NumberError::Ambiguous { text: text.into(), digits: text.trim().replace(mark, ""), mark });
+        }
+        [Some(number), _] | [_, Some(number)] => number,
+        [None, None] => return Err(NumberError::Malformed(text.into())),
     };
-    if digits.is_empty() {
-        return Err(NumberError::Malformed(text.into()));
-    }
-    let is_exponent = |c: char| c.eq_ignore_ascii_case(&'e');
-    if begins_with_digit(digits)
-        && digits.contains(is_exponent)
-        && !digits.contains(|c: char| !is_exponent(c) && c.is_alphabetic())
-    {
+
+    if number.has_exponent {
         return Err(NumberError::Exponent(text.into()));
     }
-    // The last point or comma begins a fraction, unless it groups digits.
-    let (whole, fraction) = match digits.rsplit_once(['.', ',']) {
-        Some((whole, fraction)) => {
-            let mark = digits.get(whole.len()..).and_then(|rest| rest.chars().next()).unwrap_or('.');
-            let is_only_mark = whole.chars().all(|c| c.is_ascii_digit());
-            if whole.contains(mark) {
-                (digits, "")
-            } else if is_only_mark && fraction.len() == 3 && (1..=3).contains(&whole.len()) && whole != "0" {
-                return Err(NumberError::Ambiguous { text: text.into(), digits: format!("{whole}{fraction}"), mark });
-            } else {
-                (whole, fraction)
-            }
-        }
-        None => (digits, ""),
-    };
-    if !fraction.chars().all(|c| c.is_ascii_digit()) {
-        return Err(NumberError::Malformed(text.into()));
-    }
-    if fraction.contains(|c: char| c != '0') {
+    if number.billionths > 0 {
         return Err(NumberError::Fraction(text.into()));
     }
-    let Some(number) = ungroup(whole).and_then(|digits| digits.parse::<i128>().ok()) else {
-        return Err(NumberError::Malformed(text.into()));
-    };
-    Ok(if is_negative { -number } else { number })
-}
-
-/// Whether programs write this character between groups of digits, or before a fraction.
-fn is_mark(c: char) -> bool {
-    c.is_whitespace() || ".,'\u{2019}".contains(c)
-}
-
-/// Removes the marks between groups of three digits. `None` if the text has other characters, different marks, or groups
-/// of another length.
-fn ungroup(text: &str) -> Option<String> {
-    let groups: Vec<&str> = text.split(is_mark).collect();
-    let mut marks = text.chars().filter(|c| is_mark(*c));
-    let first_mark = marks.next();
-    let has_valid_lengths = first_mark.is_none()
-        || groups.iter().enumerate().all(|(at, group)| group.len() == 3 || (at == 0 && (1..3).contains(&group.len())));
-    let is_valid = has_valid_lengths
-        && marks.all(|mark| Some(mark) == first_mark)
-        && groups.iter().all(|group| group.bytes().all(|digit| digit.is_ascii_digit()));
-    is_valid.then(|| groups.concat())
+    number.whole.ok_or_else(|| NumberError::Malformed(text.into()))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! This folder imports no other folder of the kernel.
 
 pub mod cbor;
+pub mod decimal;
 pub mod envelope;
 pub mod format;
 pub mod hasher;

@@ -216,3 +216,16 @@ async fn the_status_names_a_super_that_changed_a_signed_transfer() {
     assert_eq!(json!([forgery["node"], forgery["name"], forgery["count"]]), json!([id(200), "super-1", 1]));
     assert_eq!(node(&rig, 2).await["wallet"], 20);
 }
+
+#[tokio::test]
+async fn labels_follow_a_replaced_key() {
+    let mut rig = owned_rig().await;
+    rig.send::<KeyReplacementPayload>(&[50, 9], json!({ "sequence": 5, "node": id(1), "new_key": id(9) })).await.ok();
+    rig.settle(&[]).await;
+
+    let table = |key: u8| json!({ "rows": [{ "node": id(key), "labels": { "bytes": 600 } }], "remove_others": true });
+    rig.operate("PUT", "/v1/labels", &table(1)).await.ok();
+    rig.operate("PUT", &format!("/v1/nodes/{}/labels", id(1)), &json!({ "labels": { "stake": "7" } })).await.ok();
+    assert_eq!(rig.operate("PUT", "/v1/labels", &table(77)).await.code(), "malformed");
+    assert_eq!(node(&rig, 9).await["labels"], json!({ "bytes": "600", "stake": "7" }));
+}

@@ -52,11 +52,26 @@ fn a_job_reports_bytes_and_the_pay_follows_them() {
     wait_for_explanation(&site, "b", "got 1000 points");
     assert!(operate(&site, "changes").1.contains("set bytes for 2 nodes"));
 
-    fs::write(site.folder.join("work.csv"), "Node;Bytes\nA;15\nb;6E+09\nnobody;1\n").unwrap();
-    let (code, text) = operate(&site, "nodes set --from work.csv --yes");
-    assert!(code == 1 && text.contains("bytes: - → 15") && text.contains("changed the labels of 1 node"), "{text}");
-    assert!(text.contains("(line 3): a policy reads `bytes`") && text.contains("(line 4): no member has"), "{text}");
+    let report = |text: &str| {
+        fs::write(site.folder.join("work.csv"), text).unwrap();
+        operate(&site, "nodes set --from work.csv --yes")
+    };
+    for row in ["b,6 GB", "b,1,200,000", "b:9100,7"] {
+        let (code, text) = report(&format!("node,bytes\na,15\n{row}\n"));
+        assert!(code == 1 && text.contains("(line 3)") && text.contains("all nodes keep their old labels"), "{text}");
+    }
+    let (code, text) = report("Node;Bytes\nA;18000.25\nb;6E+03\nnobody;1\n");
+    assert!(code == 1 && text.contains("bytes: - → 18000") && text.contains("1 number is rounded"), "{text}");
     wait_for_explanation(&site, "b", "got 250 points");
+
+    let (code, text) = operate(&site, "nodes set a --label bytes=32000000000000000000");
+    assert!(code == 1 && text.contains("more than 18 digits"), "{text}");
+    assert!(operate(&site, "nodes set a --label bytes=6,000.25").1.contains("note: 1 number is rounded"));
+    wait_for_explanation(&site, "b", "got 500 points");
+
+    assert_eq!(operate(&site, "nodes set a --label stake=much").0, 0);
+    let (_, text) = operate(&site, r#"policy stage reward builtin:work-share --policy-config {"label":"stake"}"#);
+    assert!(text.contains("1 node has no whole number"), "{text}");
     assert_eq!(operate(&site, "audit").0, 0);
 }
 

@@ -59,7 +59,7 @@ pub async fn apply_change(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let reply = propose_operation(app, by, reason, operation).await?;
     let Reply::Changed { count } = reply else { return Err(unexpected_reply(&reply)) };
-    Ok(ChangeResponse(StatusCode::OK, Changed { changed: count }))
+    Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))
 }
 
 pub async fn schedule_change(

@@ -3,6 +3,7 @@
 //! Load balancers read `weight`. Policies can read any label, so a change is guarded and recorded as that of a class is.
 
 mod items;
+pub mod numbers;
 pub mod table;
 
 use alloc::collections::{BTreeMap, BTreeSet};

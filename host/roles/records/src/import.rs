@@ -76,7 +76,7 @@ pub async fn import_keys(
              first run `pingward record import --keys FILE` on a super",
         ));
     }
-    Ok(Json(Changed { changed: keys.sets_missing_in(&before) as u64 }))
+    Ok(Json(Changed::new(keys.sets_missing_in(&before) as u64)))
 }
 
 fn storing_sync(app: &RecordsApp) -> Result<RecordSync, Problem> {

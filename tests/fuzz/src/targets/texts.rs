@@ -7,6 +7,7 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use kernel::checks::service::Endpoint;
+use kernel::members::labels::numbers::read_column;
 use kernel::points::address::PayoutAddress;
 use kernel::{ClusterId, Digest, NodeId, ProtocolVersion};
 use net::joining::token::JoinToken;
@@ -126,4 +127,10 @@ fn fuzz_saved_records() {
         }
         is_intact
     });
+}
+
+#[test]
+fn fuzz_column_of_numbers() {
+    let samples = ["1.2e+10|-6E-09|2_000", "1,200,000.25|600,000|9223372036854775807"];
+    texts(samples, |text| read_column(text.split('|')).iter().all(Result::is_ok));
 }

@@ -99,7 +99,7 @@ impl VerifyOwner {
         let reason =
             self.reason.unwrap_or_else(|| plain::shortened(&format!("key served at {}", site.url()), REASON_CHARS / 2));
         let mut answer = match detail.node.owner {
-            Some(_) => api::view::to_json(&Changed { changed: 0 }),
+            Some(_) => api::view::to_json(&Changed::new(0)),
             None => {
                 let body = FirstOwnerBody { owner: owner.to_string(), reason };
                 api.send(Method::PUT, &format!("/v1/nodes/{node}/owner"), &body).await?

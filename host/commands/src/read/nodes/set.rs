@@ -9,6 +9,8 @@ use api::request::{ClassBody, EndpointBody, Reason};
 use api::view::{Changed, LabelsBody};
 use clap::{ArgGroup, Args};
 use http::Method;
+use kernel::NodeId;
+use kernel::base::plain;
 use kernel::checks::service::{Endpoint, ServiceError};
 use kernel::members::labels::{LabelFilter, Labels};
 use serde::de::IgnoredAny;
@@ -29,7 +31,8 @@ use crate::options::values::{reason, server_name};
 /// Labels are public, and filter the pool and the list of nodes. They override those of the node's list.
 ///
 /// --from sets the labels of many nodes in one decision, for example the bytes that each has served. The command shows
-/// the changes, and asks first. If a row is skipped, the other rows apply, and the exit code is 1.
+/// the changes, and asks first. If a row cannot be used, the exit code is 1. An unreadable number in a label that a
+/// policy reads stops the whole file.
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("change").required(true).multiple(true),
@@ -108,6 +111,15 @@ fn label_changes(
     Ok(changes)
 }
 
+fn labels_message(node: NodeId, answer: &Changed) -> String {
+    let mut lines: Vec<String> = answer.notes.iter().map(|note| format!("note: {}", plain::line(note))).collect();
+    lines.push(match answer.changed {
+        0 => "nothing changed: the labels are set like that already; those of a list change with its file".into(),
+        _ => format!("changed the labels of {node}"),
+    });
+    lines.join("\n")
+}
+
 impl SetNode {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let Self { node, class, endpoint, endpoint_name, labels, removed_labels, table, reason, connection } = self;
@@ -123,12 +135,7 @@ impl SetNode {
         let node = resolve::node(&api, &node).await?;
         if !labels.is_empty() {
             let route = format!("/v1/nodes/{node}/labels");
-            let message = |answer: &Changed| match answer.changed {
-                0 => {
-                    "nothing changed: the labels are set like that already; those of a list change with its file".into()
-                }
-                _ => format!("changed the labels of {node}"),
-            };
+            let message = |answer: &Changed| labels_message(node, answer);
             return connection.send_change(&api, (Method::PUT, &route), &LabelsBody { labels, reason }, message).await;
         }
         let route = format!("/v1/nodes/{node}/{}", if endpoint.is_some() { "endpoint" } else { "class" });

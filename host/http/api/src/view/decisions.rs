@@ -30,6 +30,16 @@ pub struct EffectiveFrom {
 pub struct Changed {
     /// Number of changed items.
     pub changed: u64,
+    /// Remarks for people, for example that a number is rounded. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+}
+
+impl Changed {
+    /// A result without notes.
+    pub const fn new(changed: u64) -> Self {
+        Self { changed, notes: Vec::new() }
+    }
 }
 
 /// The result of setting the cluster's time back.

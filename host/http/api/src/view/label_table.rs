@@ -14,7 +14,8 @@ use super::{SkippedRows, non_empty};
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LabelTableBody {
-    /// One row for each member. A row that cannot be used is skipped, and counted in the answer.
+    /// One row for each member. A row that cannot be used is skipped, and counted in the answer. It can stop all
+    /// other rows; see `refused`.
     pub rows: Vec<LabelRowBody>,
     /// Also remove the labels that the rows name from all members without a row.
     #[serde(default)]
@@ -36,19 +37,19 @@ pub struct LabelTableBody {
 pub struct LabelRowBody {
     /// Its key, at least 8 digits of it, its name, or the URL of a listed member.
     pub node: String,
-    /// The labels to set, as texts or whole numbers, such as `{"bytes": 6000000000}`; null removes one. Other labels stay.
+    /// The labels to set, as texts or numbers, such as `{"bytes": 6000000000}`; null removes one. Other labels stay.
     #[schema(value_type = Object)]
     pub labels: BTreeMap<String, Option<LabelValue>>,
 }
 
-/// A whole number is stored as its digits.
+/// A number is treated like its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, expecting = "a label's value must be a text, a whole number of 64 bits, or null")]
+#[serde(untagged, expecting = "a label's value must be a text, a number, or null")]
 pub enum LabelValue {
     /// Any label.
     Text(String),
     /// A label that policies can read as a number.
-    Number(i64),
+    Number(serde_json::Number),
 }
 
 impl From<&LabelValue> for String {
@@ -78,6 +79,16 @@ pub struct LabelsSet {
     pub changes: Vec<LabelChangeView>,
     /// The rows that change nothing, by reason.
     pub skipped: Vec<SkippedRows>,
+    /// Whether the skipped rows stop all others, because a member could keep an old number or lose a label by mistake.
+    /// Without `dry_run`, such a request fails with `malformed`.
+    #[serde(default)]
+    pub refused: bool,
+    /// The labels of the request that a policy reads as numbers.
+    #[serde(default)]
+    pub number_labels: Vec<String>,
+    /// Remarks for people, for example that numbers are rounded.
+    #[serde(default)]
+    pub notes: Vec<String>,
     /// Is the same for two requests with the same changes.
     pub preview_digest: String,
 }
@@ -111,6 +122,9 @@ impl LabelsSet {
             others: plan.others,
             changes: plan.changes.iter().map(change).collect(),
             skipped: SkippedRows::all_of(&plan.skipped, |skip| skip.code()),
+            refused: plan.is_refused,
+            number_labels: plan.number_keys.iter().cloned().collect(),
+            notes: plan.notes.iter().map(ToString::to_string).collect(),
             ..Self::default()
         }
     }

@@ -90,7 +90,7 @@ pub async fn report(
     if is_due {
         app.part.group.propose(Command::RecordBackup(RecordBackup { now_ms })).await??;
     }
-    Ok(ChangeResponse(StatusCode::OK, Changed { changed: is_due.into() }))
+    Ok(ChangeResponse(StatusCode::OK, Changed::new(is_due.into())))
 }
 
 /// Sends the bytes as fast as the client accepts them.

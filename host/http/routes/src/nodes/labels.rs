@@ -1,5 +1,6 @@
 //! The labels of members, and the filter by labels in a query.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
@@ -50,7 +51,8 @@ impl LabelFilters {
 
 /// Sets or removes labels of a member.
 ///
-/// They override the labels of the member's list, and a sync leaves them alone.
+/// They override the labels of the member's list, and a sync leaves them alone. A label that a policy reads as a number is
+/// converted to digits, or refused. A replaced key names the member that had it.
 #[utoipa::path(put, path = "/v1/nodes/{node}/labels", tag = "operator", request_body = LabelsBody,
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
     responses((status = 200, body = Changed)))]
@@ -60,8 +62,16 @@ pub async fn set_labels(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<LabelsBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let labels = body.labels.into_iter().map(|(key, value)| (key, value.unwrap_or_default())).collect();
-    apply_change(&app, by.about_members(vec![node]), body.reason, Operation::SetLabels { node, labels }).await
+    let mut labels: BTreeMap<_, _> =
+        body.labels.into_iter().map(|(key, value)| (key, value.unwrap_or_default())).collect();
+    let convert =
+        move |state: &Cluster| state.convert_row(&mut labels).map(|notes| (state.latest_key(&node), labels, notes));
+    let (node, labels, notes) = app.read(app.await_linearizable().await?, convert).await?.body?;
+
+    let operation = Operation::SetLabels { node, labels: labels.into_iter().collect() };
+    let mut response = apply_change(&app, by.about_members(vec![node]), body.reason, operation).await?;
+    response.1.notes = notes.iter().map(ToString::to_string).collect();
+    Ok(response)
 }
 
 /// Sets labels of many members in one decision.
@@ -120,6 +130,11 @@ fn plan(
         ));
     }
     let answer = LabelsSet { dry_run: body.dry_run, preview_digest: table.digest().to_string(), ..answer };
+    if plan.is_refused && !body.dry_run {
+        let reasons: Vec<&str> = answer.skipped.iter().map(|rows| rows.text.as_str()).collect();
+        let problem = Problem::new(Code::Malformed, format!("no label was set: {}", reasons.join(". ")));
+        return Err(problem.hint("correct or remove these rows; a dry run lists them"));
+    }
     if body.dry_run || table.rows.is_empty() {
         return Ok((answer, Vec::new()));
     }

@@ -154,6 +154,8 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
         let rows = pluralize(&drained, "row has", "rows have");
         warnings.push(format!("{rows} the weight 0. Such a node is checked, but gets no traffic."));
     }
+    let labels: Vec<_> = plan.changes.iter().filter(is_coming).map(|(.., row)| &row.labels).collect();
+    warnings.extend(state.unreadable_numbers_in(&labels).iter().map(|note| format!("{note}.")));
     let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(kernel::members::Member::is_claimed);
     let claimed =
         plan.changes.iter().filter(|(effect, node, _)| *effect == RowEffect::Dropped && is_claimed(node)).count();

@@ -64,7 +64,7 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     }
     let read = app.read(Freshness::LOCAL, |state| {
         let classes: Vec<u32> = state.queued().map(|(_, member)| member.profile.class).collect();
-        (state.meta.settings.clone(), classes)
+        (state.call_settings(), classes)
     });
     let ((settings, classes), config) = (read.await?.body, config.to_owned());
     let (group, store) = (app.part.group.clone(), Arc::clone(&app.part.store));
@@ -82,6 +82,7 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
         if slot == Slot::Reward {
             warnings.extend(fee_change(&group, round, digest, &policy).map(|change| change.to_string()));
         }
+        warnings.extend(group.read(|state| state.unreadable_numbers(&digest)).iter().map(ToString::to_string));
         Ok(warnings)
     })
     .await?

@@ -255,5 +255,5 @@ pub async fn evidence(
     evidence.check().map_err(|why| Problem::new(Code::Unsigned, why.to_string()))?;
     let reply = group.propose(Command::Evidence(Box::new(evidence))).await??;
     let Reply::Changed { count } = reply else { return Err(unexpected_reply(&reply)) };
-    Ok(ChangeResponse(StatusCode::OK, Changed { changed: count }))
+    Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))
 }

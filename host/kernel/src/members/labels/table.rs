@@ -1,6 +1,8 @@
 //! Sets the labels of many members in one decision, such as the bytes that each has served.
 //!
 //! A super plans the table from the rows of a request. The command has only the values that change.
+//!
+//! Policies compare the numbers of members. So a table never applies in part if that would leave old numbers among new ones.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -10,10 +12,11 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use super::{LABELS, LabelError, Labels, check_key, parse_number};
+use super::numbers::{NumberNote, NumberProblem, is_mostly_numbers, read_column};
+use super::{LABELS, LabelError, Labels, WEIGHT, check_key};
 use crate::operator::operate::Decision;
 use crate::points::receipts::content_digest;
-use crate::{ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, State};
+use crate::{ChangeSubject, Digest, Effects, Feature, NodeId, Rejection, Reply, State};
 
 /// A table can remove all labels of a member, and set as many others.
 const KEYS: usize = 2 * LABELS;
@@ -47,7 +50,7 @@ pub enum LabelSkip {
     RepeatedNode,
     BadLabel(LabelError),
     /// A policy reads the label with this key as a number, and would find none.
-    NoNumber(String),
+    NoNumber(String, NumberProblem),
 }
 
 impl LabelSkip {
@@ -57,7 +60,7 @@ impl LabelSkip {
             Self::AmbiguousName => "ambiguous_name",
             Self::RepeatedNode => "repeated_node",
             Self::BadLabel(_) => "bad_label",
-            Self::NoNumber(_) => "no_number",
+            Self::NoNumber(..) => "no_number",
         }
     }
 }
@@ -67,13 +70,12 @@ impl fmt::Display for LabelSkip {
         match self {
             Self::UnknownNode => f.write_str("no member has this key or name; `pingward nodes` lists them"),
             Self::AmbiguousName => f.write_str("several members have this name; write the key"),
-            Self::RepeatedNode => f.write_str("the node has several rows; combine them"),
+            Self::RepeatedNode => {
+                f.write_str("the node has several rows, perhaps one with a replaced key; combine them")
+            }
             Self::BadLabel(error) => error.fmt(f),
-            Self::NoNumber(key) => {
-                write!(
-                    f,
-                    "a policy reads `{key}` as a whole number; write at most 18 digits, without a unit or fraction"
-                )
+            Self::NoNumber(key, problem) => {
+                write!(f, "a policy reads `{key}` as a whole number, but the value {problem}")
             }
         }
     }
@@ -100,6 +102,11 @@ pub struct LabelPlan {
     pub unchanged: u64,
     /// Number of members without a row that keep a label with one of the keys.
     pub others: u64,
+    /// The keys that a policy reads as numbers.
+    pub number_keys: BTreeSet<String>,
+    /// Whether the skipped rows stop all others. `changes` is then empty.
+    pub is_refused: bool,
+    pub notes: Vec<NumberNote>,
 }
 
 impl LabelPlan {
@@ -113,6 +120,12 @@ impl LabelPlan {
 }
 
 impl LabelTable {
+    /// The labels that change for a member, with their new values. An empty value removes its label.
+    pub fn changes_of(&self, node: &NodeId) -> Option<Vec<(&str, &str)>> {
+        let (_, cells) = self.rows.iter().find(|(key, _)| key == node)?;
+        Some(self.keys.iter().zip(cells).filter_map(|(key, cell)| Some((key.as_str(), cell.as_deref()?))).collect())
+    }
+
     /// Is the same for two tables with the same changes.
     pub fn digest(&self) -> Digest {
         content_digest(self)
@@ -125,37 +138,99 @@ impl State {
         let keys: BTreeSet<&String> = rows.iter().flat_map(|row| row.labels.keys()).collect();
         check_keys(keys.iter().copied())?;
         let mut plan = LabelPlan { keys: keys.into_iter().cloned().collect(), ..LabelPlan::default() };
-        let numbers: BTreeSet<String> = self.label_columns().filter(|it| it.is_number()).map(|it| it.key).collect();
+        plan.number_keys = &self.number_labels() & &plan.keys;
+        plan.notes.extend(self.check_other_key(rows, &plan.keys, removes_others)?);
+
+        let mut cells: Vec<_> = rows.iter().map(|row| row.labels.clone()).collect();
+        let mut conversion = self.convert_numbers(&mut cells);
+
+        let latest_keys = |row: &LabelRow| row.nodes.iter().map(|node| self.latest_key(node)).collect();
+        let nodes: Vec<BTreeSet<NodeId>> = rows.iter().map(latest_keys).collect();
         let mut rows_of: BTreeMap<&NodeId, usize> = BTreeMap::new();
-        rows.iter().flat_map(|row| &row.nodes).for_each(|node| *rows_of.entry(node).or_default() += 1);
-        for (at, row) in rows.iter().enumerate() {
-            match self.change_of(row, &rows_of, &numbers) {
+        nodes.iter().flatten().for_each(|node| *rows_of.entry(node).or_default() += 1);
+
+        for (at, (nodes, cells)) in nodes.iter().zip(&cells).enumerate() {
+            let change = match conversion.problems.remove(&at) {
+                Some((key, problem)) => Err(LabelSkip::NoNumber(key, problem)),
+                None => self.change_of(nodes, cells, &rows_of),
+            };
+            match change {
                 Ok(change) if change.before == change.after => plan.unchanged += 1,
                 Ok(change) => plan.changes.push(change),
                 Err(skip) => plan.skipped.push((at, skip)),
             }
         }
+
+        let mut removals = Vec::new();
         for (node, member) in self.members.iter().filter(|(node, _)| !rows_of.contains_key(node)) {
             let before = member.own_labels();
             let after = before.with(plan.keys.iter().map(|key| (key.as_str(), "")), self.meta.level)?;
-            if after != before && removes_others {
-                plan.changes.push(LabelChange { node: *node, before, after });
-            } else if after != before {
-                plan.others += 1;
+            if after != before {
+                removals.push(LabelChange { node: *node, before, after });
             }
         }
+
+        let has_numbers = !plan.number_keys.is_empty();
+        let stops_table = |skip: &LabelSkip| {
+            if *skip == LabelSkip::UnknownNode {
+                // The row may mean a member that seems to have no row.
+                !removals.is_empty() && (has_numbers || removes_others)
+            } else {
+                has_numbers
+            }
+        };
+        if plan.skipped.iter().any(|(_, skip)| stops_table(skip)) {
+            return Ok(LabelPlan { is_refused: true, changes: Vec::new(), ..plan });
+        }
+
+        if removes_others {
+            plan.changes.extend(removals);
+        } else {
+            plan.others = removals.len() as u64;
+        }
         plan.changes.sort_by_key(|change| change.node);
+        plan.notes.extend(conversion.notes);
         Ok(plan)
     }
 
-    /// `rows_of` counts the rows that can mean each node, and policies read the labels in `numbers` as numbers.
+    /// Finds numbers under a wrong header, such as `bytes_served` for `bytes`. The old numbers would go on deciding.
+    fn check_other_key(
+        &self,
+        rows: &[LabelRow],
+        keys: &BTreeSet<String>,
+        removes_others: bool,
+    ) -> Result<Option<NumberNote>, Rejection> {
+        let Some(read) = self.active_number_labels().pop_first() else { return Ok(None) };
+        if !self.number_labels().is_disjoint(keys) {
+            return Ok(None);
+        }
+
+        let has_numbers = |key: &&String| {
+            let cells = rows.iter().filter_map(|row| row.labels.get(*key)).filter(|cell| !cell.is_empty());
+            is_mostly_numbers(&read_column(cells.map(String::as_str)))
+        };
+        let deciding = self.deciding_labels();
+        let Some(given) = keys.difference(&deciding).filter(|key| *key != WEIGHT).find(has_numbers) else {
+            return Ok(None);
+        };
+        let note = NumberNote::OtherKey { given: given.clone(), read };
+
+        // The request means to replace earlier values, but this key has none.
+        if removes_others && self.members.values().all(|member| member.label(given).is_none()) {
+            let cure = "Rename the column, or add the new label without --remove-others";
+            return Err(Rejection::Malformed { what: format!("no label was set: {note}. {cure}") });
+        }
+        Ok(Some(note))
+    }
+
+    /// `rows_of` counts the rows that can mean each node.
     fn change_of(
         &self,
-        row: &LabelRow,
+        nodes: &BTreeSet<NodeId>,
+        cells: &BTreeMap<String, String>,
         rows_of: &BTreeMap<&NodeId, usize>,
-        numbers: &BTreeSet<String>,
     ) -> Result<LabelChange, LabelSkip> {
-        let mut members = row.nodes.iter().filter_map(|node| Some((*node, self.members.get(node)?)));
+        let mut members = nodes.iter().filter_map(|node| Some((*node, self.members.get(node)?)));
         let (node, member) = members.next().ok_or(LabelSkip::UnknownNode)?;
         if members.next().is_some() {
             return Err(LabelSkip::AmbiguousName);
@@ -163,13 +238,11 @@ impl State {
         if rows_of.get(&node).is_some_and(|rows| *rows > 1) {
             return Err(LabelSkip::RepeatedNode);
         }
-        let (before, cells) = (member.own_labels(), row.labels.iter().map(|(key, value)| (&**key, &**value)));
+
+        let before = member.own_labels();
+        let cells = cells.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         let after = before.with(cells, self.meta.level).map_err(LabelSkip::BadLabel)?;
-        let is_unreadable = |key: &&String| after.get(key).is_some_and(|value| parse_number(value).is_none());
-        match row.labels.keys().filter(|key| numbers.contains(*key)).find(is_unreadable) {
-            Some(key) => Err(LabelSkip::NoNumber(key.clone())),
-            None => Ok(LabelChange { node, before, after }),
-        }
+        Ok(LabelChange { node, before, after })
     }
 
     /// Makes all changes, or none. It leaves out only the members that have been removed since the plan.
@@ -185,11 +258,13 @@ impl State {
         }
         let mut changes = Vec::new();
         for (node, cells) in &table.rows {
-            let Some(before) = self.members.get(node).map(|member| member.own_labels()) else { continue };
+            // An owner may have replaced the key since the plan.
+            let node = if self.has(Feature::SteadyShares) { self.latest_key(node) } else { *node };
+            let Some(before) = self.members.get(&node).map(|member| member.own_labels()) else { continue };
             let cells = table.keys.iter().zip(cells).filter_map(|(key, cell)| Some((key.as_str(), cell.as_deref()?)));
             let after = before.with(cells, self.meta.level)?;
             if after != before {
-                changes.push(LabelChange { node: *node, before, after });
+                changes.push(LabelChange { node, before, after });
             }
         }
         let count = changes.len() as u64;

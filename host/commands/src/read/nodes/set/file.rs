@@ -6,12 +6,13 @@ use std::path::Path;
 use api::view::{LabelRowBody, LabelValue};
 use kernel::base::plain;
 use kernel::members::labels::check_key;
+use kernel::members::labels::numbers::{NumberProblem, is_mostly_numbers, read_column};
 use serde_json::{Map, Value};
 
 use crate::failure::Failure;
 use crate::files::{read_text, unify_line_ends};
 use crate::skipped_lines::SkippedLines;
-use crate::spreadsheet::{NumberError, SEPARATORS, has_mail_address, key, split, whole_number};
+use crate::spreadsheet::{SEPARATORS, has_mail_address, key, split};
 
 /// Maximum size of a file, which is also that of the request.
 const FILE_BYTES: u64 = 32 << 20;
@@ -25,7 +26,8 @@ pub struct LabelFile {
     /// The line of each row, from 1. In JSON, it is the number of the object.
     pub lines: Vec<usize>,
     pub skipped: SkippedLines,
-    pub notes: Vec<String>,
+    /// Why a column of numbers stays text unless a policy reads it, by its key.
+    pub notes: BTreeMap<String, String>,
 }
 
 /// The cells of one row, by the keys of their columns. An empty cell removes its label.
@@ -45,7 +47,7 @@ impl LabelFile {
         let keys: BTreeSet<String> = rows.iter().flat_map(|(_, cells)| cells.keys()).cloned().collect();
         for key in keys.iter().filter(|key| *key != NODE) {
             check_column(key, &rows)?;
-            file.notes.extend(write_as_numbers(key, &mut rows));
+            file.notes.extend(write_as_numbers(key, &mut rows).map(|note| (key.clone(), note)));
         }
         for (line, mut cells) in rows {
             let node = cells.remove(NODE).unwrap_or_default();
@@ -146,23 +148,38 @@ fn check_column(key: &str, rows: &[(usize, Cells)]) -> Result<(), Failure> {
     }
 }
 
-/// In a column of numbers, removes the marks that spreadsheet programs put between digits. Returns a note about the
-/// first cell that is no whole number.
+/// Writes a column of whole numbers as digits, so that a later policy can read them. A column with fractions stays as it
+/// is, because only a super knows whether to round it. Returns a note about the first cell that is no whole number.
 fn write_as_numbers(key: &str, rows: &mut [(usize, Cells)]) -> Option<String> {
     let cells = rows.iter_mut().filter_map(|(line, cells)| Some((*line, cells.get_mut(key)?)));
-    let cells: Vec<_> =
-        cells.filter(|(_, cell)| !cell.is_empty()).map(|(line, cell)| (line, whole_number(cell), cell)).collect();
-    let texts = cells.iter().filter(|(_, number, _)| matches!(number, Err(NumberError::Malformed(_)))).count();
-    if texts * 2 >= cells.len() {
+    let cells: Vec<_> = cells.filter(|(_, cell)| !cell.is_empty()).collect();
+    let numbers = read_column(cells.iter().map(|(_, cell)| cell.as_str()));
+    if !is_mostly_numbers(&numbers) {
         return None;
     }
+
     let mut note = None;
-    for (line, number, cell) in cells {
-        match number {
-            // Leading zeros belong to codes, such as those of postal districts.
-            Ok(_) if cell.bytes().all(|byte| byte.is_ascii_digit()) => {}
-            Ok(number) => *cell = number.to_string(),
-            Err(error) => _ = note.get_or_insert_with(|| format!("line {line}, column `{key}`: {error}")),
+    for ((line, cell), number) in cells.iter().zip(&numbers) {
+        let problem = match number {
+            Ok(number) if number.is_exact() => continue,
+            Ok(_) | Err(NumberProblem::SignificantFraction) => "has a fraction".into(),
+            Err(problem) => problem.to_string(),
+        };
+        note.get_or_insert_with(|| {
+            let cell = plain::shortened(cell, 40);
+            format!("line {line}, column `{key}`: `{cell}` is stored as text, not as a number, because it {problem}")
+        });
+        if !matches!(number, Err(NumberProblem::Malformed | NumberProblem::TooLarge)) {
+            return note;
+        }
+    }
+
+    for ((_, cell), number) in cells.into_iter().zip(numbers) {
+        // Codes look like this, such as the postal district 01067 or the rack 3E1.
+        if let Ok(number) = number
+            && !cell.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        {
+            *cell = number.value.to_string();
         }
     }
     note
@@ -185,6 +202,7 @@ mod tests {
     fn files_are_read_as_people_save_them() {
         for text in [
             "node,bytes\na,6000000000\nb,\n",
+            "node,bytes\na,6e+09\nb,\n",
             "Work of the last hour\r\nsep=;\r\nBytes;Node;\r\n6.000.000.000;a;\r\n;;\r\nBytes;Node;\r\n;b;",
             "```\n# node, bytes and more\n\"node\", \"bytes\"\na, \"6,000,000,000\"\n\n# idle\nb,\n```",
             "node\tbytes\ra\t6000000000.0\rb\t",
@@ -194,14 +212,19 @@ mod tests {
             assert_eq!(rows(text), ["a bytes=6000000000", "b bytes="], "{text}");
         }
         assert_eq!(rows("node,zip,Country Code\na,01067,\"DE,AT\""), ["a country_code=DE,AT zip=01067"]);
+        assert_eq!(rows("node,rack\na,3E1\nb,4e2"), ["a rack=3E1", "b rack=4e2"]);
     }
 
     #[test]
     fn a_doubtful_row_or_number_is_named() {
-        let file = LabelFile::parse("node,bytes\na,6E+09\nb,1,000\nc,7\nd").unwrap();
+        let file = LabelFile::parse("node,bytes\na,6E+19\nb,1,000\nc,7\nd").unwrap();
         assert_eq!(file.lines, [2, 4]);
         assert!(file.skipped.text().starts_with("skipped 2 rows (lines 3, 5): the row has other cells"));
-        assert!(file.notes[0].starts_with("line 2, column `bytes`: `6E+09` was shortened"), "{:?}", file.notes);
+        assert!(
+            file.notes["bytes"].starts_with("line 2, column `bytes`: `6E+19` is stored as text"),
+            "{:?}",
+            file.notes
+        );
     }
 
     #[test]

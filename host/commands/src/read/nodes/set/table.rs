@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use api::view::{LabelChangeView, LabelTableBody, LabelsSet};
 use clap::Args;
 use http::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::file::LabelFile;
 use crate::client::{ApiClient, decode};
@@ -51,51 +51,64 @@ impl TableOptions {
     ) -> Result<(), Failure> {
         let (api, output) = (connection.operator_api()?, connection.output);
         let (rows, remove_others) = (std::mem::take(&mut file.rows), self.remove_others);
-        // The node of an unreadable row would count as one without a row.
-        if remove_others && !file.skipped.is_empty() {
-            let message =
-                format!("nothing was changed, because of --remove-others: {}", file.skipped.text().trim_end());
-            return Err(Failure::new(message, "correct these rows"));
-        }
         let mut body = LabelTableBody { rows, remove_others, dry_run: true, preview_digest: None, reason };
         let preview = send(&api, &body, &file).await?;
-        let text = preview_text(&preview, &file, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });
+        let text = preview_text(&preview, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });
         if self.dry_run || preview.set.changed == 0 {
             output.print(&preview.json, |_| text + &summary(&preview.set))?;
-            return check_complete(&preview.skipped);
+            return check_complete(&preview);
         }
         self.confirm.preview(output, &text)?;
         self.confirm.ask(&format!("Change the labels of {}?", pluralize(&preview.set.changed, "node", "nodes")))?;
         (body.dry_run, body.preview_digest) = (false, Some(preview.set.preview_digest));
         let done = send(&api, &body, &file).await?;
         output.print(&done.json, |_| summary(&done.set))?;
-        check_complete(&done.skipped)
+        check_complete(&done)
     }
 }
 
 async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Result<Outcome, Failure> {
     let mut json = api.send(Method::PUT, "/v1/labels", body).await?;
-    let (set, mut skipped) = (decode::<LabelsSet>(&json)?, file.skipped.clone());
+    let mut set = decode::<LabelsSet>(&json)?;
+    let mut skipped = file.skipped.clone();
     for group in &set.skipped {
         let lines = group.rows.iter().filter_map(|row| file.lines.get(*row as usize));
         lines.for_each(|line| skipped.add(&group.reason, &group.text, *line));
     }
+
+    // The super does not get a row with the wrong cells, so its node would lose its labels or keep an old number.
+    let lacks_row = !file.skipped.is_empty() && (body.remove_others || !set.number_labels.is_empty());
+    // A super of an earlier release only skips an unreadable number.
+    if body.dry_run && (lacks_row || skipped.has("no_number")) {
+        set = LabelsSet { refused: true, changed: 0, others: 0, changes: Vec::new(), notes: Vec::new(), ..set };
+        json = json!(set);
+    } else {
+        let texts = file.notes.iter().filter(|(key, _)| !set.number_labels.contains(key));
+        set.notes.extend(texts.map(|(_, note)| note.clone()));
+    }
+
     if let Some(fields) = json.as_object_mut() {
         fields.insert("skipped".into(), skipped.json());
-        fields.insert("notes".into(), file.notes.clone().into());
+        fields.insert("notes".into(), set.notes.clone().into());
     }
     Ok(Outcome { set, skipped, json })
 }
 
 /// Fails if a row has not applied, so that a timer reports it.
-fn check_complete(skipped: &SkippedLines) -> Result<(), Failure> {
+fn check_complete(Outcome { set, skipped, .. }: &Outcome) -> Result<(), Failure> {
     if skipped.is_empty() {
         return Ok(());
     }
-    Err(Failure::new("the nodes of the skipped rows keep their old labels", "correct or remove these rows"))
+
+    let message = if set.refused {
+        "the file cannot apply without the skipped rows, so all nodes keep their old labels"
+    } else {
+        "the nodes of the skipped rows keep their old labels"
+    };
+    Err(Failure::new(message, "correct or remove these rows"))
 }
 
-fn preview_text(Outcome { set, skipped, .. }: &Outcome, file: &LabelFile, limit: usize) -> String {
+fn preview_text(Outcome { set, skipped, .. }: &Outcome, limit: usize) -> String {
     let mut changes: Vec<&LabelChangeView> = set.changes.iter().collect();
     changes.sort_by_key(|change| &change.name);
     let mut columns = Columns::new(&["name", "key", "change"]);
@@ -113,7 +126,7 @@ fn preview_text(Outcome { set, skipped, .. }: &Outcome, file: &LabelFile, limit:
         )
     });
     text += &skipped.text();
-    text.extend(file.notes.iter().chain(&others).map(|note| sentence(&format!("note: {note}"), 2)));
+    text.extend(set.notes.iter().chain(&others).map(|note| sentence(&format!("note: {note}"), 2)));
     text
 }
 

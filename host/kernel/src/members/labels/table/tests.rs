@@ -1,5 +1,5 @@
 use super::*;
-use crate::scripts::world::{World, node};
+use crate::scripts::world::{World, node, policy};
 use crate::{Command, FeatureLevel, Operation, RowWrite, Settings};
 
 fn cluster(level: FeatureLevel) -> World {
@@ -19,6 +19,10 @@ fn set(world: &mut World, rows: &[LabelRow], removes_others: bool) -> LabelPlan 
     let reply = world.operate("hourly", Operation::SetLabelTable(plan.table().into())).reply;
     assert_eq!(reply, Ok(Reply::Changed { count: plan.changes.len() as u64 }));
     plan
+}
+
+fn read_as_number(world: &mut World, key: &str) {
+    world.state.policies.get_mut(&policy("flat")).unwrap().description.extra = vec![format!("number.{key}")];
 }
 
 fn bytes(world: &World) -> [Option<&str>; 3] {
@@ -62,8 +66,7 @@ fn a_row_that_cannot_apply_is_skipped_with_its_reason() {
         [(0, "unknown_node"), (1, "ambiguous_name"), (2, "repeated_node"), (3, "repeated_node")]
     );
     assert_eq!(skips(&world, &[row("A Z", "6 GB")]), []);
-    let policy = crate::scripts::world::policy("flat");
-    world.state.policies.get_mut(&policy).unwrap().description.extra = vec!["number.bytes".into()];
+    read_as_number(&mut world, "bytes");
     assert_eq!(skips(&world, &[row("A", "6 GB"), row("B", "")]), [(0, "no_number")]);
 }
 
@@ -79,4 +82,51 @@ fn a_table_applies_whole_or_not_at_all() {
         assert!(world.operate("", Operation::SetLabelTable(table.into())).reply.is_err());
         assert_eq!(bytes(&world), [None; 3]);
     }
+}
+
+#[test]
+fn a_plan_never_leaves_old_numbers_among_new_ones() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    set(&mut world, &[row("A", "1"), row("B", "2")], false);
+    let misnamed = [row("A", "5"), row("Z", "6")];
+    assert!(!world.state.plan_labels(&misnamed, false).unwrap().is_refused);
+    assert!(world.state.plan_labels(&misnamed, true).unwrap().is_refused, "B would lose its label");
+
+    read_as_number(&mut world, "bytes");
+    for second in [row("B", "6 GB"), row("B", "0.5"), row("B C", "6"), row("A", "6"), row("Z", "6")] {
+        for removes_others in [false, true] {
+            let plan = world.state.plan_labels(&[row("A", "5"), second.clone()], removes_others).unwrap();
+            assert!(plan.is_refused && plan.changes.is_empty(), "{second:?}");
+        }
+    }
+
+    let plan = world.state.plan_labels(&[row("A", "5"), row("B", "6"), row("Z", "7")], true).unwrap();
+    assert_eq!((plan.changes.len(), plan.skipped.len()), (2, 1), "no member can have an old number");
+}
+
+#[test]
+fn only_labels_that_a_policy_reads_are_converted() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    let rows = [row("A", "5000.25"), row("B", "7")];
+    set(&mut world, &rows, false);
+    assert_eq!(bytes(&world), [Some("5000.25"), Some("7"), None]);
+
+    read_as_number(&mut world, "bytes");
+    let unreadable = NumberNote::Unreadable { key: "bytes".into(), count: 1, example: "5000.25".into() };
+    assert_eq!(world.state.unreadable_numbers(&policy("flat")), [unreadable]);
+
+    let plan = world.state.plan_labels(&rows, false).unwrap();
+    assert_eq!(plan.table().rows, [(node("A"), vec![Some("5000".into())])]);
+    assert_eq!(plan.notes, [NumberNote::Rounded { key: "bytes".into(), count: 1 }]);
+}
+
+#[test]
+fn numbers_under_another_key_get_a_note_and_replace_nothing() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    read_as_number(&mut world, "stake");
+    let notes = |value, removes_others| world.state.plan_labels(&[row("A", value)], removes_others).map(|it| it.notes);
+
+    assert_eq!(notes("5", false), Ok(vec![NumberNote::OtherKey { given: "bytes".into(), read: "stake".into() }]));
+    assert!(notes("5", true).is_err());
+    assert_eq!(notes("many", true), Ok(Vec::new()));
 }
