@@ -68,6 +68,9 @@ fn a_job_reports_bytes_and_the_pay_follows_them() {
     assert!(code == 1 && text.contains("more than 18 digits"), "{text}");
     assert!(operate(&site, "nodes set a --label bytes=6,000.25").1.contains("note: 1 number is rounded"));
     wait_for_explanation(&site, "b", "got 500 points");
+    wait_for_explanation(&site, "b", "is 6000, and a policy decides by that number");
+    let (_, text) = operate(&site, "changes --node a");
+    assert!(text.contains("this node: no bytes") && text.contains("this node: bytes=18000"), "{text}");
 
     assert_eq!(operate(&site, "nodes set a --label stake=much").0, 0);
     let (_, text) = operate(&site, r#"policy stage reward builtin:work-share --policy-config {"label":"stake"}"#);

@@ -414,9 +414,11 @@ fn situation_of(
     let may_object = member.may_object(&state.meta);
     let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
     let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
+    let with_value = |key: String| member.label(&key).map(|value| (key, value.to_owned()));
     Situation {
         state: StateView::default(),
         pays: state.pays_points(),
+        number_labels: state.active_number_labels().into_iter().filter_map(with_value).collect(),
         round: settled.0,
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),

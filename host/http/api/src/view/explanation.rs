@@ -1,6 +1,7 @@
 //! Why a member has its standing and points, as JSON. A super's module `explain` collects the values.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use kernel::State;
 use kernel::round::blame::Excuse;
@@ -218,6 +219,9 @@ pub struct Situation {
     #[serde(default)]
     #[schema(required = true)]
     pub pays: bool,
+    /// Those of its labels that an active policy reads as numbers, such as `{"bytes": "6000000000"}`.
+    #[serde(default)]
+    pub number_labels: BTreeMap<String, String>,
     /// The last settled round.
     pub round: u64,
     /// What the supers saw in it: `served`, `failed_check`, `no_answer`, `not_seen`, or `unobserved` if nobody could look.

@@ -3,11 +3,12 @@
 use api::problem::Problem;
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes};
 use axum::extract::State;
-use kernel::{LogIndex, NodeId};
+use kernel::members::labels::table::LabelTable;
+use kernel::{ChangeLogEntry, ChangeSubject, Command, LogIndex, NodeId, Operation};
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
-use store::{Direction, LineKey, Page, Seek, StoreError};
+use store::{Direction, LineKey, Page, Seek, Store, StoreError};
 use supernode::SuperPart;
 
 use crate::App;
@@ -17,6 +18,10 @@ use crate::short_ids::{Origin, find_node};
 
 /// Maximum number of rows that are read for one page.
 const MAX_ROWS_READ: usize = 10_000;
+/// This many members in a table of labels count as one of those rows.
+const TABLE_MEMBERS_PER_ROW: usize = 100;
+/// Rows that are read at once for a node. Each can stand for a large table.
+const NODE_BATCH_ROWS: usize = 25;
 
 list_query! {
     /// Parameters of the change log.
@@ -26,7 +31,8 @@ list_query! {
         pub topic: Option<String>,
         /// Only changes with this `kind`, such as `rollback`.
         pub kind: Option<String>,
-        /// Only changes that name this node: its key, the first digits, or its name.
+        /// Only changes that name this node: its key, the first digits, or its name. For a table of labels,
+        /// `text` then has the node's new values, as long as history has them.
         pub node: Option<String>,
         /// Only changes with this `author`: an operator's name, or for example `admin token`.
         pub operator: Option<String>,
@@ -42,10 +48,33 @@ struct Filter {
     query: ChangesQuery,
     /// The key as the client gave it, and the node's current one.
     keys: Option<[String; 2]>,
+    /// The node's current and former keys; empty without a node.
+    all_keys: Vec<NodeId>,
 }
 
 impl Filter {
-    fn matches(&self, change: &ChangeView) -> bool {
+    /// The table of labels behind a change, if the query is about a node. The change log has only its first members.
+    fn read_table(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<LabelTable>, StoreError> {
+        if self.keys.is_none() || !matches!(change.about(), Some(ChangeSubject::LabelTable { .. })) {
+            return Ok(None);
+        }
+
+        let command = store.entry(change.index)?;
+        let Some(Operation::SetLabelTable(table)) = command.as_ref().and_then(Command::operation) else {
+            return Ok(None);
+        };
+        Ok(Some(LabelTable::clone(table)))
+    }
+
+    /// Such as `bytes=5, no stake`; `None` if the table does not change the node.
+    fn values_in(&self, table: &LabelTable) -> Option<String> {
+        let changes = self.all_keys.iter().find_map(|key| table.changes_of(key))?;
+        let text =
+            |(key, value): (&str, &str)| if value.is_empty() { format!("no {key}") } else { format!("{key}={value}") };
+        Some(changes.into_iter().map(text).collect::<Vec<_>>().join(", "))
+    }
+
+    fn matches(&self, change: &ChangeView, is_in_table: bool) -> bool {
         let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
         let stored = || [Some(&change.what), change.from.as_ref(), change.to.as_ref()].into_iter().flatten();
         // A node that the cluster has forgotten is only in the stored texts.
@@ -62,7 +91,7 @@ impl Filter {
             && kind.as_deref().is_none_or(|kind| change.kind == kind)
             && operator.as_deref().is_none_or(|operator| change.author == operator)
             && routine.is_none_or(|routine| change.routine == routine)
-            && self.keys.as_ref().is_none_or(names_node)
+            && (is_in_table || self.keys.as_ref().is_none_or(names_node))
             && search.as_deref().is_none_or(has_words)
     }
 }
@@ -89,7 +118,8 @@ pub async fn changes(
         freshness,
         move |store| {
             let keys = node.map(|node| [node, part.group.read(|state| state.latest_key(&node))]);
-            let filter = Filter { query, keys: keys.map(|keys| keys.map(|key| key.to_string())) };
+            let all_keys = keys.map_or_else(Vec::new, |[_, node]| part.group.read(|state| all_keys(node, state)));
+            let filter = Filter { query, all_keys, keys: keys.map(|keys| keys.map(|key| key.to_string())) };
             Ok((read_page(&part, &filter, seek, limit)?, store.changes_since()?))
         },
         move |(page, since), state| Changes {
@@ -98,6 +128,11 @@ pub async fn changes(
         },
     )
     .await
+}
+
+fn all_keys(node: NodeId, state: &kernel::State) -> Vec<NodeId> {
+    let former = state.members.get(&node).into_iter().flat_map(|member| member.former_keys());
+    former.map(|(key, _)| *key).chain([node]).collect()
 }
 
 /// The filter applies to views, not to stored rows, so that it finds the names that readers see.
@@ -110,12 +145,30 @@ fn read_page(
     let direction = seek.map_or(Direction::Backward, |seek| seek.direction());
     let (mut found, mut has_others, mut read) = (Vec::new(), None, 0);
     let stopped_at = loop {
-        let rows = part.store.changes(seek, if read == 0 { limit + 1 } else { MAX_PAGE_ITEMS.into() })?;
+        let batch = match (&filter.keys, read) {
+            (Some(_), _) => NODE_BATCH_ROWS,
+            (None, 0) => limit + 1,
+            (None, _) => MAX_PAGE_ITEMS.into(),
+        };
+        let rows = part.store.changes(seek, batch)?;
         read += rows.items.len();
         let mut context = part.group.read(|state| ChangeContext::read(&rows.items, state));
         context.complete(|digest| part.store.past_policy(digest))?;
-        let views = rows.items.iter().map(|change| ChangeView::of(change, &context));
-        found.extend(views.filter(|change| filter.matches(change)));
+
+        for change in &rows.items {
+            let table = filter.read_table(&part.store, change)?;
+            read += table.as_ref().map_or(0, |table| table.rows.len() / TABLE_MEMBERS_PER_ROW);
+
+            let mut view = ChangeView::of(change, &context);
+            let values = table.and_then(|table| filter.values_in(&table));
+            if let Some(values) = &values {
+                view.text += &format!("; this node: {values}");
+            }
+            if filter.matches(&view, values.is_some()) {
+                found.push(view);
+            }
+        }
+
         let (ahead, behind) = match direction {
             Direction::Forward => (rows.next.map(Seek::After), rows.previous),
             Direction::Backward => (rows.previous.map(Seek::Before), rows.next),

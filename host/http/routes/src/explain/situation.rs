@@ -5,6 +5,7 @@ use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, KeyView, StateView};
 use kernel::Standing;
 use kernel::base::format::{format_duration, pluralize, rounds};
+use kernel::members::labels::parse_number;
 use kernel::round::blame::ExcuseKind;
 
 use super::sentences::{because, enumerate, label};
@@ -52,6 +53,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         text.push(format!("{name} is {standing}").into());
     }
     text.extend(consequence(now, background));
+    text.extend(now.number_labels.iter().map(|(key, value)| number_label(key, value)));
     text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
     text.extend(now.refused.as_ref().map(|limit| {
         Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
@@ -82,6 +84,14 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         text.push("A guardrail delays this. An operator can allow it earlier.".into());
     }
     text
+}
+
+fn number_label(key: &str, value: &str) -> Sentence {
+    let start = Sentence::from("Its label ").code(key).text(" is ");
+    match parse_number(value) {
+        Some(number) => start.text(format!("{number}, and a policy decides by that number.")),
+        None => start.code(value).text(", which a policy cannot read as a number. Ask the operator to correct it."),
+    }
 }
 
 /// What the standing means for the member.
