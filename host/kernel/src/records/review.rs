@@ -5,7 +5,7 @@
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use alloc::{format, vec};
+use core::fmt;
 
 use super::author_facts::AuthorFacts;
 use super::certificate::Verdict;
@@ -17,6 +17,8 @@ use crate::{Digest, NodeId};
 pub const POLICY_FAULT: u16 = u16::MAX;
 /// The reason of [`POLICY_FAULT`].
 pub const POLICY_FAULT_REASON: &str = "policy_fault";
+/// Maximum number of log lines from the calls with single records of one batch.
+const MAX_LOG_LINES: usize = 1_024;
 
 /// A record as the signing policy sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,35 +95,67 @@ pub fn check_verdicts(codes: &[u16], records: usize, description: &Description) 
     check_reason_codes(codes, description)
 }
 
-/// Judges a batch. Returns a code for each record, the fuel used and the log. A code is 0 if the record is signed, *i*
-/// if it is refused for reason *i*, or [`POLICY_FAULT`]. If the policy fails on the batch, it runs again on each
-/// record, and the records on which it fails are refused.
-///
-/// # Errors
-/// A fault that does not depend on the batch: this validator abstains.
-pub fn judge(policy: &dyn Policy, review: &Review<'_>) -> (Result<Vec<u16>, Fault>, u64, Vec<LogLine>) {
-    let whole = review_checked(policy, review);
-    let (mut fuel, mut log) = (whole.fuel, whole.log);
-    let fault = match whole.result {
-        Err(fault) if fault.kind.is_deterministic() => fault,
-        result => return (result, fuel, log),
-    };
-    if let [_] = review.records {
-        log.push(LogLine { level: 3, message: fault.to_string() });
-        return (Ok(vec![POLICY_FAULT]), fuel, log);
+/// The fault of a policy that was called with one record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordFault {
+    /// The record's index among those that were judged.
+    pub index: usize,
+    pub digest: Digest,
+    pub fault: Fault,
+}
+
+impl fmt::Display for RecordFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "record {}: {}", self.digest, self.fault)
     }
+}
+
+/// The result of [`judge`].
+#[derive(Clone, Debug)]
+pub struct JudgedBatch {
+    /// For each record: 0 if it is signed, *i* if it is refused for reason *i*, or [`POLICY_FAULT`]. An error does not
+    /// depend on the batch, so this validator abstains.
+    pub codes: Result<Vec<u16>, Fault>,
+    /// The fault of the call with all records.
+    pub batch_fault: Option<Fault>,
+    /// The cause of each [`POLICY_FAULT`].
+    pub record_faults: Vec<RecordFault>,
+    pub fuel: u64,
+    /// The lines of the calls that gave the codes.
+    pub log: Vec<LogLine>,
+}
+
+/// Judges a batch. If the policy fails on the batch, it runs again on each record, and the records on which it fails
+/// are refused.
+pub fn judge(policy: &dyn Policy, review: &Review<'_>) -> JudgedBatch {
+    let Evaluation { result, fuel, log } = review_checked(policy, review);
+    let batch_fault = result.as_ref().err().cloned();
+    let mut judged = JudgedBatch { codes: result, batch_fault, record_faults: Vec::new(), fuel, log };
+    let Some(fault) = judged.batch_fault.clone().filter(|fault| fault.kind.is_deterministic()) else { return judged };
+
+    if let [record] = review.records {
+        judged.record_faults.push(RecordFault { index: 0, digest: record.digest, fault });
+        return JudgedBatch { codes: Ok(Vec::from([POLICY_FAULT])), ..judged };
+    }
+
+    judged.log.clear();
     let mut codes = Vec::with_capacity(review.records.len());
-    for record in review.records {
+    for (index, record) in review.records.iter().enumerate() {
         let alone = review_checked(policy, &Review { records: core::slice::from_ref(record), ..*review });
-        fuel += alone.fuel;
+        judged.fuel += alone.fuel;
+        judged.log.extend(alone.log);
+        judged.log.truncate(MAX_LOG_LINES);
+
         match alone.result {
             Ok(code) => codes.extend(code),
-            Err(fault) if fault.kind.is_deterministic() => codes.push(POLICY_FAULT),
-            Err(fault) => return (Err(fault), fuel, log),
+            Err(fault) if fault.kind.is_deterministic() => {
+                codes.push(POLICY_FAULT);
+                judged.record_faults.push(RecordFault { index, digest: record.digest, fault });
+            }
+            Err(fault) => return JudgedBatch { codes: Err(fault), ..judged },
         }
     }
-    log.push(LogLine { level: 3, message: format!("the records are judged one by one: {fault}") });
-    (Ok(codes), fuel, log)
+    JudgedBatch { codes: Ok(codes), ..judged }
 }
 
 /// Calls the policy once, and checks the shape of its answer.
@@ -170,6 +204,8 @@ pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec;
+
     use super::*;
     use crate::policies::decide::{Call, FaultKind, Judgement, Reward};
 
@@ -193,7 +229,8 @@ mod tests {
                 [b'-', ..] => Ok(1),
                 _ => Ok(0),
             });
-            Evaluation { fuel: 10, ..Evaluation::native(codes.collect()) }
+            let log = vec![LogLine { level: 2, message: review.records.len().to_string() }];
+            Evaluation { fuel: 10, log, ..Evaluation::native(codes.collect()) }
         }
     }
 
@@ -201,8 +238,8 @@ mod tests {
         let policy = Picky(Description { reasons: vec!["negative".into()], ..Description::default() }, kind);
         let (context, sample) = sample();
         let records: Vec<_> = bodies.iter().map(|body| ReviewedRecord { body: body.as_bytes(), ..sample[0] }).collect();
-        let (result, fuel, _) = judge(&policy, &Review { config: "{}", context, records: &records });
-        (result.map_err(|fault| fault.kind), fuel)
+        let judged = judge(&policy, &Review { config: "{}", context, records: &records });
+        (judged.codes.map_err(|fault| fault.kind), judged.fuel)
     }
 
     #[test]
@@ -214,6 +251,18 @@ mod tests {
         // An unknown code is a fault of the policy as well.
         assert_eq!(judged(&["a", "?"], trap), (Ok(vec![0, POLICY_FAULT]), 30));
         assert_eq!(judged(&[], trap), (Ok(vec![]), 10));
+    }
+
+    #[test]
+    fn each_fault_names_its_record_and_the_log_is_that_of_the_deciding_calls() {
+        let (context, mut records) = sample();
+        records[3].body = b"!";
+        let policy = Picky(Description::default(), FaultKind::Trap);
+        let judged = judge(&policy, &Review { config: "{}", context, records: &records });
+
+        let faults: Vec<String> = judged.record_faults.iter().map(ToString::to_string).collect();
+        assert_eq!(faults, [alloc::format!("record {}: trap: a body with !", records[3].digest)]);
+        assert_eq!(judged.log, vec![LogLine { level: 2, message: "1".into() }; 5]);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! may be somebody else's code.
 #![forbid(unsafe_code)]
 
+pub mod policy_log;
 pub mod replay;
 
 use std::path::{Path, PathBuf};

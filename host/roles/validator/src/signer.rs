@@ -8,6 +8,7 @@ mod error;
 mod gather;
 mod judge;
 mod persist;
+mod policy_log;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use net::keys::NodeKey;
 use parking_lot::{Mutex, MutexGuard};
 use persist::{PendingWrite, write_all};
 use policy::{Engine, PreparedPolicy, prepare};
+use policy_log::LogLimiter;
 use records::feed::SealedFeed;
 use store::Records;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -86,6 +88,7 @@ struct Inner {
     evaluation_permits: Semaphore,
     writes: mpsc::Sender<PendingWrite>,
     metrics: SignerMetrics,
+    log_limiter: Mutex<LogLimiter>,
     /// Cancelled when the future that writes the batches is dropped.
     stop: CancellationToken,
 }
@@ -184,6 +187,7 @@ impl Signer {
             evaluation_permits: Semaphore::new(cores),
             writes,
             metrics: SignerMetrics::default(),
+            log_limiter: Mutex::default(),
             stop: CancellationToken::new(),
         };
         let stop = inner.stop.clone().drop_guard();

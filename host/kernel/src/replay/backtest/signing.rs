@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::policies::decide::{Fault, FaultKind, Policy};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
-use crate::records::review::{Review, judge, verdicts};
+use crate::records::review::{RecordFault, Review, judge, verdicts};
 use crate::{Command, Digest, Effects, LogIndex, NodeId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.
@@ -40,12 +40,13 @@ impl PastBatch {
         Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents: contents? })
     }
 
-    /// The verdicts of a policy, as a validator derives them.
-    pub fn judge(&self, policy: &dyn Policy, config: &str) -> Result<Vec<Verdict>, Fault> {
+    /// The verdicts of a policy, as a validator derives them, and its first fault.
+    pub fn judge(&self, policy: &dyn Policy, config: &str) -> Result<(Vec<Verdict>, Option<RecordFault>), Fault> {
         let records = self.contents.reviewed(&self.batch);
-        let codes = judge(policy, &Review { config, context: self.batch.context(), records: &records }).0?;
-        verdicts(&codes, &policy.description().reasons)
-            .ok_or_else(|| Fault::new(FaultKind::Code, "a code has no reason"))
+        let judged = judge(policy, &Review { config, context: self.batch.context(), records: &records });
+        let verdicts = verdicts(&judged.codes?, &policy.description().reasons)
+            .ok_or_else(|| Fault::new(FaultKind::Code, "a code has no reason"))?;
+        Ok((verdicts, judged.record_faults.into_iter().next()))
     }
 }
 
@@ -83,6 +84,7 @@ pub struct SigningScore {
     pub reasons: BTreeMap<String, u64>,
     /// The first 1,000 changed records.
     pub changed: Vec<ChangedRecord>,
+    pub first_fault: Option<RecordFault>,
 }
 
 impl SigningScore {

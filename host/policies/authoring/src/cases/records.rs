@@ -7,7 +7,7 @@ use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY};
 use kernel::policies::decide::{Fault, LogLine, Policy};
 use kernel::records::author_facts::AuthorFacts;
 use kernel::records::certificate::Verdict;
-use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts, judge, verdicts};
+use kernel::records::review::{BatchContext, Review, ReviewedRecord, judge, verdicts};
 use kernel::records::usage::Usage;
 use kernel::{Digest, NodeId, Standing};
 use policy::samples::NOW_MS;
@@ -132,21 +132,12 @@ struct BatchJudgement {
 
 impl BatchJudgement {
     fn of(policy: &dyn Policy, batch: &Review<'_>) -> Self {
-        let review_checked = |review: &Review<'_>| {
-            let codes = policy.review(review).result?;
-            check_verdicts(&codes, review.records.len(), policy.description())
-        };
-        let mut faults = Vec::new();
-        if let Err(fault) = review_checked(batch) {
-            faults.push(("the batch".into(), fault));
-            for (at, record) in batch.records.iter().enumerate() {
-                if let Err(fault) = review_checked(&Review { records: std::slice::from_ref(record), ..*batch }) {
-                    faults.push((format!("record {} alone", at + 1), fault));
-                }
-            }
+        let judged = judge(policy, batch);
+        let mut faults = Vec::from_iter(judged.batch_fault.map(|fault| ("the batch".to_owned(), fault)));
+        for failed in judged.record_faults {
+            faults.push((format!("record {} alone", failed.index + 1), failed.fault));
         }
-        let (codes, _, log) = judge(policy, batch);
-        Self { faults, log, codes }
+        Self { faults, log: judged.log, codes: judged.codes }
     }
 }
 

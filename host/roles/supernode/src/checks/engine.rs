@@ -7,6 +7,7 @@ use std::io;
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
+use compiler::policy_log::log;
 use kernel::checks::exchange::{self, Reply, Request, Seed};
 use kernel::checks::filter::Filter;
 use kernel::checks::report::PartialChecks;
@@ -27,7 +28,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::driver::Driver;
 use super::elapsed_us;
 use crate::connected_followers::ConnectedFollowers;
-use crate::rounds::leader::{STACK_BYTES, log};
+use crate::rounds::leader::STACK_BYTES;
 
 /// Most threads for exchanges. They are at most half of the cores, which leaves the others to the pings.
 const MAX_WORKERS: usize = 4;

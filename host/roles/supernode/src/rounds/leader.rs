@@ -11,11 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use compiler::policy_log::log;
 use kernel::machine::divergence::Comparison;
 use kernel::policies::columns::DecisionInputs;
-use kernel::policies::decide::{
-    Call, Description, Evaluation, Judgement, LimitSettings, LogLine, Policy, Reward, Slot,
-};
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, LimitSettings, Policy, Reward, Slot};
 use kernel::round::SignedPartialReport;
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::merge::PartialError;
@@ -342,18 +341,6 @@ impl Policy for TimedPolicy<'_> {
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
         self.measure(Slot::Ban, |policy| policy.judge(call))
-    }
-}
-
-/// Logs a line that a policy wrote.
-pub(crate) fn log(slot: Slot, line: &LogLine) {
-    let (slot, message) = (slot.name(), &line.message);
-    match line.level {
-        0 => tracing::trace!(target: "policy", slot, message),
-        1 => tracing::debug!(target: "policy", slot, message),
-        2 => tracing::info!(target: "policy", slot, message),
-        3 => tracing::warn!(target: "policy", slot, message),
-        _ => tracing::error!(target: "policy", slot, message),
     }
 }
 

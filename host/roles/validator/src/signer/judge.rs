@@ -1,10 +1,11 @@
 //! Evaluates a batch: checks the records' signatures, runs the policy, and computes the root.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::header;
-use kernel::policies::decide::{Fault, Policy as _};
+use compiler::policy_log::log;
+use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::review::{Review, judge, verdicts};
@@ -128,8 +129,7 @@ impl Signer {
                 }
                 let review =
                     Review { config: &config, context: judged.context(), records: &contents.reviewed(&judged) };
-                let (codes, ..) = judge(&policy, &review);
-                let codes = codes.map_err(Undecided::Fault)?;
+                let codes = signer.run_policy(&policy, &judged, &review).map_err(Undecided::Fault)?;
                 let verdicts = verdicts(&codes, &policy.description().reasons).ok_or(Abstention::UnknownCode)?;
                 let digests = judged.records.iter().map(|record| record.digest);
                 Ok((codes, tree::root(leaves(judged.first_sequence, digests.zip(&verdicts)))))
@@ -150,6 +150,17 @@ impl Signer {
             }
             sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Returns the codes of a batch, and logs the policy's lines and faults.
+    fn run_policy(&self, policy: &dyn Policy, batch: &Batch, review: &Review<'_>) -> Result<Vec<u16>, Fault> {
+        let judged = judge(policy, review);
+        let lines = self.inner.log_limiter.lock().select(batch.policy, &judged, Instant::now());
+        for line in &lines {
+            log(Slot::Signing, line);
+        }
+
+        judged.codes
     }
 
     /// Why a batch has no result yet.

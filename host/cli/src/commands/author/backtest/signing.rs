@@ -6,6 +6,7 @@ use std::num::NonZeroUsize;
 use commands::failure::Failure;
 use commands::text::NONE;
 use kernel::records::certificate::Verdict;
+use kernel::records::review::RecordFault;
 use kernel::replay::backtest::signing::{PastBatch, SigningScore, VerdictCounts};
 use kernel::{NodeId, State};
 use serde_json::{Value, json};
@@ -54,28 +55,41 @@ pub fn run(
 
 impl SigningReport {
     fn add(&mut self, batches: &[PastBatch], threads: Option<NonZeroUsize>) -> Result<(), Failure> {
-        let mut results: Vec<Vec<Vec<Verdict>>> = vec![Vec::new(); batches.len()];
+        let mut results: Vec<Vec<(Vec<Verdict>, Option<RecordFault>)>> = vec![Vec::new(); batches.len()];
         in_parallel(batches.iter().zip(&mut results).collect(), threads, |(batch, result)| {
             for (candidate, _) in &self.policies {
                 result.push(match candidate {
                     Some(candidate) => {
                         batch.judge(&candidate.policy, &candidate.row.config).map_err(|fault| machine_fault(&fault))?
                     }
-                    None => batch.verdicts.clone(),
+                    None => (batch.verdicts.clone(), None),
                 });
             }
             Ok(())
         })?;
         for (batch, result) in batches.iter().zip(&results) {
-            for ((_, score), verdicts) in self.policies.iter_mut().zip(result) {
-                score.add(batch, verdicts, result.first().unwrap_or(verdicts));
+            for ((_, score), (verdicts, fault)) in self.policies.iter_mut().zip(result) {
+                score.add(batch, verdicts, result.first().map_or(verdicts, |(baseline, _)| baseline));
+                if score.first_fault.is_none() {
+                    score.first_fault.clone_from(fault);
+                }
             }
         }
         Ok(())
     }
 
     fn notes(&self) -> Vec<String> {
-        (self.records() == 0).then(|| "no record was sealed in these rounds".into()).into_iter().collect()
+        if self.records() == 0 {
+            return vec!["no record was sealed in these rounds".into()];
+        }
+
+        let mut notes = Vec::new();
+        for (policy, score) in &self.policies {
+            if let Some(fault) = &score.first_fault {
+                notes.push(format!("{} first failed on {fault}", label(policy.as_ref())));
+            }
+        }
+        notes
     }
 
     fn records(&self) -> u64 {

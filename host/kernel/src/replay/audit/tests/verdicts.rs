@@ -96,7 +96,7 @@ fn a_quota_is_backtested_on_history_of_other_policies_and_levels() {
         }
         let (mut state, quota) = (State::default(), NativePolicy::parse("quota"));
         let replay = |(command, after): &(Command, State)| PastBatch::replay(&mut state, after.meta.applied, command);
-        let verdicts = cluster.log.iter().filter_map(replay).flat_map(|past| past.judge(&quota, "{}").unwrap());
+        let verdicts = cluster.log.iter().filter_map(replay).flat_map(|past| past.judge(&quota, "{}").unwrap().0);
         assert_eq!(verdicts.map(|verdict| verdict == Verdict::Signed).collect::<Vec<_>>(), [false, true, true]);
     }
 }
