@@ -86,7 +86,7 @@ impl State {
     }
 
     /// The facts about a key, without its counts.
-    pub(super) fn role_of(&self, key: &NodeId) -> AuthorFacts {
+    pub(crate) fn role_of(&self, key: &NodeId) -> AuthorFacts {
         let (own, best) = (self.member_standing(key), self.owner_standing(key));
         AuthorFacts {
             is_member: own.is_some(),

@@ -203,14 +203,14 @@ pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use alloc::vec;
 
     use super::*;
     use crate::policies::decide::{Call, FaultKind, Judgement, Reward};
 
     /// Refuses bodies that begin with `-`, and fails with the given fault on those that begin with `!`.
-    struct Picky(Description, FaultKind);
+    pub struct Picky(pub Description, pub FaultKind);
 
     impl Policy for Picky {
         fn description(&self) -> &Description {

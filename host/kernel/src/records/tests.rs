@@ -5,6 +5,7 @@ mod author_facts;
 mod copies;
 mod order;
 mod past;
+mod rehearsal;
 mod seal;
 mod times;
 mod validators;

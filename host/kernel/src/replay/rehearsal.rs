@@ -1,6 +1,8 @@
 //! Calls a staged policy once, with the observations of the last round and the members as they are now. That shows a
 //! config which is valid, but does not fit this cluster.
 
+pub mod signing;
+
 use alloc::vec::Vec;
 use core::fmt;
 

@@ -37,7 +37,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// majority of the supers must be ready. All nodes are notified in advance. If the cluster has approvers, enough of
 /// them must have signed the policy, also in an emergency.
 ///
-/// The super first tries the policy. If it would fail, pay nobody or exclude most nodes, the command warns and asks.
+/// The super first tries the policy. If it would fail, pay nobody, exclude most nodes or refuse most records, the
+/// command warns and asks.
 ///
 /// `pingward policy stage --activate` stages and activates in one command.
 #[derive(Debug, Args)]

@@ -1,15 +1,17 @@
 //! Tries a staged policy, to warn the operator before its activation.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use api::problem::{Code, Problem};
 use api::view::PolicyWarnings;
 use axum::extract::State;
-use kernel::Digest;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::records::fee::FeeChange;
+use kernel::replay::rehearsal::signing::{SignedRecord, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, Rehearsal};
-use policy::{REHEARSAL_TIME, SyntheticRehearsal};
+use kernel::{Command, Digest};
+use policy::{PreparedPolicy, REHEARSAL_TIME, SyntheticRehearsal};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
@@ -37,7 +39,8 @@ pub struct WarningsQuery {
 
 /// Tries a stored policy again, with the cluster as it is now.
 ///
-/// The answer warns if the policy would fail, pay nobody, change the fee for records, or exclude most nodes. Nothing changes.
+/// The answer warns if the policy would fail, pay nobody, change the fee for records, exclude most nodes, or refuse
+/// most records. Nothing changes.
 #[utoipa::path(get, path = "/v1/policies/{slot}/warnings", tag = "operator",
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), WarningsQuery),
     responses((status = 200, body = PolicyWarnings)))]
@@ -61,6 +64,12 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     let Some(policy) = app.part.policies.prepared(&digest) else { return Ok(Vec::new()) };
     if slot == Slot::Check {
         return Ok(app.part.checks.secret_warnings(policy, config).await);
+    }
+    if slot == Slot::Signing {
+        let group = app.part.group.clone();
+        let store = Arc::clone(&app.part.store);
+        let config = config.to_owned();
+        return blocking(move || of_signing(&group, &store, &policy, &config).map_err(store_failed)).await?;
     }
     let read = app.read(Freshness::LOCAL, |state| {
         let classes: Vec<u32> = state.queued().map(|(_, member)| member.profile.class).collect();
@@ -94,6 +103,23 @@ fn fee_change(group: &Group, round: Option<Rehearsal>, digest: Digest, policy: &
     // A fault leaves the fee as it is, and has a warning of its own.
     let requested = round.tariff(policy).ok()?;
     group.read(|state| FeeChange::between(&state.meta.tariff, &requested, &state.meta.settings))
+}
+
+/// Runs a signing policy on the latest signed records, with the validators' limits.
+fn of_signing(group: &Group, store: &Store, policy: &PreparedPolicy, config: &str) -> Result<Vec<String>, StoreError> {
+    let Some(batches) = group.read(SigningRehearsal::batches) else { return Ok(Vec::new()) };
+    let mut records = Vec::new();
+    for batch in batches {
+        if let Some(Command::Order(order)) = store.entry(batch.log_index)? {
+            records.extend(SignedRecord::of_batch(&batch, *order));
+        }
+    }
+
+    let rehearsal = group.read(|state| SigningRehearsal::gather(state, records));
+    let policy = policy.with_limits(group.read(|state| state.call_settings().policy_limits()));
+    let started = Instant::now();
+    let concerns = rehearsal.run(&policy, config, || started.elapsed() < REHEARSAL_TIME);
+    Ok(concerns.iter().map(ToString::to_string).collect())
 }
 
 /// `None` if there is nothing to try, as before the first round.
