@@ -158,7 +158,7 @@ impl State {
             Command::ValidatorConnected(connected) => self.mark_connected(*connected, fx),
             Command::AddRecordFacts(facts) => self.add_record_facts(facts, fx),
             Command::RecordsReturned(records) => self.note_returned_records(records, fx),
-            Command::RenewAttempt(renewal) => self.renew_attempt(*renewal, fx),
+            Command::RenewAttempt(renewal) => self.renew_attempt(renewal, fx),
             Command::PolicyReadiness(readiness) => self.store_readiness(readiness, fx),
             Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, fx),
             Command::AdjustTime(adjust) => self.adjust_time(adjust, fx),

@@ -1,7 +1,7 @@
 //! The attempts at a batch. A validator signs at most one root in each attempt, so it abstains from those in which it
 //! may have signed before it lost its disk. The leader then starts the next attempt, in which the validator signs again.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 
@@ -65,15 +65,24 @@ impl LostAttempts {
     }
 }
 
-/// Ends an attempt from which a validator abstains, and starts the next one. The batch keeps its policy, so a lost
-/// disk changes no verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+/// Ends an attempt from which a validator abstains or in which validators disagree, and starts the next one. The batch
+/// keeps its policy, so a lost disk changes no verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RenewAttempt {
     #[n(0)]
     pub batch: u64,
     /// The attempt that ends. A repeated command therefore changes nothing.
     #[n(1)]
     pub attempt: u32,
+    /// Further records for [`Batch::disputed`].
+    #[n(2)]
+    pub disputed: Option<BTreeSet<u32>>,
+}
+
+impl RenewAttempt {
+    pub(crate) const fn feature(&self) -> Feature {
+        if self.disputed.is_some() { Feature::DisputedRecords } else { Feature::AttemptRenewal }
+    }
 }
 
 impl Batch {
@@ -112,14 +121,23 @@ impl State {
         LostAttempts { last_batch, open: Some(open) }
     }
 
-    pub(crate) fn renew_attempt(&mut self, renewal: RenewAttempt, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require(Feature::AttemptRenewal)?;
+    pub(crate) fn renew_attempt(&mut self, renewal: &RenewAttempt, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.require(renewal.feature())?;
         let batch = self.unsealed_batch(renewal.batch)?;
         if batch.attempt != renewal.attempt {
             return Err(Rejection::StaleAttempt { attempt: batch.attempt });
         }
+
+        let mut disputed = batch.disputed.clone();
+        for index in renewal.disputed.iter().flatten() {
+            if *index >= batch.count {
+                return Err(Rejection::Malformed { what: "the disputed records: the batch has fewer".into() });
+            }
+            disputed.get_or_insert_default().insert(*index);
+        }
+
         let policy = batch.policy;
-        self.start_attempt(renewal.batch, policy, fx);
+        self.start_attempt(renewal.batch, policy, disputed, fx);
         Ok(Reply::Done)
     }
 
@@ -134,7 +152,7 @@ impl State {
         let batch = self.unsealed_batch(number)?;
         let from = batch.policy.to_string();
         let subject = ChangeSubject::BatchRetried { batch: number, attempt: batch.attempt.saturating_add(1) };
-        self.start_attempt(number, policy, fx);
+        self.start_attempt(number, policy, None, fx);
         decision.log_change(subject, from, policy.to_string(), fx);
         Ok(Reply::Changed { count: 1 })
     }
@@ -145,7 +163,7 @@ impl State {
         let pending = self.record_index.pending.clone();
         let count = pending.len() as u64;
         for number in pending {
-            self.start_attempt(number, policy, fx);
+            self.start_attempt(number, policy, None, fx);
         }
         if count > 0 {
             decision.log_change(ChangeSubject::BatchesRetried(count), String::new(), policy.to_string(), fx);
@@ -157,10 +175,11 @@ impl State {
         self.batches.get(&number).filter(|batch| batch.sealed.is_none()).ok_or(Rejection::UnknownBatch)
     }
 
-    fn start_attempt(&mut self, number: u64, policy: Digest, fx: &mut Effects) {
+    fn start_attempt(&mut self, number: u64, policy: Digest, disputed: Option<BTreeSet<u32>>, fx: &mut Effects) {
         let Some(row) = self.batches.get_mut(&number) else { return };
         let batch = Arc::make_mut(row);
         batch.policy = policy;
+        batch.disputed = disputed;
         batch.attempt = batch.attempt.saturating_add(1);
         fx.writes.push(RowWrite::Batch(number, Some(Arc::clone(row))));
         fx.events.push(ClusterEvent::Ordered(Arc::clone(row)));

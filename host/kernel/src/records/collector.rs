@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::attempts::{LostAttempts, RenewAttempt};
+use super::disagreement::{ReportedCodes, disputed_records};
 use super::order::Batch;
 use crate::{Feature, NodeId, State};
 
@@ -13,7 +14,7 @@ use crate::{Feature, NodeId, State};
 pub type Attached<'a> = BTreeMap<NodeId, &'a LostAttempts>;
 
 /// The next step for a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CollectorStep {
     /// This validator becomes the collector.
     Assign { batch: u64, validator: NodeId },
@@ -38,6 +39,31 @@ struct CollectorState {
     /// The earliest time of the next [`CollectorStep::Renew`].
     renew_from_us: u64,
     stuck: bool,
+    reported: ReportedCodes,
+    /// Whether all validators were made collectors at once, to learn their codes.
+    has_asked_all: bool,
+}
+
+impl CollectorState {
+    /// After the first collector without a quorum, the others try at once. Turn by turn, disputed batches would fill
+    /// the window for seconds, and delay all later ones.
+    fn ask_all(&mut self, state: &State, batch: u64, attached: &Attached<'_>) -> Vec<CollectorStep> {
+        if self.has_asked_all || self.reported.is_empty() || attached.len() < state.quorum() {
+            return Vec::new();
+        }
+
+        self.has_asked_all = true;
+        let others = attached.keys().filter(|node| !self.reported.contains_key(node));
+        others.map(|node| CollectorStep::Assign { batch, validator: *node }).collect()
+    }
+
+    /// A connected validator that has not reported may still complete a quorum, so it has time until the batch is stuck.
+    fn disputed(&self, state: &State, attached: &Attached<'_>) -> Option<BTreeSet<u32>> {
+        if attached.keys().any(|node| !self.reported.contains_key(node)) && !self.stuck {
+            return None;
+        }
+        disputed_records(&self.reported, state.quorum())
+    }
 }
 
 /// Time for which a collector that timed out is skipped, as a multiple of `turn_ms`. Then it is selected again, because
@@ -83,6 +109,8 @@ impl Collectors {
                 since_us: now_us,
                 renew_from_us: 0,
                 stuck: false,
+                reported: ReportedCodes::new(),
+                has_asked_all: false,
             };
             let progress = self.open.entry(number).or_insert_with(|| fresh.clone());
             if (progress.attempt, progress.set_version) != (attempt, set_version) {
@@ -104,9 +132,13 @@ impl Collectors {
                 progress.stuck = true;
                 steps.push(CollectorStep::Stuck { batch: number, turns: progress.timeouts / n });
             }
-            if now_us >= progress.renew_from_us && needs_renewal(state, batch, attached, progress.timeouts) {
-                progress.renew_from_us = now_us.saturating_add(turn_us);
-                steps.push(CollectorStep::Renew(RenewAttempt { batch: number, attempt }));
+            steps.extend(progress.ask_all(state, number, attached));
+            if now_us >= progress.renew_from_us {
+                let disputed = progress.disputed(state, attached);
+                if disputed.is_some() || needs_renewal(state, batch, attached, progress.timeouts) {
+                    progress.renew_from_us = now_us.saturating_add(turn_us);
+                    steps.push(CollectorStep::Renew(RenewAttempt { batch: number, attempt, disputed }));
+                }
             }
             let may_sign = |node: &NodeId| attached.get(node).is_some_and(|lost| !lost.contains(batch));
             if progress.collector.is_none()
@@ -121,6 +153,19 @@ impl Collectors {
             }
         }
         steps
+    }
+
+    /// Notes the codes for which a collector got no quorum. Ignores those that do not fit an open attempt.
+    pub fn report_codes(&mut self, state: &State, validator: NodeId, batch: u64, attempt: u32, mut codes: Vec<u16>) {
+        if !state.has(Feature::DisputedRecords) || state.validators.get(&validator).is_none() {
+            return;
+        }
+        let Some(progress) = self.open.get_mut(&batch).filter(|progress| progress.attempt == attempt) else { return };
+        let Some(batch) = state.batches.get(&batch).filter(|batch| batch.count as usize == codes.len()) else { return };
+
+        // No record can be disputed twice, which limits the number of attempts.
+        batch.refuse_disputed(&mut codes);
+        progress.reported.insert(validator, codes);
     }
 
     /// The batches that are stuck.

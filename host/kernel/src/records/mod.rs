@@ -5,7 +5,7 @@
 //! ([`review`]), which determines its root ([`tree`]), and sign the root ([`certificate`]). A quorum of signatures
 //! seals the batch ([`seal`]). The set of signers is in [`validators`], [`collector`] selects the collector of the
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
-//! A batch that gets no quorum can have further [`attempts`]. Signers also sign their [`times`].
+//! A batch that gets no quorum can have further [`attempts`], as after a [`disagreement`]. Signers also sign their [`times`].
 //!
 //! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores. [`retention`] says
 //! which records a node keeps, and [`absence`] why a record was not found.
@@ -21,6 +21,7 @@ pub mod certificate;
 pub mod collector;
 pub mod copies;
 pub mod deletion_log;
+pub mod disagreement;
 pub mod export;
 pub mod fee;
 pub mod filter;

@@ -118,6 +118,9 @@ pub struct Batch {
     /// Set once a quorum has signed it.
     #[n(12)]
     pub sealed: Option<Box<StoredSeal>>,
+    /// Indexes of the records that this attempt refuses, because the validators disagreed on them in an earlier one.
+    #[n(13)]
+    pub disputed: Option<BTreeSet<u32>>,
 }
 
 /// A record's entry in its batch.
@@ -309,6 +312,7 @@ impl State {
             expires_ms,
             records: entries,
             sealed: None,
+            disputed: None,
         };
         self.meta.records.batch = number;
         self.meta.records.sequence += u64::from(batch.count);

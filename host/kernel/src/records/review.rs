@@ -2,6 +2,7 @@
 //!
 //! Invariant: the verdicts depend only on the batch and the policy, so that all honest validators get the same ones. If
 //! a result depends on this machine (the policy hit the deadline, or is not compiled here), the validator abstains.
+//! The depth of the stack is the exception: see [`disagreement`](super::disagreement).
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;

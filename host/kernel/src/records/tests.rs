@@ -3,6 +3,7 @@
 mod attempts;
 mod author_facts;
 mod copies;
+mod disagreement;
 mod order;
 mod past;
 mod rehearsal;

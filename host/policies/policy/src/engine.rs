@@ -286,7 +286,8 @@ fn fingerprint(engine: &wasmtime::Engine) -> Fingerprint {
     hasher.0.finalize().into()
 }
 
-/// The engine's settings. Only `reservation` affects the generated code, and none of the arguments affects results or fuel.
+/// The engine's settings. Only `reservation` affects the generated code, and with it the depth at which the stack
+/// overflows. Otherwise no argument affects results or fuel.
 fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, parallel: bool) -> wasmtime::Config {
     let mut config = wasmtime::Config::new();
     config.consume_fuel(true);

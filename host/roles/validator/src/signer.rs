@@ -64,6 +64,9 @@ pub struct ValidatorFaults {
     /// As the collector, sends a wrong root to the others.
     #[cfg(feature = "testing")]
     pub sends_wrong_root: std::sync::atomic::AtomicBool,
+    /// Refuses the bodies that begin with `deep`, as if its policy had less stack.
+    #[cfg(feature = "testing")]
+    pub has_small_stack: std::sync::atomic::AtomicBool,
 }
 
 /// Evaluates and signs batches. Clones share their state.

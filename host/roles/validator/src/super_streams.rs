@@ -334,9 +334,12 @@ impl SuperStreams {
                     self.signer.spawn(async move {
                         let result = match signer.gather(batch, attempt).await {
                             Ok(seal) => FromValidator::Seal(Box::new(seal)),
-                            Err(reason) => {
-                                FromValidator::Unsealed(UnsealedBatch::new(batch, attempt, reason.to_string()))
-                            }
+                            Err(reason) => FromValidator::Unsealed(UnsealedBatch::new(
+                                batch,
+                                attempt,
+                                reason.to_string(),
+                                reason.into_codes(),
+                            )),
                         };
                         let _gone = out.send(write_validator_message(&result)).await;
                     });

@@ -3034,6 +3034,9 @@ pub mod from_validator {
         /// Which signatures are missing, and why.
         #[prost(string, tag = "3")]
         pub reason: ::prost::alloc::string::String,
+        /// The collector's own code for each record, in CBOR, if it has signed them. Releases before level 10 send none.
+        #[prost(bytes = "vec", optional, tag = "4")]
+        pub codes: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum What {

@@ -27,13 +27,15 @@ pub struct UnsealedBatch {
     pub attempt: u32,
     /// Which signatures are missing, and why.
     pub reason: String,
+    /// The collector's own code for each record, if it has signed them.
+    pub codes: Option<Vec<u16>>,
 }
 
 impl UnsealedBatch {
     /// Creates the message. Cuts a reason that is too long to be sent.
-    pub fn new(batch: u64, attempt: u32, mut reason: String) -> Self {
+    pub fn new(batch: u64, attempt: u32, mut reason: String, codes: Option<Vec<u16>>) -> Self {
         reason.truncate(reason.floor_char_boundary(TEXT_BYTES));
-        Self { batch, attempt, reason }
+        Self { batch, attempt, reason, codes }
     }
 }
 
@@ -171,8 +173,13 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
         FromValidator::EarlierDirectory(envelope) => {
             What::Alive(Alive { earlier_directory: Some(envelope.clone()), ..Alive::default() })
         }
-        FromValidator::Unsealed(UnsealedBatch { batch, attempt, reason }) => {
-            let unsealed = Unsealed { batch: *batch, attempt: *attempt, reason: reason.clone() };
+        FromValidator::Unsealed(UnsealedBatch { batch, attempt, reason, codes }) => {
+            let unsealed = Unsealed {
+                batch: *batch,
+                attempt: *attempt,
+                reason: reason.clone(),
+                codes: codes.as_ref().map(encode),
+            };
             What::Alive(Alive { unsealed: Some(unsealed), ..Alive::default() })
         }
         FromValidator::Evidence(evidence) => What::Evidence(encode(&**evidence)),
@@ -203,7 +210,8 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
         What::Alive(Alive { unsealed: None, .. }) => FromValidator::Alive,
         What::Alive(Alive { unsealed: Some(unsealed), .. }) => {
             let reason = check_error(unsealed.reason)?;
-            FromValidator::Unsealed(UnsealedBatch { batch: unsealed.batch, attempt: unsealed.attempt, reason })
+            let codes = unsealed.codes.map(|bytes| decode(&bytes, "codes that cannot be read")).transpose()?;
+            FromValidator::Unsealed(UnsealedBatch { batch: unsealed.batch, attempt: unsealed.attempt, reason, codes })
         }
         What::Evidence(bytes) => FromValidator::Evidence(Box::new(decode(&bytes, "evidence that cannot be read")?)),
     })

@@ -128,7 +128,7 @@ fn fuzz_messages_of_validators() {
         FromValidator::Holdings(holdings),
         FromValidator::EarlierDirectory(b"{}".to_vec()),
         FromValidator::PolicyReadiness { policy, error: Some("too large".into()) },
-        FromValidator::Unsealed(UnsealedBatch::new(4, 1, "no quorum".into())),
+        FromValidator::Unsealed(UnsealedBatch::new(4, 1, "no quorum".into(), Some(vec![0, 2]))),
     ];
     messages(sent, |message| records::write_validator_message(&message), records::read_validator_message);
     let received = [

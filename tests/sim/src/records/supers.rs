@@ -116,7 +116,7 @@ impl Cluster {
             }
         }
         for renewal in renewals {
-            if self.options.bug != PlantedBug::NoRenewal && self.propose(at, &Command::RenewAttempt(renewal)) {
+            if self.options.bug != PlantedBug::NoRenewal && self.propose(at, &Command::RenewAttempt(renewal.clone())) {
                 self.note("attempts renewed", renewal.batch);
             }
         }

@@ -57,7 +57,7 @@ impl Command {
             Self::AdjustTime(_) => Feature::TimeCorrections,
             Self::SpotChecks(_) => Feature::SpotChecks,
             Self::RecordBackup(_) => Feature::BackupTime,
-            Self::RenewAttempt(_) => Feature::AttemptRenewal,
+            Self::RenewAttempt(renewal) => renewal.feature(),
             Self::AddRecordFacts(_) => Feature::KeptRecords,
             Self::RecordsReturned(_) => Feature::ReturnedRecords,
             Self::CreateCluster(_)

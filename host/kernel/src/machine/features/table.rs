@@ -336,6 +336,8 @@ features! {
     ImportedSets = 10,
     /// A component can have more than 4 MiB.
     LargeComponents = 10,
+    /// A new attempt refuses the records on which validators have a [`disagreement`](crate::records::disagreement).
+    DisputedRecords = 10,
     /// Given-up records need copies again once a validator stores them, and are no part of the tag of the validators.
     ReturnedRecords = 10,
     /// The limit of a round's points does not fall when members leave, and a table of labels follows a replaced key.

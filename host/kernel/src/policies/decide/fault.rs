@@ -24,7 +24,7 @@ crate::named_enum! {
         /// It asked for more memory than its limit.
         #[n(3)]
         Memory = "memory",
-        /// It exceeded the depth of its stack.
+        /// It exceeded the depth of its stack. The exact depth depends on the machine code.
         #[n(4)]
         Stack = "stack",
         /// It returned more data than its limit.

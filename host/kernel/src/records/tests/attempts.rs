@@ -6,7 +6,7 @@ use crate::base::limits::OPEN_BATCHES;
 use crate::records::attempts::RenewAttempt;
 use crate::records::order::Batch;
 
-const FIRST: RenewAttempt = RenewAttempt { batch: 1, attempt: 0 };
+const FIRST: RenewAttempt = RenewAttempt { batch: 1, attempt: 0, disputed: None };
 
 /// A cluster with unsealed batches, to which validator 1 has connected.
 fn waiting(level: FeatureLevel, validators: u8, batches: usize) -> World {

@@ -54,6 +54,8 @@ struct Inner {
     node: NodeId,
     attached: Mutex<BTreeMap<NodeId, ValidatorStream>>,
     changed: Notify,
+    /// Lock this last, after the streams and the state.
+    collectors: Mutex<Collectors>,
     stuck: watch::Sender<Vec<u64>>,
     /// Why the last collector of each unsealed batch failed. Only the leader knows this.
     unsealed: Mutex<BTreeMap<u64, CollectorFailure>>,
@@ -97,6 +99,7 @@ impl Hub {
             node,
             attached: Mutex::default(),
             changed: Notify::new(),
+            collectors: Mutex::default(),
             stuck: watch::Sender::new(Vec::new()),
             unsealed: Mutex::default(),
             storage: Mutex::default(),
@@ -120,7 +123,14 @@ impl Hub {
     }
 
     fn store_collector_failure(&self, collector: NodeId, unsealed: UnsealedBatch) {
-        let UnsealedBatch { batch, attempt, reason } = unsealed;
+        let UnsealedBatch { batch, attempt, reason, codes } = unsealed;
+        if let Some(codes) = codes {
+            self.inner
+                .group
+                .read(|state| self.inner.collectors.lock().report_codes(state, collector, batch, attempt, codes));
+            self.inner.changed.notify_one();
+        }
+
         let is_open = self.inner.group.read(|state| {
             let open = state.batches.get(&batch).filter(|_| state.record_index.pending.contains(&batch));
             open.is_some_and(|batch| batch.attempt == attempt)
@@ -297,18 +307,18 @@ impl Hub {
     ) -> anyhow::Result<()> {
         let (group, node) = (self.inner.group.clone(), self.inner.node);
         let (mut cluster_events, mut leadership) = (group.events(), group.leadership());
-        let (started, mut collectors) = (Instant::now(), Collectors::default());
+        let started = Instant::now();
         loop {
             let leads = {
                 let leadership = leadership.borrow_and_update();
                 leadership.leader == Some(node) && leadership.ready
             };
             if !leads {
-                collectors = Collectors::default();
+                *self.inner.collectors.lock() = Collectors::default();
                 self.inner.stuck.send_if_modified(|stuck| !std::mem::take(stuck).is_empty());
                 self.inner.unsealed.lock().clear();
             }
-            let delay = self.update_streams(leads, &mut collectors, started, &events, &metrics);
+            let delay = self.update_streams(leads, started, &events, &metrics);
             self.deliver_earlier_seals();
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
@@ -321,14 +331,7 @@ impl Hub {
     }
 
     /// Sends all pending updates, and returns the time until the next check.
-    fn update_streams(
-        &self,
-        leads: bool,
-        collectors: &mut Collectors,
-        started: Instant,
-        events: &Events,
-        metrics: &SuperMetrics,
-    ) -> Duration {
+    fn update_streams(&self, leads: bool, started: Instant, events: &Events, metrics: &SuperMetrics) -> Duration {
         let now_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         let mut attached = self.attached();
         let (steps, turn_ms) = self.inner.group.read(|state| {
@@ -342,7 +345,7 @@ impl Hub {
                 attached.remove(&node);
             }
             let validators: Attached<'_> = attached.iter().map(|(node, stream)| (*node, &stream.lost)).collect();
-            let steps = if leads { collectors.tick(now_us, state, &validators) } else { Vec::new() };
+            let steps = if leads { self.inner.collectors.lock().tick(now_us, state, &validators) } else { Vec::new() };
             let mut unsealed = self.inner.unsealed.lock();
             unsealed.retain(|batch, _| state.record_index.pending.contains(batch));
             metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
@@ -374,7 +377,7 @@ impl Hub {
             }
         }
         drop(attached);
-        let stuck: Vec<u64> = collectors.stuck().collect();
+        let stuck: Vec<u64> = self.inner.collectors.lock().stuck().collect();
         self.inner.stuck.send_if_modified(|known| {
             let has_changed = *known != stuck;
             *known = stuck;
@@ -387,7 +390,11 @@ impl Hub {
 /// If the proposal fails, [`Collectors`] asks for it again.
 async fn renew_attempt(group: Group, renewal: RenewAttempt) {
     let batch = renewal.batch;
+    let is_disputed = renewal.disputed.is_some();
     match group.propose(Command::RenewAttempt(renewal)).await {
+        Ok(Ok(_)) if is_disputed => {
+            tracing::warn!(batch, "started a new attempt, which refuses the records on which validators disagree");
+        }
         Ok(Ok(_)) => tracing::info!(batch, "started a new attempt, because a validator has lost its data"),
         Ok(Err(reject)) => tracing::debug!(batch, ?reject, "new attempt rejected"),
         Err(error) => tracing::debug!(batch, %error, "cannot write a new attempt to the log"),

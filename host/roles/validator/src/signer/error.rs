@@ -106,10 +106,19 @@ pub enum GatherError {
         quorum: usize,
         /// The name of each validator that did not sign, with the reason.
         missing: Vec<(String, SignatureError)>,
+        /// The collector's own code for each record.
+        codes: Vec<u16>,
     },
     #[cfg(feature = "testing")]
     #[error("the collector withholds the certificate")]
     Withheld,
+}
+
+impl GatherError {
+    /// The codes that the collector has signed in vain.
+    pub fn into_codes(self) -> Option<Vec<u16>> {
+        if let Self::NoQuorum { codes, .. } = self { Some(codes) } else { None }
+    }
 }
 
 fn list(missing: &[(String, SignatureError)]) -> String {
@@ -125,7 +134,7 @@ mod tests {
         let refusal = AttestError::Abstains(PendingReason::Compiling.into()).to_string();
         let missing = vec![("b".into(), SignatureError::Refused(refusal)), ("c".into(), CallError::Timeout.into())];
         assert_eq!(
-            GatherError::NoQuorum { signatures: 1, quorum: 2, missing }.to_string(),
+            GatherError::NoQuorum { signatures: 1, quorum: 2, missing, codes: vec![0] }.to_string(),
             "1 of 2 signatures; b: it is compiling the signing policy; c: no answer in time"
         );
     }

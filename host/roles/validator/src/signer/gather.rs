@@ -199,7 +199,7 @@ impl Signer {
             missing.push((name, why));
         }
         if signatures.len() < quorum {
-            return Err(GatherError::NoQuorum { signatures: signatures.len(), quorum, missing });
+            return Err(GatherError::NoQuorum { signatures: signatures.len(), quorum, missing, codes: codes.to_vec() });
         }
         if self.lock().witness.has_conflict(&attestation) {
             // A validator has signed another root for this batch. If it also signs this root, that proves equivocation,

@@ -160,7 +160,26 @@ impl Signer {
             log(Slot::Signing, line);
         }
 
-        judged.codes
+        let mut codes = judged.codes?;
+        #[cfg(feature = "testing")]
+        if self.inner.faults.has_small_stack.load(std::sync::atomic::Ordering::Relaxed) {
+            for (code, _) in codes.iter_mut().zip(review.records).filter(|(_, record)| record.body.starts_with(b"deep"))
+            {
+                *code = kernel::records::review::POLICY_FAULT;
+            }
+        }
+
+        if let Some(disputed) = &batch.disputed {
+            tracing::warn!(
+                batch = batch.number,
+                records = disputed.len(),
+                first_sequence = disputed.first().map(|index| batch.sequence(*index)),
+                "validators disagree on records; refusing them with `policy_fault`. If the signing policy is \
+                 recursive, limit its depth"
+            );
+        }
+        batch.refuse_disputed(&mut codes);
+        Ok(codes)
     }
 
     /// Why a batch has no result yet.

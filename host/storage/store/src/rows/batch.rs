@@ -79,6 +79,7 @@ mod tests {
                 fee: Points(draw.number() as i64),
             }),
             sealed: draw.maybe(|draw| Box::new(sealed(draw))),
+            disputed: None,
         }
     }
 

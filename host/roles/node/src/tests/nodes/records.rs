@@ -93,6 +93,30 @@ async fn a_batch_is_sealed_although_its_collector_withholds_the_certificate_or_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn records_on_which_validators_disagree_are_refused_and_hold_up_no_other() {
+    let (cluster, validators) = start_cluster(1, 4).await;
+    let follower = cluster.follower(1).await;
+    wait_until_stored(&follower, submit(&follower, "before").await.0).await;
+    for validator in &validators[..2] {
+        validator.faults.has_small_stack.store(true, Ordering::Relaxed);
+    }
+
+    // These are more batches than the leader sends at a time.
+    let mut pairs = Vec::new();
+    for number in 0..10 {
+        let [deep, flat] = ["deep", "flat"].map(|kind| format!("{kind} {number}"));
+        pairs.push(tokio::join!(submit(&follower, &deep), submit(&follower, &flat)));
+    }
+
+    for ((deep, _), (flat, _)) in pairs {
+        assert_eq!(wait_until_stored(&follower, deep).await.proof.verdict, Verdict::Refused("policy_fault".into()));
+        assert_eq!(wait_until_stored(&follower, flat).await.proof.verdict, Verdict::Signed);
+    }
+    assert_eq!(cluster.leader().await.read(|state| state.validators.set.len()), 4, "no validator has equivocated");
+    stop_all(cluster, validators, vec![follower]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_collector_that_signs_conflicting_roots_is_removed() {
     let (cluster, validators) = start_cluster(1, 4).await;
     let follower = cluster.follower(1).await;
