@@ -36,6 +36,7 @@ mod payouts;
 mod policies;
 mod procedures;
 mod readme;
+mod slots;
 mod slow_line;
 mod stolen_secrets;
 mod super_faults;
