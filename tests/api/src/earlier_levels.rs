@@ -1,7 +1,9 @@
 //! What the API answers while the group has supers of an earlier release.
 
 use api::payload::{MaintenancePayload, OwnerPayload, Payload, PayoutAddressPayload};
-use kernel::{Digest, FeatureLevel};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kernel::{Digest, Feature, FeatureLevel};
 use serde_json::{Value, json};
 
 use super::rig::{Rig, id};
@@ -54,4 +56,27 @@ async fn below_level_5_no_check_is_staged() {
 async fn below_level_3_a_forecast_says_nothing() {
     let rig = Rig::at_level(FeatureLevel::TWO).await.with_followers(1).await;
     assert_eq!(rig.read(&format!("/v1/nodes/{}/forecast", id(1))).await["sentences"], json!([]));
+}
+
+#[tokio::test]
+async fn a_policy_keeps_the_behaviour_of_wasi_that_it_was_staged_with() {
+    // This ban policy reads the monotonic clock if there is exactly one member.
+    let recorded = include_str!("../../../host/policies/policy/tests/fixtures/0.10.0/wasi-fault.json");
+    let recorded: Value = serde_json::from_str(recorded).unwrap();
+    let component = STANDARD.decode(recorded["calls"][0]["component"].as_str().unwrap()).unwrap();
+
+    let mut rig = Rig::at_level(Feature::WasiImports.level()).await.with_followers(1).await;
+    rig.settle(&[]).await;
+    rig.settle(&[]).await;
+    let fails = async |config: &str| {
+        let parts = [("component", component.as_slice()), ("config", config.as_bytes())];
+        let staged = upload(&rig, "/v1/policies/ban", &parts).await;
+        assert!(staged.status.is_success(), "{}", staged.text);
+        staged.text.contains("monotonic-clock")
+    };
+
+    assert!(fails("{}").await);
+    rig.raise_level(Feature::WasiAnswers.level()).await;
+    assert!(fails("{}").await);
+    assert!(!fails(r#"{"new":true}"#).await);
 }

@@ -1,6 +1,6 @@
 //! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
 
-use cluster::kit::{Site, get, run_err, run_ok, stretched, until, wait_for_standing, wait_until_paid};
+use cluster::kit::{Site, get, repository_file, run_err, run_ok, stretched, until, wait_for_standing, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -49,4 +49,14 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
         let (code, error) = run_err(folder.path(), &["explain", "--replay", "forged.json"]);
         assert!(code == 1 && error.contains(words), "{error}");
     }
+}
+
+#[test]
+fn a_call_of_wasi_that_was_a_fault_in_an_earlier_release_is_reproduced() {
+    let folder = tempfile::tempdir().unwrap();
+    let recorded = repository_file("host/policies/policy/tests/fixtures/0.10.0/wasi-fault.json");
+    std::fs::copy(recorded, folder.path().join("decision.json")).unwrap();
+
+    let replayed = run_ok(folder.path(), &["explain", "--replay", "decision.json"]);
+    assert!(replayed.contains("it fails (trap: it called `wasi:clocks/monotonic-clock"), "{replayed}");
 }

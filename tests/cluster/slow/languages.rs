@@ -10,6 +10,8 @@ use cluster::kit::{repository, repository_file, run, run_err, run_ok};
 const PROJECTS: [(&str, &str); 4] =
     [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
 
+const PAYS_SEVEN: &str = "[[case]]\nname = 'pays'\nrounds = ['+-']\nexpect.points = [7, 0]";
+
 /// The tools of the cookbook's policy in JavaScript, if `.ci/install` has installed them.
 fn javascript_tools() -> Option<PathBuf> {
     repository().join("plugins/cookbook/ripe-atlas-js/node_modules").canonicalize().ok()
@@ -119,7 +121,7 @@ fn the_example_with_memory_counts_answers() {
 }
 
 #[test]
-fn the_recipe_without_an_sdk_gives_a_policy_whose_calls_of_wasi_fail() {
+fn the_recipe_without_an_sdk_gives_a_policy_that_can_use_the_standard_library() {
     if !has_target("wasm32-wasip2") {
         return;
     }
@@ -149,6 +151,22 @@ fn the_recipe_without_an_sdk_gives_a_policy_whose_calls_of_wasi_fail() {
     let source = example("struct Plain");
     compile(&source);
     assert!(run_ok(project, &check).contains("plain 1"));
+
+    let usual = r#"
+        let began = std::time::Instant::now();
+        std::thread::sleep(std::time::Duration::from_secs(3_600));
+        let slept = std::collections::HashMap::from([("slept", began.elapsed().as_secs())]);
+        assert!(std::env::vars().count() == 0 && std::fs::read("Cargo.toml").is_err());
+        println!("{slept:?}");
+        assert!(_config == "{}", "the rate is missing");
+        let tariff"#;
+    compile(&source.replace("let tariff", usual));
+    fs::write(project.join("cases.toml"), PAYS_SEVEN).unwrap();
+    let tested = run_ok(project, &["policy", "test", check[2], "--cases", "cases.toml", "--output", "json"]);
+    assert!(tested.contains(r#"{\"slept\": 3600}"#), "{tested}");
+    let (_, text) = run_err(project, &["policy", "check", check[2], "--policy-config", r#"{"a":1}"#]);
+    assert!(text.contains("trap: panicked at src/lib.rs:") && text.contains(": the rate is missing"), "{text}");
+
     compile(&source.replace("let tariff", "let _ = std::time::SystemTime::now(); let tariff"));
     let (_, text) = run_err(project, &check);
     assert!(text.contains("it called `wasi:clocks/wall-clock@"), "{text}");

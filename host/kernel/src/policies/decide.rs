@@ -101,13 +101,18 @@ pub struct Description {
     /// Whether it is a signing policy that gets the [facts about authors](crate::records::author_facts).
     #[cbor(n(7), default, skip_if = "core::ops::Not::not")]
     pub reads_authors: bool,
+    /// Whether it imports WASI, and the host gives it constant answers. Otherwise every call of WASI is a fault.
+    /// [Staging](crate::State::answers_wasi) fixes this.
+    #[cbor(n(8), default, skip_if = "core::ops::Not::not")]
+    pub answers_wasi: bool,
 }
 
 impl Description {
     /// The newest feature that nodes need to provide the policy's inputs.
     pub fn feature(&self) -> Feature {
         let authors = if self.reads_authors { Feature::AuthorFacts } else { Feature::Original };
-        self.columns().map(|column| column.feature()).fold(authors, Ord::max)
+        let wasi = if self.answers_wasi { Feature::WasiAnswers } else { Feature::Original };
+        self.columns().map(|column| column.feature()).fold(authors.max(wasi), Ord::max)
     }
 }
 

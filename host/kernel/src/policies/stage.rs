@@ -71,6 +71,15 @@ impl State {
         Ok(Reply::Received { bytes: chunk.size })
     }
 
+    /// Whether a policy gets answers from WASI if it is staged now. A known policy keeps its behaviour: validators of an
+    /// earlier release may run it, and no moment of a change would be the same on all validators.
+    pub fn answers_wasi(&self, policy: &Digest) -> bool {
+        match self.policies.get(policy) {
+            Some(row) => row.description.answers_wasi,
+            None => self.has(Feature::WasiAnswers),
+        }
+    }
+
     pub(crate) fn stage(&mut self, stage: &Stage, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(stage.now_ms);
         self.require(stage.slot.feature().max(stage.description.feature()))?;

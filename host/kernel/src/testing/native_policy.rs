@@ -51,6 +51,7 @@ impl NativePolicy {
             extra: Vec::new(),
             transport: (name == "check").then_some(Transport::Http),
             reads_authors: name == "quota",
+            answers_wasi: false,
         };
         Self { name: name.into(), numbers, description }
     }

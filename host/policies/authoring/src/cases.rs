@@ -51,6 +51,7 @@ pub struct Case {
     source: Source,
     /// Overrides the config in the file.
     config: Option<String>,
+    answers_wasi: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,8 +130,11 @@ impl CaseError {
 /// Reads a file of cases.
 pub fn cases(text: &str) -> Result<Vec<Case>, CaseError> {
     let (source, file) = file::read(text)?;
-    let cases: Vec<Case> =
-        file.case.into_iter().map(|keys| Case { keys, source: source.clone(), config: None }).collect();
+    let cases: Vec<Case> = file
+        .case
+        .into_iter()
+        .map(|keys| Case { keys, source: source.clone(), config: None, answers_wasi: true })
+        .collect();
     for case in &cases {
         case.check()?;
     }
@@ -152,6 +156,12 @@ impl Case {
     #[must_use]
     pub fn with_config(self, config: String) -> Self {
         Self { config: Some(config), ..self }
+    }
+
+    /// The same case of one call, with the behaviour of WASI under which a cluster made that call.
+    #[must_use]
+    pub fn with_wasi_answers(self, answers_wasi: bool) -> Self {
+        Self { answers_wasi, ..self }
     }
 
     fn error(&self, message: impl Into<String>) -> CaseError {
@@ -332,7 +342,7 @@ impl Case {
         if self.is_call() {
             // `prepare` skips the self-test of `admit`: a case with one call may show why the policy fails that test.
             let policy = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
-            return self.run_call(slot, &config, settings, &policy);
+            return self.run_call(slot, &config, settings, &policy.with_wasi_answers(self.answers_wasi));
         }
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;
         self.run_rounds(slot, component, &config, settings, &admitted)

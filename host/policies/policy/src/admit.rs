@@ -81,15 +81,27 @@ pub fn admit(
     config: &str,
     limits: &LimitSettings,
 ) -> Result<Admitted, Findings> {
+    admit_for_cluster(engine, slot, bytes, config, limits, true)
+}
+
+/// Like [`admit`], for a cluster that may not [answer WASI](kernel::State::answers_wasi).
+pub fn admit_for_cluster(
+    engine: &Engine,
+    slot: Slot,
+    bytes: &[u8],
+    config: &str,
+    limits: &LimitSettings,
+    answers_wasi: bool,
+) -> Result<Admitted, Findings> {
     let component = check_contract(engine, slot, bytes)?;
     check_resources(&component, limits)?;
-    let program = check_start(engine, slot, &component, limits)?;
+    let program = check_start(engine, slot, &component, limits, answers_wasi)?;
+    let imports_wasi = program.imports_wasi();
     let description = check_config(&program, config, limits)?;
     check_description(slot, &description, limits)?;
     let policy = PreparedPolicy::new(Arc::new(program), description.clone(), *limits);
     self_test::run(slot, &policy, config)?;
 
-    let imports_wasi = imports(engine, &component).iter().any(|name| contract::is_wasi(name));
     let (component, config_digest) = (Digest::of(bytes), Digest::of(config.as_bytes()));
     let digest = Digest::of_policy(component, config_digest);
     Ok(Admitted { policy, digest, component, config_digest, description, imports_wasi })
@@ -98,6 +110,8 @@ pub fn admit(
 /// Loads a policy that passed [`admit`] before. Skips the self-test and the checks against the cluster's limits: an
 /// operator may have lowered the limits since, and the self-test can time out on a busy machine. Neither may disable an
 /// active policy when a node restarts. If the policy exceeds a limit, its calls fail, as they would without a restart.
+///
+/// For a policy of a cluster, call [`PreparedPolicy::with_wasi_answers`] next.
 ///
 /// # Errors
 /// The findings of the first check that fails, for example because this release does not run the contract version.
@@ -109,7 +123,7 @@ pub fn prepare(
     limits: &LimitSettings,
 ) -> Result<PreparedPolicy, Findings> {
     let component = check_contract(engine, slot, bytes)?;
-    let program = check_start(engine, slot, &component, &PERMISSIVE_LIMITS)?;
+    let program = check_start(engine, slot, &component, &PERMISSIVE_LIMITS, true)?;
     let description = check_config(&program, config, &PERMISSIVE_LIMITS)?;
     Ok(PreparedPolicy::new(Arc::new(program), description, *limits))
 }
@@ -314,12 +328,14 @@ fn check_start(
     slot: Slot,
     component: &Component,
     limits: &LimitSettings,
+    answers_wasi: bool,
 ) -> Result<Program, Findings> {
     let type_hint =
         format!("build it against the {} of this release: its types must match exactly", contract::file(slot));
     let type_hint = type_hint.as_str();
     let program = Program::link(engine, slot, component)
-        .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?;
+        .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?
+        .with_wasi_answers(answers_wasi);
     match program.instantiate(&empty_call_limits(limits)).result {
         Ok(()) => Ok(program),
         Err(fault) => {
@@ -329,7 +345,7 @@ fn check_start(
             } else if fault.kind == FaultKind::NotPrepared {
                 "the cause is on this machine, not in the policy: check its memory and the limits of this process"
             } else {
-                "remove its start function: a policy may not run code before it is called"
+                "this happened in the code that runs before each call, such as a start function or `init` in Go"
             };
             Err(Findings::one("start", fault.to_string(), hint))
         }

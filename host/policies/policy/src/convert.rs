@@ -104,6 +104,7 @@ pub(crate) fn description(description: types::Description) -> Description {
         extra: description.extra,
         transport: None,
         reads_authors: false,
+        answers_wasi: false,
     }
 }
 

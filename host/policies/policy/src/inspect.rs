@@ -118,5 +118,6 @@ fn truncate_texts(description: Description) -> Description {
         extra: texts(&description.extra),
         transport: description.transport,
         reads_authors: description.reads_authors,
+        answers_wasi: description.answers_wasi,
     }
 }

@@ -5,7 +5,7 @@
 //! - Execution: each call gets a fresh instance, with all limits set before guest code runs (`sandbox`). Every failure
 //!   becomes a fault with its kind.
 //!
-//! Invariants: the only import that works is the write-only `log`; no guest state survives an evaluation; no wasmtime
+//! Invariants: no import reveals anything about the machine; no guest state survives an evaluation; no wasmtime
 //! type is public in this crate; only native code that this program compiled is loaded (in `engine`, nowhere else).
 #![deny(unsafe_code)]
 
@@ -29,7 +29,7 @@ mod convert;
 
 pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, SyntheticRehearsal};
 pub use admit::self_test::round_calls;
-pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, prepare};
+pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster, prepare};
 pub use annotations::annotation;
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};
 pub use compile::child::compile_for_parent;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use kernel::base::plain;
 use kernel::checks::exchange::{REQUEST_BYTES, Reply, Request, Seed};
 use kernel::checks::result::Verdict;
 use kernel::policies::decide::{
@@ -13,11 +14,12 @@ use kernel::policies::decide::{
 use kernel::records::review::Review;
 use wasmtime::component::{Component, Linker};
 
-use crate::admit::exports;
-use crate::contract::AUTHORS_INTERFACE;
+use crate::admit::{exports, imports};
+use crate::contract::{AUTHORS_INTERFACE, is_wasi};
 use crate::convert::{self, worlds};
 use crate::engine::Engine;
 use crate::sandbox::Guest;
+use crate::wasi::{self, Calls};
 
 /// The interface that a policy may import.
 pub(crate) const LOG: &str = "pingward:policy/log@1.0.0";
@@ -29,9 +31,13 @@ const RECORD_BYTES: u64 = 8 + 8 + 32 + 32;
 const REQUEST_OUTPUT_BYTES: u64 = 2 * REQUEST_BYTES as u64;
 
 /// A component, linked against its slot's world.
+#[derive(Clone)]
 pub(crate) struct Program {
     engine: Engine,
-    world: World,
+    /// `None` if the component does not import WASI.
+    with_answers: Option<Arc<World>>,
+    without_answers: Arc<World>,
+    answers_wasi: bool,
 }
 
 enum World {
@@ -43,6 +49,25 @@ enum World {
 }
 
 impl World {
+    fn link(engine: &Engine, slot: Slot, component: &Component, calls: Calls<'_>) -> wasmtime::Result<Self> {
+        let mut linker = Linker::<Guest>::new(engine.wasmtime());
+        linker.instance(LOG)?.func_wrap("write", |mut guest, (level, message): (u8, String)| {
+            let guest: &mut Guest = wasmtime::StoreContextMut::data_mut(&mut guest);
+            guest.write(level, &message)
+        })?;
+        wasi::link(&mut linker, component, calls)?;
+        let linked = linker.instantiate_pre(component)?;
+        Ok(match slot {
+            Slot::Reward => Self::Reward(worlds::reward::RewardPolicyPre::new(linked)?),
+            Slot::Ban => Self::Ban(worlds::ban::BanPolicyPre::new(linked)?),
+            Slot::Signing if exports(engine, component, AUTHORS_INTERFACE) => {
+                Self::SigningWithAuthors(worlds::authors::AuthorPolicyPre::new(linked)?)
+            }
+            Slot::Signing => Self::Signing(worlds::signing::SigningPolicyPre::new(linked)?),
+            Slot::Check => Self::Check(worlds::check::CheckPolicyPre::new(linked)?),
+        })
+    }
+
     const fn slot(&self) -> Slot {
         match self {
             Self::Reward(_) => Slot::Reward,
@@ -54,30 +79,41 @@ impl World {
 }
 
 impl Program {
-    /// Links a component. The error names a missing or mismatched import or export.
+    /// Links a component, with the answers of WASI. The error names a missing or mismatched import or export.
     pub(crate) fn link(engine: &Engine, slot: Slot, component: &Component) -> wasmtime::Result<Self> {
-        let mut linker = Linker::<Guest>::new(engine.wasmtime());
-        linker.instance(LOG)?.func_wrap("write", |mut guest, (level, message): (u8, String)| {
-            let guest: &mut Guest = wasmtime::StoreContextMut::data_mut(&mut guest);
-            guest.write(level, &message)
-        })?;
-        crate::wasi::link_as_traps(&mut linker, component)?;
-        let linked = linker.instantiate_pre(component)?;
-        let world = match slot {
-            Slot::Reward => World::Reward(worlds::reward::RewardPolicyPre::new(linked)?),
-            Slot::Ban => World::Ban(worlds::ban::BanPolicyPre::new(linked)?),
-            Slot::Signing if exports(engine, component, AUTHORS_INTERFACE) => {
-                World::SigningWithAuthors(worlds::authors::AuthorPolicyPre::new(linked)?)
-            }
-            Slot::Signing => World::Signing(worlds::signing::SigningPolicyPre::new(linked)?),
-            Slot::Check => World::Check(worlds::check::CheckPolicyPre::new(linked)?),
-        };
-        Ok(Self { engine: engine.clone(), world })
+        let link = |calls: Calls<'_>| World::link(engine, slot, component, calls).map(Arc::new);
+        let without_answers = link(Calls::Fail(wasi::STAGED_EARLIER))?;
+
+        let mut with_answers = None;
+        if imports(engine, component).iter().any(|name| is_wasi(name)) {
+            // Release 0.10.0 admitted imports of any type, so a wrong one must not keep a policy from loading.
+            with_answers = Some(link(Calls::Answer).or_else(|error| {
+                let error = plain::shortened(&format!("{error:#}"), 300);
+                link(Calls::Fail(&format!("its imports differ from WASI 0.2: {error}")))
+            })?);
+        }
+
+        Ok(Self { engine: engine.clone(), answers_wasi: with_answers.is_some(), with_answers, without_answers })
+    }
+
+    pub(crate) const fn imports_wasi(&self) -> bool {
+        self.with_answers.is_some()
+    }
+
+    pub(crate) fn with_wasi_answers(&self, answers_wasi: bool) -> Self {
+        Self { answers_wasi: answers_wasi && self.imports_wasi(), ..self.clone() }
+    }
+
+    fn world(&self) -> &World {
+        match &self.with_answers {
+            Some(world) if self.answers_wasi => world,
+            _ => &self.without_answers,
+        }
     }
 
     /// Creates an instance and drops it, which checks the types and runs the guest's start function.
     pub(crate) fn instantiate(&self, limits: &PolicyLimits) -> Evaluation<()> {
-        self.engine.run(limits, |store| match &self.world {
+        self.engine.run(limits, |store| match self.world() {
             World::Reward(world) => world.instantiate(store).map(|_| Ok(())),
             World::Ban(world) => world.instantiate(store).map(|_| Ok(())),
             World::Signing(world) => world.instantiate(store).map(|_| Ok(())),
@@ -88,8 +124,8 @@ impl Program {
 
     /// Calls `describe` with a config.
     pub(crate) fn describe(&self, config: &str, limits: &PolicyLimits) -> Evaluation<Description> {
-        flatten(self.engine.run(limits, |store| {
-            let description = match &self.world {
+        let mut run = flatten(self.engine.run(limits, |store| {
+            let description = match self.world() {
                 World::Reward(world) => {
                     world.instantiate(&mut *store)?.pingward_policy_reward().call_describe(store, config)?
                 }
@@ -108,13 +144,18 @@ impl Program {
                     return Ok(description.map(convert::check_description));
                 }
             };
-            let reads_authors = matches!(self.world, World::SigningWithAuthors(_));
+            let reads_authors = matches!(self.world(), World::SigningWithAuthors(_));
             Ok(description.map(|description| Ok(Description { reads_authors, ..convert::description(description) })))
-        }))
+        }));
+
+        if let Ok(description) = &mut run.result {
+            description.answers_wasi = self.answers_wasi;
+        }
+        run
     }
 
     fn settle(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Reward> {
-        let World::Reward(world) = &self.world else { return self.wrong_slot() };
+        let World::Reward(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let extra = convert::extra(call.members);
             let (round, members) = (convert::round(call.round), convert::members(call.members, &extra));
@@ -125,7 +166,7 @@ impl Program {
     }
 
     fn judge(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Judgement> {
-        let World::Ban(world) = &self.world else { return self.wrong_slot() };
+        let World::Ban(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let extra = convert::extra(call.members);
             let (round, members) = (convert::round(call.round), convert::members(call.members, &extra));
@@ -136,7 +177,7 @@ impl Program {
     }
 
     fn review(&self, review: &Review<'_>, limits: &PolicyLimits) -> Evaluation<Vec<u16>> {
-        if let World::SigningWithAuthors(world) = &self.world {
+        if let World::SigningWithAuthors(world) = self.world() {
             let Some((records, context)) = convert::batch_with_authors(review) else {
                 return Evaluation::native(Err(Fault::new(
                     FaultKind::NotPrepared,
@@ -148,7 +189,7 @@ impl Program {
                 instance.pingward_authors_signing().call_review(store, review.config, &records, context)
             });
         }
-        let World::Signing(world) = &self.world else { return self.wrong_slot() };
+        let World::Signing(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let records = convert::records(review.records);
             let instance = world.instantiate(&mut *store)?;
@@ -164,7 +205,7 @@ impl Program {
         seeds: &[Seed],
         limits: &PolicyLimits,
     ) -> Evaluation<Vec<Request>> {
-        let World::Check(world) = &self.world else { return self.wrong_slot() };
+        let World::Check(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let seeds: Vec<&[u8]> = seeds.iter().map(Seed::as_slice).collect();
             let instance = world.instantiate(&mut *store)?;
@@ -174,7 +215,7 @@ impl Program {
     }
 
     fn judge_replies(&self, config: &str, replies: &[Reply], limits: &PolicyLimits) -> Evaluation<Vec<Verdict>> {
-        let World::Check(world) = &self.world else { return self.wrong_slot() };
+        let World::Check(world) = self.world() else { return self.wrong_slot() };
         flatten(self.engine.run(limits, |store| {
             let headers = convert::headers(replies);
             let replies = convert::replies(replies, &headers);
@@ -185,7 +226,7 @@ impl Program {
     }
 
     fn wrong_slot<T>(&self) -> Evaluation<T> {
-        let message = format!("this policy is for the slot `{}`", self.world.slot());
+        let message = format!("this policy is for the slot `{}`", self.world().slot());
         Evaluation::native(Err(Fault::new(FaultKind::NotPrepared, &message)))
     }
 }
@@ -211,6 +252,13 @@ impl PreparedPolicy {
     /// The same policy under other limits.
     pub fn with_limits(&self, limits: LimitSettings) -> Self {
         Self { limits, ..self.clone() }
+    }
+
+    /// The same policy, with the [`Description::answers_wasi`] that a cluster has stored for it.
+    pub fn with_wasi_answers(&self, answers_wasi: bool) -> Self {
+        let program = self.program.with_wasi_answers(answers_wasi);
+        let description = Description { answers_wasi: program.answers_wasi, ..self.description.clone() };
+        Self::new(Arc::new(program), description, self.limits)
     }
 
     fn limits_for_call(&self, call: &Call<'_>) -> PolicyLimits {

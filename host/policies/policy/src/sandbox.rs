@@ -20,6 +20,7 @@ use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
 use crate::compile::child::panic_message;
 use crate::contract;
 use crate::engine::Engine;
+use crate::wasi::{Exit, Stream, WasiState};
 
 /// Stack size of a guest. Legitimate policies need less; runaway recursion stops here.
 pub const STACK_BYTES: usize = 512 << 10;
@@ -31,6 +32,8 @@ pub(crate) const MEMORIES: usize = 4;
 pub(crate) const TABLES: usize = 16;
 /// Maximum number of core instances of one evaluation. Python needs at least 33.
 pub(crate) const INSTANCES: usize = 64;
+/// Maximum number of resources, such as streams and timers, that one evaluation holds at a time.
+const HANDLES: usize = 100_000;
 /// Maximum number of simultaneous evaluations; further ones wait. The memory pool has capacity for this number.
 pub(crate) const EVALUATIONS: usize = 4;
 /// Guest memory that stays mapped between evaluations, for each memory up to the size that was used. Clearing mapped
@@ -40,9 +43,9 @@ pub(crate) const RESIDENT_BYTES: usize = 128 << 20;
 /// Interval of the epoch timer, and so the resolution of a call's timeout.
 const TICK: Duration = Duration::from_millis(5);
 /// Bytes that count for each log line in addition to its text, so that empty lines are limited too.
-const LINE_BYTES: u64 = 16;
+pub(crate) const LINE_BYTES: u64 = 16;
 /// Maximum number of functions that a trap's message names.
-const FRAMES: usize = 3;
+pub(crate) const FRAMES: usize = 3;
 
 impl Engine {
     /// Runs `guest` in a store of its own. All limits are set before guest code runs.
@@ -73,12 +76,14 @@ impl Engine {
         let mut store = Store::new(self.wasmtime(), Guest::new(limits));
         store.limiter(|guest| &mut guest.limiter);
         store.set_hostcall_fuel(usize::try_from(limits.output_bytes).unwrap_or(usize::MAX));
+        store.set_max_component_handles(HANDLES);
         let ticks = limits.deadline_ms.div_ceil(TICK.as_millis() as u64);
         store.set_epoch_deadline(ticks.saturating_add(1));
         store.set_fuel(limits.fuel).expect("every engine meters fuel");
         let outcome = guest(&mut store);
         let fuel = limits.fuel.saturating_sub(store.get_fuel().expect("every engine meters fuel"));
-        let guest = store.into_data();
+        let mut guest = store.into_data();
+        guest.wasi.output.finish(&mut guest.log.lines);
         let result = match outcome {
             Ok(Ok(decision)) => Ok(decision),
             Ok(Err(refusal)) => Err(Fault::new(FaultKind::Refused, &shorten_stack(&refusal))),
@@ -149,6 +154,7 @@ impl Drop for EvaluationPermit<'_> {
 pub(crate) struct Guest {
     limiter: Limiter,
     log: Log,
+    pub(crate) wasi: WasiState,
 }
 
 impl Guest {
@@ -162,6 +168,7 @@ impl Guest {
                 host_error: None,
             },
             log: Log { lines: Vec::new(), remaining_bytes: limits.log_bytes, is_full: false, last_error: None },
+            wasi: WasiState::new(limits.log_bytes),
         }
     }
 
@@ -181,9 +188,20 @@ impl Guest {
         Ok(())
     }
 
+    pub(crate) fn print(&mut self, stream: Stream, bytes: &[u8]) {
+        self.wasi.output.write(stream, bytes, &mut self.log.lines);
+    }
+
     fn fault(&self, error: &wasmtime::Error, limits: &PolicyLimits) -> Fault {
-        let (kind, text) = self.cause(error, limits);
-        let mut text = text;
+        let (kind, mut text) = self.cause(error, limits);
+
+        if let Some(panic) = self.wasi.output.panic() {
+            let stopped_itself = error.is::<Exit>() || error.downcast_ref() == Some(&Trap::UnreachableCodeReached);
+            // A runtime can also reach a limit while it reports a panic.
+            let text = if stopped_itself { panic } else { format!("{text}; before that, it printed: {panic}") };
+            return Fault::new(kind, &text);
+        }
+
         if let Some(last_error) = self.log.last_error.as_ref().filter(|_| kind == FaultKind::Log) {
             text.push_str("; its last error message: ");
             text.push_str(last_error);
@@ -222,17 +240,32 @@ impl Guest {
                 (FaultKind::Stack, format!("it recursed deeper than {} KiB of stack", STACK_BYTES >> 10))
             }
             Some(Trap::UnreachableCodeReached) => {
-                let panic = self.log.last_error.clone();
                 let no_reason = "it stopped itself (`unreachable`) and logged no reason";
-                (FaultKind::Trap, panic.unwrap_or_else(|| no_reason.into()))
+                (FaultKind::Trap, self.stop_message(no_reason))
             }
             // Compilers keep large local variables on a stack of their own, in the guest's memory.
             Some(Trap::MemoryOutOfBounds) => (
                 FaultKind::Trap,
                 "out of bounds memory access: a wrong pointer, or too many local variables for its stack".into(),
             ),
+            Some(Trap::CannotLeaveComponent) => (
+                FaultKind::Trap,
+                "it called an import while it allocated its inputs or freed its result. Go's garbage collector does \
+                 that: call `debug.SetGCPercent(-1)` in `init`"
+                    .into(),
+            ),
             Some(trap) => (FaultKind::Trap, trap.to_string().trim_start_matches("wasm trap: ").to_string()),
+            None if error.is::<Exit>() => (FaultKind::Trap, self.stop_message(&Exit.to_string())),
             None => classify_by_text(error, limits),
+        }
+    }
+
+    /// The best explanation of why a guest has stopped itself without the report of a panic.
+    fn stop_message(&self, how: &str) -> String {
+        match (&self.log.last_error, self.wasi.output.last_error()) {
+            (Some(logged), _) => logged.clone(),
+            (None, Some(printed)) => format!("{how}; before that, it printed: {printed}"),
+            (None, None) => how.into(),
         }
     }
 }
@@ -266,10 +299,19 @@ fn frames(error: &wasmtime::Error) -> String {
     let names = backtrace.frames().iter().filter_map(|frame| frame.func_name());
     let names = names.map(|name| format!("{:#}", rustc_demangle::demangle(name)));
     let runtime_prefixes = ["core::", "std::", "alloc::", "<core::", "<std::", "<alloc::", "rust_", "_"];
+    let wasi_prefixes = [
+        "wasi_snapshot_preview1::",
+        "adapt-wasi",
+        "indirect-wasi",
+        "clock_time_get",
+        "runtime.",
+        "time.",
+        "wasm_pc_f_loop",
+    ];
     // Wrapper functions from the export macros and the canonical ABI.
     let is_wrapper = |name: &str| contract::is_named_in(name) || name.contains("::_::Component");
     let names: Vec<String> = names
-        .filter(|name| !runtime_prefixes.iter().any(|prefix| name.starts_with(prefix)))
+        .filter(|name| !runtime_prefixes.iter().chain(&wasi_prefixes).any(|prefix| name.starts_with(prefix)))
         .filter(|name| !is_wrapper(name))
         .take(FRAMES)
         .map(|name| plain::shortened(&name, 120))

@@ -48,17 +48,29 @@ impl PolicyLoader {
         Arc::new(Self { signer, dialer, source, out, last_download: Mutex::default() })
     }
 
-    pub(crate) async fn prepare(self: Arc<Self>, policy: Digest, component: Vec<u8>, config: String) {
-        let error = self.signer.prepare(policy, component, config).await.err().map(|why| why.to_string());
+    pub(crate) async fn prepare(
+        self: Arc<Self>,
+        policy: Digest,
+        component: Vec<u8>,
+        config: String,
+        answers_wasi: bool,
+    ) {
+        let error = self.signer.prepare(policy, component, config, answers_wasi).await.err().map(|why| why.to_string());
         if let Some(why) = &error {
             tracing::error!(%policy, why, "signing policy cannot run on this validator");
         }
         self.report(policy, error).await;
     }
 
-    pub(crate) async fn download_and_prepare(self: Arc<Self>, policy: Digest, component: Digest, config: String) {
+    pub(crate) async fn download_and_prepare(
+        self: Arc<Self>,
+        policy: Digest,
+        component: Digest,
+        config: String,
+        answers_wasi: bool,
+    ) {
         // Each new leader sends all policies again.
-        if self.signer.is_prepared(&policy) {
+        if self.signer.is_prepared(&policy, answers_wasi) {
             return self.report(policy, None).await;
         }
 
@@ -67,7 +79,7 @@ impl PolicyLoader {
             // The next stream starts the download again.
             () = self.out.closed() => return,
         };
-        self.prepare(policy, download.bytes.clone(), config).await;
+        self.prepare(policy, download.bytes.clone(), config, answers_wasi).await;
     }
 
     /// Retries until the super answers. The signer verifies the digest.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
 use futures_util::future::BoxFuture;
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use kernel::records::attempts::LostAttempts;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::validators::{Evidence, Validators};
@@ -278,13 +278,19 @@ impl Signer {
     }
 
     /// Whether a signing policy can run on this validator.
-    pub fn is_prepared(&self, digest: &Digest) -> bool {
-        matches!(self.inner.policies.borrow().get(digest), Some(Preparation::Ready(_)))
+    pub fn is_prepared(&self, digest: &Digest, answers_wasi: bool) -> bool {
+        matches!(self.inner.policies.borrow().get(digest), Some(Preparation::Ready(ready)) if ready.policy.description().answers_wasi == answers_wasi)
     }
 
     /// Compiles a signing policy.
-    pub async fn prepare(&self, digest: Digest, component: Vec<u8>, config: String) -> Result<(), PrepareError> {
-        if self.is_prepared(&digest) {
+    pub async fn prepare(
+        &self,
+        digest: Digest,
+        component: Vec<u8>,
+        config: String,
+        answers_wasi: bool,
+    ) -> Result<(), PrepareError> {
+        if self.is_prepared(&digest, answers_wasi) {
             return Ok(());
         }
         let actual = Digest::of_policy(Digest::of(&component), Digest::of(config.as_bytes()));
@@ -294,7 +300,7 @@ impl Signer {
         self.inner.policies.send_modify(|all| _ = all.insert(digest, Preparation::Compiling));
         let (engine, limits) = (self.inner.engine.clone(), self.lock().limits);
         let compiled = tokio::task::spawn_blocking(move || {
-            let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?;
+            let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?.with_wasi_answers(answers_wasi);
             Ok(Ready { policy, config: config.into() })
         });
         let (preparation, result) = match compiled.await.unwrap_or(Err(PrepareError::Panicked)) {

@@ -322,11 +322,16 @@ impl SuperStreams {
                     self.stale.notify_one();
                     self.signer.apply_setup(*set);
                 }
-                ToValidator::Policy { digest, component, config } => {
-                    self.signer.spawn(Arc::clone(&loader).prepare(digest, component, config));
+                ToValidator::Policy { digest, component, config, answers_wasi } => {
+                    self.signer.spawn(Arc::clone(&loader).prepare(digest, component, config, answers_wasi));
                 }
-                ToValidator::LargePolicy { digest, component, config } => {
-                    self.signer.spawn(Arc::clone(&loader).download_and_prepare(digest, component, config));
+                ToValidator::LargePolicy { digest, component, config, answers_wasi } => {
+                    self.signer.spawn(Arc::clone(&loader).download_and_prepare(
+                        digest,
+                        component,
+                        config,
+                        answers_wasi,
+                    ));
                 }
                 ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
                 ToValidator::BecomeCollector { batch, attempt } => {

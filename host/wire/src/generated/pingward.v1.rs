@@ -3118,6 +3118,9 @@ pub mod to_validator {
         /// 32 bytes, in place of a `component` of more than 4 MiB. The validator gets that from `Statements.Component`.
         #[prost(bytes = "vec", tag = "4")]
         pub component_digest: ::prost::alloc::vec::Vec<u8>,
+        /// Whether the policy gets constant answers from WASI. Otherwise every call of WASI is a fault.
+        #[prost(bool, tag = "5")]
+        pub answers_wasi: bool,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Batch {

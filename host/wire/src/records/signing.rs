@@ -107,9 +107,11 @@ pub enum ToValidator {
         component: Vec<u8>,
         /// Its config, exactly in the form that was hashed.
         config: String,
+        /// As in the policy's stored description.
+        answers_wasi: bool,
     },
     /// Like [`Self::Policy`], with the digest of a component that would hold up the batches on this stream.
-    LargePolicy { digest: Digest, component: Digest, config: String },
+    LargePolicy { digest: Digest, component: Digest, config: String, answers_wasi: bool },
     /// A batch to judge.
     Batch(Box<Batch>, Box<BatchContents>),
     /// Makes the validator the collector of a batch's signatures.
@@ -238,16 +240,18 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             limits: encode(&set.limits),
             policies: set.policies.iter().map(|digest| digest.0.to_vec()).collect(),
         }),
-        ToValidator::Policy { digest, component, config } => What::Policy(Policy {
+        ToValidator::Policy { digest, component, config, answers_wasi } => What::Policy(Policy {
             digest: digest.0.to_vec(),
             component: component.clone(),
             config: config.clone(),
+            answers_wasi: *answers_wasi,
             component_digest: Vec::new(),
         }),
-        ToValidator::LargePolicy { digest, component, config } => What::Policy(Policy {
+        ToValidator::LargePolicy { digest, component, config, answers_wasi } => What::Policy(Policy {
             digest: digest.0.to_vec(),
             component: Vec::new(),
             config: config.clone(),
+            answers_wasi: *answers_wasi,
             component_digest: component.0.to_vec(),
         }),
         ToValidator::Batch(batch, contents) => {
@@ -281,11 +285,13 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
             digest: read_digest(&policy.digest)?,
             component: read_digest(&policy.component_digest)?,
             config: policy.config,
+            answers_wasi: policy.answers_wasi,
         },
         What::Policy(policy) => ToValidator::Policy {
             digest: read_digest(&policy.digest)?,
             component: policy.component,
             config: policy.config,
+            answers_wasi: policy.answers_wasi,
         },
         What::Batch(batch) => ToValidator::Batch(
             Box::new(decode(&batch.batch, "a batch that cannot be read")?),

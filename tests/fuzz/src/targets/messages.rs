@@ -133,8 +133,8 @@ fn fuzz_messages_of_validators() {
     messages(sent, |message| records::write_validator_message(&message), records::read_validator_message);
     let received = [
         ToValidator::Welcome { cluster, lost },
-        ToValidator::LargePolicy { digest: policy, component: policy, config: "{}".into() },
-        ToValidator::Policy { digest: policy, component: vec![0; 8], config: "{}".into() },
+        ToValidator::LargePolicy { digest: policy, component: policy, config: "{}".into(), answers_wasi: true },
+        ToValidator::Policy { digest: policy, component: vec![0; 8], config: "{}".into(), answers_wasi: true },
         ToValidator::BecomeCollector { batch: 4, attempt: 1 },
     ];
     messages(received, |message| records::write_super_message(&message), records::read_super_message);

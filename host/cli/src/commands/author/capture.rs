@@ -183,8 +183,9 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
     let mut different = 0;
     for case in cases {
         let parsed_cases = authoring::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
-        for parsed_case in &parsed_cases {
+        for parsed_case in parsed_cases {
             let result = parsed_case
+                .with_wasi_answers(case.answers_wasi(bytes))
                 .run(&engine, case.inputs.slot, bytes)
                 .map_err(|error| Failure::plain(error.to_string()).at(&location))?;
             different += usize::from(!result.passed());
@@ -240,6 +241,11 @@ impl CapturedCase {
         }
     }
 
+    /// The round's own component runs as it did in the round, and any other as if it were staged today.
+    fn answers_wasi(&self, component: &[u8]) -> bool {
+        self.view.answers_wasi || Digest::of(component).to_string() != self.view.component
+    }
+
     /// Reduces the case to the fewest members that cause its fault.
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
         let Some(fault) = self.view.fault.as_ref().and_then(|fault| {
@@ -251,7 +257,8 @@ impl CapturedCase {
         let (inputs, names) = (self.inputs.clone(), self.names.clone());
         let limits = inputs.settings.policy_limits();
         let policy = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits)
-            .map_err(|findings| Failure::plain(findings.to_string()))?;
+            .map_err(|findings| Failure::plain(findings.to_string()))?
+            .with_wasi_answers(self.answers_wasi(bytes));
         let Some(smallest) = (FailedCall { inputs, names, fault }).minimize(&policy) else { return Ok(()) };
         self.fault_text = smallest_text(&smallest);
         self.inputs = smallest.call.inputs;

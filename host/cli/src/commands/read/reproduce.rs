@@ -164,7 +164,8 @@ impl RecordedCall {
         }
         let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..inputs.settings.policy_limits() };
         let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
-            .map_err(|findings| findings.to_string())?;
+            .map_err(|findings| findings.to_string())?
+            .with_wasi_answers(view.answers_wasi);
         let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its rows")?;
         // Whether a call ends in time depends on the machine.
         let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline.name());

@@ -37,6 +37,9 @@ pub struct InputsView {
     pub reasons: Vec<String>,
     /// The engine that ran the policy.
     pub engine: String,
+    /// Whether the policy got constant answers from WASI. If this is absent, every call of WASI was a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub answers_wasi: bool,
     /// SHA-256 of the policy's complete input, for all members.
     pub input: String,
     /// Time of the settlement, ms since 1970.

@@ -266,6 +266,7 @@ impl RebuiltCall<'_> {
             memory_bytes: self.row.description.memory_bytes,
             reasons: self.row.description.reasons.clone(),
             engine: self.settle.engine.clone(),
+            answers_wasi: self.row.description.answers_wasi,
             input: self.input.to_string(),
             now_ms: round.now_ms,
             elapsed_ms: round.elapsed_ms,

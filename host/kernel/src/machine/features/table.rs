@@ -342,6 +342,8 @@ features! {
     ReturnedRecords = 10,
     /// The limit of a round's points does not fall when members leave, and a table of labels follows a replaced key.
     SteadyShares = 10,
+    /// A newly staged policy gets constant answers to what its language's runtime asks of WASI.
+    WasiAnswers = 10,
 }
 
 #[cfg(test)]

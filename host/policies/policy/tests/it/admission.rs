@@ -113,13 +113,17 @@ fn component_of_another_world_is_rejected() {
 }
 
 #[test]
-fn an_import_of_wasi_is_admitted_and_its_call_is_a_fault_that_names_it() {
+fn an_import_of_wasi_is_admitted_and_the_wall_clock_is_a_fault_that_names_it() {
     let mut guest = valid_guest();
     guest.imports = "import wasi:clocks/wall-clock@0.2.6;";
-    guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (result i64)))"#.into();
+    guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (param i32)))"#.into();
     assert!(guest.admit().unwrap().imports_wasi && !valid_guest().admit().unwrap().imports_wasi);
-    guest.before = "(drop (call $now))".into();
-    assert_rejected(guest.admit(), "self-test", &["trap: it called `wasi:clocks/wall-clock@0.2.6#now`", "no clock"]);
+    guest.before = "(call $now (i32.const 256))".into();
+    assert_rejected(
+        guest.admit(),
+        "self-test",
+        &["trap: it called `wasi:clocks/wall-clock@0.2.6#now`", "no wall clock"],
+    );
 }
 
 #[test]
@@ -243,7 +247,7 @@ fn inspect_shows_components_that_admission_would_reject() {
 
     let mut guest = valid_guest();
     guest.imports = "import wasi:clocks/wall-clock@0.2.6;";
-    guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (result i64)))"#.into();
+    guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (param i32)))"#.into();
     let inspection = inspect(engine(), &guest.build(), "{}", &limits).unwrap();
     assert_eq!(inspection.imports, ["wasi:clocks/wall-clock@0.2.6#now"]);
     assert!(inspection.describe_result.is_ok());

@@ -12,6 +12,7 @@ use wit_parser::Resolve;
 
 pub const WIT: &str = include_str!("../../../../../wit/policy.wit");
 pub const CHECK_WIT: &str = include_str!("../../../../../wit/check/check.wit");
+const WASI_WIT: &str = include_str!("wasi.wit");
 pub const REWARD_FLAT: &[u8] = include_bytes!("../../../../../plugins/prebuilt/reward-flat.wasm");
 pub const SIGN_BASIC: &[u8] = include_bytes!("../../../../../plugins/prebuilt/sign-basic.wasm");
 pub const BAN_STRIKES: &[u8] = include_bytes!("../../../../../plugins/prebuilt/ban-strikes.wasm");
@@ -176,7 +177,7 @@ impl Guest {
         let guest = format!(
             "package test:guest;
              world guest {{ include pingward:policy/ban-policy@{}; {} }}
-             package wasi:clocks@0.2.6 {{ interface wall-clock {{ now: func() -> u64; }} }}",
+             {WASI_WIT}",
             self.version, self.imports
         );
         let package = resolve.push_str("guest.wit", &guest).unwrap();

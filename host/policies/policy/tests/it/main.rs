@@ -23,3 +23,4 @@ mod limits;
 mod misbehave;
 mod native;
 mod signing;
+mod wasi;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use kernel::policies::upload::is_large;
 use kernel::{ClusterEvent, Command, Digest, State, Unready};
 use net::retry::doubled;
@@ -87,6 +87,7 @@ impl PolicyManager {
             self.update_prepared(|prepared| prepared.remove(removed));
         }
         *known = all;
+        self.follow_wasi_answers();
         // Remove failed policies that are not compiled again, because the state no longer contains them. Otherwise
         // their retry would stay due forever.
         let to_compile: BTreeSet<Digest> = missing.iter().map(|(digest, ..)| *digest).collect();
@@ -96,6 +97,7 @@ impl PolicyManager {
         for (digest, slot, bytes, config, was_admitted) in missing {
             match self.compile(slot, bytes, config, limits, was_admitted).await {
                 Ok(policy) => {
+                    let policy = policy.with_wasi_answers(self.inner.group.read(|state| state.answers_wasi(&digest)));
                     self.update_prepared(|all| all.insert(digest, Preparation::Ready(policy)));
                     tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
                     ignore_retryable(self.acknowledge(digest).await)?;
@@ -117,6 +119,24 @@ impl PolicyManager {
             ignore_retryable(self.acknowledge(policy).await)?;
         }
         Ok(())
+    }
+
+    /// A super that lags may not notice that a policy was removed, and staged again at a higher feature level.
+    pub(super) fn follow_wasi_answers(&self) {
+        let stored: Vec<(Digest, bool)> = self
+            .inner
+            .group
+            .read(|state| state.policies.iter().map(|(digest, row)| (*digest, row.description.answers_wasi)).collect());
+
+        for (digest, answers_wasi) in stored {
+            if let Some(policy) = self.prepared(&digest)
+                && policy.description().answers_wasi != answers_wasi
+            {
+                self.update_prepared(|all| {
+                    all.insert(digest, Preparation::Ready(policy.with_wasi_answers(answers_wasi)))
+                });
+            }
+        }
     }
 
     /// Reports to the group that a policy cannot run on this super, unless the state already contains this report.

@@ -11,7 +11,7 @@ use kernel::policies::IncomingMemory;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::policies::upload::feature_for_size;
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
-use policy::{Admitted, Findings, admit};
+use policy::{Admitted, Findings, admit_for_cluster};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::{Obstacle, PolicyError, PolicyManager, Preparation, Waiting, ignore_retryable};
@@ -167,6 +167,7 @@ impl PolicyManager {
                 if !self.inner.group.read(|state| state.policies.contains_key(&policy)) {
                     self.update_prepared(|all| all.remove(&policy));
                 }
+                self.follow_wasi_answers();
                 return Err(error);
             }
         };
@@ -199,9 +200,14 @@ impl PolicyManager {
         config: String,
         limits: LimitSettings,
     ) -> Result<Result<Admitted, Findings>, PolicyError> {
-        self.with_engine(bytes.len(), move |engine| admit(engine, slot, &bytes, &config, &limits))
-            .await
-            .map_err(|_| PolicyError::Compiler)
+        let group = self.inner.group.clone();
+        self.with_engine(bytes.len(), move |engine| {
+            let policy = Digest::of_policy(Digest::of(&bytes), Digest::of(config.as_bytes()));
+            let answers_wasi = group.read(|state| state.answers_wasi(&policy));
+            admit_for_cluster(engine, slot, &bytes, &config, &limits, answers_wasi)
+        })
+        .await
+        .map_err(|_| PolicyError::Compiler)
     }
 
     pub(super) async fn read_source(

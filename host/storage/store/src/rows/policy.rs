@@ -52,6 +52,7 @@ mod tests {
                 extra: draw.some(Draw::text),
                 transport: None,
                 reads_authors: false,
+                answers_wasi: false,
             },
             ready_seats: draw.some(|draw| Seat(draw.below(8) as u8)),
             staged: RoundId(draw.number()),

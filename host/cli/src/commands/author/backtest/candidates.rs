@@ -142,7 +142,7 @@ impl Library {
         // The lock is held while compiling, because the other runs need the same policy.
         let mut prepared = self.prepared.lock();
         if let Some(policy) = prepared.get(&digest) {
-            return Ok(Some(policy.clone()));
+            return Ok(Some(policy.with_wasi_answers(row.description.answers_wasi)));
         }
         let unavailable = |why: String| {
             let round = state.meta.settled.next();
@@ -164,6 +164,6 @@ impl Library {
         let policy = policy::prepare(&self.engine, slot, &bytes, &row.config, &self.limits)
             .map_err(|findings| unavailable(findings.to_string()))?;
         prepared.insert(digest, policy.clone());
-        Ok(Some(policy))
+        Ok(Some(policy.with_wasi_answers(row.description.answers_wasi)))
     }
 }

@@ -113,10 +113,15 @@ impl ValidatorStream {
             let Some(row) = state.policies.get(&digest) else { continue };
             let Some(component) = state.components.get(&row.component) else { continue };
             let config = row.config.clone();
-            let policy = if is_large(component.len()) {
-                ToValidator::LargePolicy { digest, component: row.component, config }
+            let answers_wasi = row.description.answers_wasi;
+            let policy = if !self.level.has(row.description.feature()) {
+                // An earlier release could load the component, and would then sign other verdicts. Without the bytes,
+                // it reports that it cannot run the policy.
+                ToValidator::Policy { digest, component: Vec::new(), config, answers_wasi }
+            } else if is_large(component.len()) {
+                ToValidator::LargePolicy { digest, component: row.component, config, answers_wasi }
             } else {
-                ToValidator::Policy { digest, component: component.to_vec(), config }
+                ToValidator::Policy { digest, component: component.to_vec(), config, answers_wasi }
             };
             if !self.send(policy) {
                 return false;
