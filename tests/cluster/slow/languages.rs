@@ -162,8 +162,8 @@ fn the_recipe_without_an_sdk_gives_a_policy_that_can_use_the_standard_library() 
         let tariff"#;
     compile(&source.replace("let tariff", usual));
     fs::write(project.join("cases.toml"), PAYS_SEVEN).unwrap();
-    let tested = run_ok(project, &["policy", "test", check[2], "--cases", "cases.toml", "--output", "json"]);
-    assert!(tested.contains(r#"{\"slept\": 3600}"#), "{tested}");
+    let tested = run_ok(project, &["policy", "test", check[2], "--cases", "cases.toml"]);
+    assert!(tested.contains(r#"log: {"slept": 3600}"#), "{tested}");
     let (_, text) = run_err(project, &["policy", "check", check[2], "--policy-config", r#"{"a":1}"#]);
     assert!(text.contains("trap: panicked at src/lib.rs:") && text.contains(": the rate is missing"), "{text}");
 

@@ -122,12 +122,14 @@ fn case_failure(error: &CaseError, file: &str) -> Failure {
 }
 
 fn result_text(result: &authoring::CaseResult) -> String {
-    if result.passed() {
+    let mut text = if result.passed() {
         // A case with a fault passes only if it expects the fault.
         let fault = result.faults.first().map_or_else(String::new, |fault| format!(" (failed as expected in {fault})"));
-        return format!("ok    {}{}\n", printable(&result.name), printable(&fault));
-    }
-    let mut text = format!("DIFF  {}\n", printable(&result.name));
+        format!("ok    {}{}\n", printable(&result.name), printable(&fault))
+    } else {
+        format!("DIFF  {}\n", printable(&result.name))
+    };
+
     for line in &result.differences {
         text.push_str(&format!("      {}\n", printable(line)));
     }
