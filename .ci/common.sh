@@ -1,6 +1,7 @@
 # Functions for the scripts of this folder, which source this file in the root of the repository.
 # shellcheck shell=bash
 
+repository=$PWD
 build_folder=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 unpacked=$build_folder/debian
 # Cargo sets this too, but not for programs that the scripts start themselves.
@@ -38,4 +39,10 @@ compare_generated() {
         return 1
     fi
     cat "$fresh" >"$checked_in" && echo "wrote $checked_in"
+}
+
+# Prints the block of code in the reference for policy authors that contains a text.
+example() {
+    awk -v text="$1" '/^```/ { if (inside && index(block, text)) printf "%s", block; inside = !inside; block = ""; next }
+        { block = block $0 "\n" }' "$repository/plugins/reference.md"
 }
