@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::key_token::KeyToken;
+use api::key_token::{KeyToken, Scope};
 use api::payload::{KeyReplacementPayload, OwnerPayload, PayoutAddressPayload};
 use axum::body::Body;
 use axum::http::Request;
@@ -30,7 +30,8 @@ async fn rig() -> Rig {
 }
 
 fn token_for(n: u8, cluster: &str, expires_ms: u64) -> String {
-    KeyToken::new(key(n).id(), cluster, expires_ms, |kind, payload| key(n).sign(kind, payload)).to_string()
+    KeyToken::new(key(n).id(), cluster, Scope::Everything, expires_ms, |kind, payload| key(n).sign(kind, payload))
+        .to_string()
 }
 
 fn token(rig: &Rig, n: u8) -> String {
@@ -120,12 +121,27 @@ async fn an_explanation_for_a_key_counts_the_other_members_without_naming_them()
 }
 
 #[tokio::test]
+async fn a_token_for_records_opens_nothing_else() {
+    let rig = rig().await;
+    let get = private(&rig);
+    let sign = |kind: &str, payload: &[u8]| key(1).sign(kind, payload);
+    let token =
+        KeyToken::new(key(1).id(), &rig.cluster(), Scope::Records, rig.group.now_ms() + 3_600_000, sign).to_string();
+
+    for path in ["/v1/records", "/v1/directory", "/v1/validators/keys"] {
+        get(&token, path).await.ok();
+    }
+    assert_eq!(get(&token, "/v1/nodes").await.code(), "bad_token");
+}
+
+#[tokio::test]
 async fn a_token_ends_with_its_time_its_cluster_and_its_key() {
     let mut rig = rig().await;
     let (get, cluster, now_ms) = (private(&rig), rig.cluster(), rig.group.now_ms());
     let good = token(&rig, 1);
-    let of_other_type =
-        KeyToken::new(key(1).id(), &cluster, now_ms + 60_000, |_, bytes| key(1).sign(CLAIM_TYPE, bytes));
+    let of_other_type = KeyToken::new(key(1).id(), &cluster, Scope::Everything, now_ms + 60_000, |_, bytes| {
+        key(1).sign(CLAIM_TYPE, bytes)
+    });
     for (token, why) in [
         (token_for(1, &cluster, now_ms), "expired"),
         (token_for(1, &cluster, now_ms + 25 * 3_600_000), "more than 24 hours"),

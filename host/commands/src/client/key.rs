@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::key_token::KeyToken;
+use api::key_token::{KeyToken, Scope};
 use http::Method;
 use net::keys::NodeKey;
 use parking_lot::Mutex;
@@ -26,6 +26,7 @@ type Latest = Option<(Instant, Option<String>)>;
 #[derive(Clone, Debug)]
 pub(super) struct ReaderKey {
     key: Arc<NodeKey>,
+    scope: Scope,
     latest: Arc<Mutex<Latest>>,
 }
 
@@ -38,20 +39,25 @@ struct Wanted {
 }
 
 /// The text of a token with which a key reads in a cluster.
-pub(crate) fn key_token(key: &NodeKey, cluster: &str, expires_ms: u64) -> String {
-    KeyToken::new(key.id(), cluster, expires_ms, |payload_type, payload| key.sign(payload_type, payload)).to_string()
+pub(crate) fn key_token(key: &NodeKey, cluster: &str, scope: Scope, expires_ms: u64) -> String {
+    KeyToken::new(key.id(), cluster, scope, expires_ms, |payload_type, payload| key.sign(payload_type, payload))
+        .to_string()
 }
 
 impl ApiClient {
     /// Lets a private key sign the reads of a client that has no token.
     pub fn reading_as(self, signer: &Signer) -> Self {
+        self.reading_within(Scope::Everything, signer)
+    }
+
+    pub(crate) fn reading_within(self, scope: Scope, signer: &Signer) -> Self {
         let Signer::Key(key) = signer else { return self };
-        Self { key: Some(ReaderKey { key: Arc::new(NodeKey::clone(key)), latest: Arc::default() }), ..self }
+        Self { key: Some(ReaderKey { key: Arc::new(NodeKey::clone(key)), scope, latest: Arc::default() }), ..self }
     }
 
     /// The token for a read; `None` without a key, or if the super shows everything without one.
     pub(super) async fn current_key_token(&self) -> Result<Option<String>, Failure> {
-        let Some(ReaderKey { key, latest }) = &self.key else { return Ok(None) };
+        let Some(ReaderKey { key, scope, latest }) = &self.key else { return Ok(None) };
         let known = latest.lock().clone();
         if let Some((_, token)) = known.filter(|(asked, _)| asked.elapsed() < RENEW_AFTER) {
             return Ok(token);
@@ -67,8 +73,8 @@ impl ApiClient {
                 return Ok(None);
             }
         };
-        let token =
-            wanted.map(|wanted| key_token(key, &wanted.cluster, wanted.time_ms.saturating_add(SIGNED_VALIDITY_MS)));
+        let token = wanted
+            .map(|wanted| key_token(key, &wanted.cluster, *scope, wanted.time_ms.saturating_add(SIGNED_VALIDITY_MS)));
         *latest.lock() = Some((Instant::now(), token.clone()));
         Ok(token)
     }

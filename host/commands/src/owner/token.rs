@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::key_token::Scope;
 use clap::Args;
 use kernel::base::limits::SIGNED_EXPIRY_MS;
 use serde_json::json;
@@ -45,7 +46,7 @@ impl PrintToken {
         let key = load_key(&file)?;
         let SigningContext { cluster, now_ms } = SigningContext::fetch(&source.api()?).await?;
         let expires_ms = now_ms.saturating_add(self.valid_for);
-        let token = key_token(&key, &cluster.to_string(), expires_ms);
+        let token = key_token(&key, &cluster.to_string(), Scope::Everything, expires_ms);
         let facts = json!({ "token": token, "key": key.id().to_string(), "expires_ms": expires_ms });
         source.output.print(&facts, |_| format!("{token}\n"))
     }

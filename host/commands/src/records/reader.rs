@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::key_token::Scope;
 use api::problem::Code;
 use clap::Args;
 use serde_json::Value;
@@ -27,7 +28,7 @@ impl ReaderOptions {
     pub(super) async fn get(&self, api: &ApiClient, route: &str) -> Result<Value, Failure> {
         let (api, hint) = match self.signer()? {
             Some(signer) => (
-                api.clone().authorized(None).reading_as(&signer),
+                api.clone().authorized(None).reading_within(Scope::Records, &signer),
                 "use the author's key, and ask a node of release 0.11.0 or later that is connected to its cluster",
             ),
             None => (

@@ -18,6 +18,15 @@ use crate::text::format_utc;
 /// The start of every key token. The tokens that commands create for operators have only hex digits.
 pub const PREFIX: &str = "key.";
 
+/// What a key token opens. Only its signature shows that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All that the key may read.
+    Everything,
+    /// Only its records and the validators' keys. Other people's followers get such tokens, and could reuse them.
+    Records,
+}
+
 /// A key token, which may be invalid.
 #[derive(Clone, Debug)]
 pub struct KeyToken {
@@ -30,18 +39,28 @@ pub struct KeyToken {
 
 impl KeyToken {
     /// Creates a token for a cluster, named as `id#genesis`. `sign` gets the type and the payload.
-    pub fn new(key: NodeId, cluster: &str, expires_ms: u64, sign: impl FnOnce(&str, &[u8]) -> Signature) -> Self {
-        Self { key, expires_ms, signature: sign(KEY_TOKEN_TYPE, &payload(cluster, expires_ms)) }
+    pub fn new(
+        key: NodeId,
+        cluster: &str,
+        scope: Scope,
+        expires_ms: u64,
+        sign: impl FnOnce(&str, &[u8]) -> Signature,
+    ) -> Self {
+        Self { key, expires_ms, signature: sign(KEY_TOKEN_TYPE, &payload(cluster, scope, expires_ms)) }
     }
 
-    /// Reads a token, and checks that it is valid in this cluster at this time.
-    pub fn verify(text: &str, cluster: &str, now_ms: u64) -> Result<Self, Problem> {
+    /// Reads a token, and checks that it is valid in this cluster at this time, and opens what is needed.
+    pub fn verify(text: &str, cluster: &str, needed: Scope, now_ms: u64) -> Result<Self, Problem> {
         let refuse = |why: &str| {
             Problem::new(Code::BadToken, format!("the key token {why}"))
                 .hint("create a new one with `pingward owner token`")
         };
         let token = Self::parse(text).ok_or_else(|| refuse("is incomplete or damaged"))?;
-        if !verify(&token.key, KEY_TOKEN_TYPE, &payload(cluster, token.expires_ms), &token.signature) {
+
+        let opens =
+            |scope| verify(&token.key, KEY_TOKEN_TYPE, &payload(cluster, scope, token.expires_ms), &token.signature);
+        let is_signed = opens(needed) || (needed == Scope::Records && opens(Scope::Everything));
+        if !is_signed {
             return Err(refuse("is damaged, or was signed for another cluster"));
         }
         if token.expires_ms <= now_ms {
@@ -67,6 +86,11 @@ impl fmt::Display for KeyToken {
     }
 }
 
-fn payload(cluster: &str, expires_ms: u64) -> Vec<u8> {
-    format!(r#"{{"cluster":"{cluster}","expires_ms":{expires_ms}}}"#).into_bytes()
+/// The scope comes first, so a node cannot widen it by lying about the cluster's name.
+fn payload(cluster: &str, scope: Scope, expires_ms: u64) -> Vec<u8> {
+    let scope = match scope {
+        Scope::Everything => "",
+        Scope::Records => r#""scope":"records","#,
+    };
+    format!(r#"{{{scope}"cluster":"{cluster}","expires_ms":{expires_ms}}}"#).into_bytes()
 }

@@ -13,7 +13,7 @@ pub(crate) mod guard;
 pub(crate) mod token_headers;
 pub(crate) mod whoami;
 
-use api::key_token::{self, KeyToken};
+use api::key_token::{self, KeyToken, Scope};
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath};
 use axum::http::HeaderMap;
@@ -190,7 +190,7 @@ impl Caller {
         let role = OperatorAuth::of(app, parts).await?.map(|operator| operator.role());
         let key_token = match role {
             Some(_) => None,
-            None => verify_key_token(app, &parts.headers).await?.map(|token| (token.key, token.expires_ms)),
+            None => verify_key_token(app, parts).await?.map(|token| (token.key, token.expires_ms)),
         };
         parts.extensions.insert(Self { role, key_token });
         Ok(Self { role, key_token })
@@ -233,14 +233,21 @@ fn token_level(parts: &Parts) -> ReadLevel {
     }
 }
 
-async fn verify_key_token(app: &App, headers: &HeaderMap) -> Result<Option<KeyToken>, Problem> {
-    let Some(token) = read_token(headers)? else { return Ok(None) };
+fn needed_scope(parts: &Parts) -> Scope {
+    match parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str) {
+        Some("/v1/records" | "/v1/records/{digest}" | "/v1/directory" | "/v1/validators/keys") => Scope::Records,
+        _ => Scope::Everything,
+    }
+}
+
+async fn verify_key_token(app: &App, parts: &Parts) -> Result<Option<KeyToken>, Problem> {
+    let Some(token) = read_token(&parts.headers)? else { return Ok(None) };
     let Some(now_ms) = app.context.part.now_ms() else {
         return Err(Problem::new(Code::BadToken, "this node accepts no key tokens").hint("ask a super of the cluster"));
     };
 
     let directory = known_directory(app).await?;
-    KeyToken::verify(token, &directory.cluster, now_ms).map(Some)
+    KeyToken::verify(token, &directory.cluster, needed_scope(parts), now_ms).map(Some)
 }
 
 /// Only the holder of the token gets this error, so it may name the operator.
