@@ -208,7 +208,12 @@ impl PolicyManager {
         let mut applied = self.inner.group.applied();
         let mut known = BTreeSet::new();
         loop {
-            self.compile_missing(&mut known).await?;
+            // Compiling can take minutes, which is longer than a node may drain.
+            tokio::select! {
+                () = draining.cancelled() => return Ok(()),
+                compiled = self.compile_missing(&mut known) => compiled?,
+            }
+
             loop {
                 let next_retry = self.next_retry();
                 let retry_due = async {

@@ -67,7 +67,10 @@ impl Startup {
                 () = draining.cancelled() => return anyhow::Ok(()),
                 joined = group.wait_until_joined() => joined?,
             }
-            self.prepare(&config).await?;
+            tokio::select! {
+                () = draining.cancelled() => return Ok(()),
+                prepared = self.prepare(&config) => prepared?,
+            }
             self.run_policies(events, &tasks);
             rounds.run().await
         });

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use config::Config;
+use futures_util::FutureExt as _;
 use kernel::{FeatureLevel, Settings, testing};
 use net::keys::NodeKey;
 use net::tasks::Tasks;
@@ -94,5 +95,22 @@ async fn an_active_policy_runs_after_a_restart_even_if_a_limit_was_lowered() {
     assert!(policies.compile(Slot::Ban, bytes, config, limits, true).await.is_ok());
     policies.compile_missing(&mut BTreeSet::new()).await.unwrap();
     assert!(policies.prepared(&active).is_some());
+    end(&tasks, &group).await;
+}
+
+#[tokio::test]
+async fn draining_does_not_wait_for_the_compiler() {
+    let (tasks, group, policies) = start_super(&Disks::memory()).await;
+    policies.reload_file(&config()).await.unwrap();
+    policies.update_prepared(|all| all.clear());
+
+    let draining = CancellationToken::new();
+    let mut running = Box::pin(policies.run(draining.clone()));
+    assert!(running.as_mut().now_or_never().is_none());
+
+    // `select!` polls no branch once the task has used up its budget.
+    tokio::task::yield_now().await;
+    draining.cancel();
+    assert!(matches!(running.now_or_never(), Some(Ok(()))));
     end(&tasks, &group).await;
 }
