@@ -132,10 +132,11 @@ impl PolicyManager {
         })
     }
 
-    /// The components of the active policies, whose cached code must outlast any number of candidates.
-    fn active_components(&self) -> Vec<Digest> {
+    /// The components whose cached code must outlast any number of candidates.
+    fn essential_components(&self) -> Vec<Digest> {
         self.inner.group.read(|state| {
-            Slot::ALL.into_iter().filter_map(|slot| state.active(slot)).map(|(_, row)| row.component).collect()
+            let policies = Slot::ALL.into_iter().flat_map(|slot| compiling::essential_policies(&state.slot(slot).row));
+            policies.filter_map(|policy| state.policies.get(&policy)).map(|row| row.component).collect()
         })
     }
 
@@ -150,9 +151,9 @@ impl PolicyManager {
         }
 
         let engine = self.inner.engine.clone();
-        let active = self.active_components();
+        let essential = self.essential_components();
         let run = move || {
-            engine.keep_cached(&active);
+            engine.keep_cached(&essential);
             work(&engine)
         };
         tokio::task::spawn_blocking(run).await

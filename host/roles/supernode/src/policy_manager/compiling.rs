@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kernel::policies::SlotRow;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use kernel::policies::upload::is_large;
 use kernel::{ClusterEvent, Command, Digest, State, Unready};
@@ -39,13 +40,13 @@ impl PolicyManager {
         self.compile_selected(known, |_, _| true).await
     }
 
-    /// Compiles the policies that a start waits for. Large ones that decide no round could delay it by minutes, so
-    /// [`Self::run`] compiles them later.
+    /// Compiles the policies that a start waits for. Large candidates could delay it by minutes, so [`Self::run`]
+    /// compiles them later.
     pub async fn compile_for_start(&self) -> Result<(), PolicyError> {
         let is_awaited = |state: &State, policy: Digest| {
             let Some(row) = state.policies.get(&policy) else { return false };
             let slot = &state.slot(row.slot).row;
-            [slot.active, slot.target()].contains(&Some(policy)) || !is_large(state.uploaded_bytes(&row.component))
+            essential_policies(slot).contains(&policy) || !is_large(state.uploaded_bytes(&row.component))
         };
         self.compile_selected(&mut BTreeSet::new(), is_awaited).await
     }
@@ -246,6 +247,11 @@ impl PolicyManager {
             }
         }
     }
+}
+
+/// The policies that can decide a round without a further request. A rollback does not wait for the compiler.
+pub(super) fn essential_policies(slot: &SlotRow) -> Vec<Digest> {
+    [slot.active, slot.target(), slot.previous].into_iter().flatten().collect()
 }
 
 /// Records a failed compilation, and returns the wait until the next retry.

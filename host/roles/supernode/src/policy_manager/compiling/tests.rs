@@ -114,3 +114,10 @@ async fn draining_does_not_wait_for_the_compiler() {
     assert!(matches!(running.now_or_never(), Some(Ok(()))));
     end(&tasks, &group).await;
 }
+
+#[test]
+fn the_target_of_a_rollback_is_essential() {
+    let previous = Digest::of(b"previous");
+    let slot = SlotRow { active: Some(Digest::of(b"active")), previous: Some(previous), ..SlotRow::default() };
+    assert!(essential_policies(&slot).contains(&previous));
+}
