@@ -108,6 +108,7 @@ enum Preparation {
 #[derive(Clone)]
 struct Ready {
     policy: PreparedPolicy,
+    component: Digest,
     /// The canonical config.
     config: Arc<str>,
 }
@@ -279,7 +280,19 @@ impl Signer {
 
     /// Whether a signing policy can run on this validator.
     pub fn is_prepared(&self, digest: &Digest, answers_wasi: bool) -> bool {
-        matches!(self.inner.policies.borrow().get(digest), Some(Preparation::Ready(ready)) if ready.policy.description().answers_wasi == answers_wasi)
+        let policies = self.inner.policies.borrow();
+        let Some(Preparation::Ready(ready)) = policies.get(digest) else { return false };
+        ready.policy.description().answers_wasi == answers_wasi
+    }
+
+    fn prepared_components(&self) -> Vec<Digest> {
+        let mut components = Vec::new();
+        for preparation in self.inner.policies.borrow().values() {
+            if let Preparation::Ready(ready) = preparation {
+                components.push(ready.component);
+            }
+        }
+        components
     }
 
     /// Compiles a signing policy.
@@ -293,15 +306,21 @@ impl Signer {
         if self.is_prepared(&digest, answers_wasi) {
             return Ok(());
         }
-        let actual = Digest::of_policy(Digest::of(&component), Digest::of(config.as_bytes()));
+
+        let component_digest = Digest::of(&component);
+        let actual = Digest::of_policy(component_digest, Digest::of(config.as_bytes()));
         if actual != digest {
             return Err(PrepareError::DigestMismatch { expected: digest, actual });
         }
         self.inner.policies.send_modify(|all| _ = all.insert(digest, Preparation::Compiling));
-        let (engine, limits) = (self.inner.engine.clone(), self.lock().limits);
+
+        let engine = self.inner.engine.clone();
+        let limits = self.lock().limits;
+        let in_use = self.prepared_components();
         let compiled = tokio::task::spawn_blocking(move || {
+            engine.keep_cached(&in_use);
             let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?.with_wasi_answers(answers_wasi);
-            Ok(Ready { policy, config: config.into() })
+            Ok(Ready { policy, component: component_digest, config: config.into() })
         });
         let (preparation, result) = match compiled.await.unwrap_or(Err(PrepareError::Panicked)) {
             Ok(ready) => (Preparation::Ready(Box::new(ready)), Ok(())),

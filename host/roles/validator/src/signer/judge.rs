@@ -118,7 +118,7 @@ impl Signer {
     ) -> Result<(Vec<u16>, Digest), Abstention> {
         let (mut is_checked, mut is_logged) = (false, false);
         loop {
-            let Ready { policy, config } = self.prepared(&batch.policy).await;
+            let Ready { policy, config, .. } = self.prepared(&batch.policy).await;
             let policy = policy.with_limits(self.lock().limits);
             let (signer, judged, contents) = (self.clone(), Arc::clone(batch), Arc::clone(contents));
             let permit = self.inner.evaluation_permits.acquire().await;
