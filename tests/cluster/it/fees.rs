@@ -13,7 +13,7 @@ fn words(line: &str) -> Vec<&str> {
 fn earned_points_pay_for_records_and_every_step_names_the_fee() {
     let folder = tempfile::tempdir().unwrap();
     let signing = "[policy.signing]\ncomponent = \"builtin:sign-basic\"\nconfig = { max_bytes = 10 }\n";
-    let (site, _super) = start_super(folder.path(), signing);
+    let (site, process) = start_super(folder.path(), signing);
     let validator = Site::of_validator(folder.path(), "validator", &site);
     let _validator = validator.start();
     site.add_validator(&validator);
@@ -27,6 +27,7 @@ fn earned_points_pay_for_records_and_every_step_names_the_fee() {
     let _follower = follower.start();
     seal_record(&follower, "free");
     site.run_ok(&words("policy activate reward-table"));
+    process.wait_for_line("the logged fee", |line| line.contains("has changed from 0 points to 5 points plus 2"));
     for node in [&site, &validator, &follower] {
         let fee = json!({ "each": 5, "per_kib": 2 });
         until("the fee", || try_get(&node.api, "/v1/status").filter(|status| status["record_fee"] == fee));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use api::text::capture_hint;
 use api::view::cause_names;
 use kernel::policies::decide::Slot;
+use kernel::records::fee::RecordFee;
 use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, State};
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
@@ -23,6 +24,7 @@ pub(super) async fn publish_cluster_events(
 ) {
     let mut cluster_events = group.events();
     let mut causes = 0;
+    let mut fee = group.read(|state| RecordFee::of(&state.meta.tariff));
     loop {
         let event = tokio::select! {
             () = draining.cancelled() => return,
@@ -32,6 +34,7 @@ pub(super) async fn publish_cluster_events(
             Ok(event) => {
                 if let ClusterEvent::Round(record) = &*event {
                     causes = record.guard_result.causes;
+                    log_changed_fee(&group, &mut fee);
                 }
                 if let ClusterEvent::AskOperator { round, rounds } = &*event {
                     let causes_text = cause_names(causes).collect::<Vec<_>>().join(", ");
@@ -54,6 +57,15 @@ pub(super) async fn publish_cluster_events(
             }
             Err(RecvError::Closed) => return,
         }
+    }
+}
+
+/// A config file and an automatic rollback swap policies without a command that could warn.
+fn log_changed_fee(group: &Group, known: &mut RecordFee) {
+    let fee = group.read(|state| RecordFee::of(&state.meta.tariff));
+    if fee != *known {
+        tracing::info!("the fee for a record has changed from {known} to {fee}");
+        *known = fee;
     }
 }
 
