@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::members::Member;
-use crate::policies::decide::Fault;
+use crate::policies::decide::{Fault, Slot};
 use crate::replay::simulation::record;
 use crate::round::Presence;
 use crate::{MemberNumber, Move, NodeId, Outcome, Points, RoundId, RoundRecord, RowWrite, Standing, State};
@@ -167,8 +167,8 @@ pub struct Score {
     pub deferred_rounds: u64,
     /// Failed calls of policies.
     pub faults: u64,
-    /// The last of them, with its round.
-    pub last_fault: Option<(RoundId, Fault)>,
+    /// The last of them, with its round and slot.
+    pub last_fault: Option<(RoundId, Slot, Fault)>,
     /// The round after which the cluster would have rolled the policy back. The run ends there.
     pub rollback_round: Option<RoundId>,
     /// The course over time.
@@ -315,9 +315,10 @@ impl Score {
         self.suspect_rounds += u64::from(record.guard_result.is_suspect());
         self.held_rounds += u64::from(record.held > 0);
         self.deferred_rounds += u64::from(record.deferred > 0);
-        for fault in record.slots.iter().filter_map(|slot| slot.fault.as_ref()) {
+        for call in &record.slots {
+            let Some(fault) = &call.fault else { continue };
             self.faults += 1;
-            self.last_fault = Some((record.round, fault.clone()));
+            self.last_fault = Some((record.round, call.slot, fault.clone()));
         }
     }
 

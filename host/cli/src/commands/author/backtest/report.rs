@@ -99,7 +99,7 @@ impl Report {
     fn score_json(&self, entry: &Entry, has_guard: bool, limit: usize) -> Value {
         let score = entry.score(has_guard);
         let total = score.total();
-        let fault = score.last_fault.as_ref().map(|(round, fault)| {
+        let fault = score.last_fault.as_ref().map(|(round, _, fault)| {
             json!({ "round": self.round(*round), "kind": fault.kind.name(), "message": fault.message })
         });
         json!({

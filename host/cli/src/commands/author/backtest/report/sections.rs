@@ -88,9 +88,9 @@ impl Report {
         for (entry, has_guard) in self.runs() {
             let (label, score) = (run_label(entry, has_guard), entry.score(has_guard));
             let is_new = has_guard || score.last_fault != entry.guarded.last_fault;
-            if let Some((round, fault)) = score.last_fault.as_ref().filter(|_| is_new) {
+            if let Some((round, slot, fault)) = score.last_fault.as_ref().filter(|_| is_new) {
                 notes.push(format!(
-                    "{label} failed in {}, last in round {}: {fault}",
+                    "with {label}, a policy failed in {}, last the {slot} policy in round {}: {fault}",
                     rounds(score.faults),
                     self.round(*round)
                 ));
