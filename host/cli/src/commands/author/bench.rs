@@ -107,7 +107,17 @@ impl Bench {
                     })
                 }
             };
-            let own = measure(&admitted.policy, &config)?;
+            let own = match measure(&admitted.policy, &config) {
+                Ok(own) => own,
+                Err(failure) if measurements.is_empty() => return Err(failure),
+                Err(failure) => {
+                    self.output.explain(&format!("\n{}", columns.text("")))?;
+                    let hint = format!(
+                        "it works with fewer {units}; to try higher limits, add for example `--set policy_limits.fuel_member=50000`"
+                    );
+                    return Err(Failure { hint: Some(hint), ..failure });
+                }
+            };
             refused += own.refused;
             let baseline =
                 baseline.as_ref().zip(builtin).map(|(admitted, builtin)| measure(&admitted.policy, builtin.config));
