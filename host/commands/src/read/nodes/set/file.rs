@@ -165,13 +165,14 @@ fn write_as_numbers(key: &str, rows: &mut [(usize, Cells)]) -> Option<String> {
             Ok(_) | Err(NumberProblem::SignificantFraction) => "has a fraction".into(),
             Err(problem) => problem.to_string(),
         };
-        note.get_or_insert_with(|| {
-            let cell = plain::shortened(cell, 40);
-            format!("line {line}, column `{key}`: `{cell}` is stored as text, not as a number, because it {problem}")
-        });
+        let cell = plain::shortened(cell, 40);
+        let text =
+            format!("line {line}, column `{key}`: `{cell}` is stored as text, not as a number, because it {problem}");
+
         if !matches!(number, Err(NumberProblem::Malformed | NumberProblem::TooLarge)) {
-            return note;
+            return Some(format!("{text}. The whole column stays as it is; send it again once a policy reads `{key}`"));
         }
+        note.get_or_insert(text);
     }
 
     for ((_, cell), number) in cells.into_iter().zip(numbers) {
@@ -225,6 +226,12 @@ mod tests {
             "{:?}",
             file.notes
         );
+    }
+
+    #[test]
+    fn a_column_that_stays_text_is_to_be_sent_again() {
+        let file = LabelFile::parse("node,bytes\na,1.2e+10\nb,6 GB\nc,2000000000.4").unwrap();
+        assert!(file.notes["bytes"].ends_with("send it again once a policy reads `bytes`"), "{:?}", file.notes);
     }
 
     #[test]
