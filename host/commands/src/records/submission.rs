@@ -6,6 +6,7 @@ use api::view::Submitted;
 use clap::ValueEnum;
 use http::Method;
 use kernel::Digest;
+use kernel::records::review::POLICY_FAULT_REASON;
 use serde_json::Value;
 
 use super::record::{reason_of, signers};
@@ -68,6 +69,10 @@ impl Submission {
         let failure = match receipt.state.as_ref() {
             "signed" => return Ok(answer),
             "ordered" if self.wait == WaitFor::Ordered => return Ok(answer),
+            "refused" if reason_of(receipt.certificate.as_ref()) == POLICY_FAULT_REASON => Failure::new(
+                format!("the validators refused the record {digest}: {POLICY_FAULT_REASON}{charged}"),
+                "the signing policy has failed on it, and this verdict is final. Tell the operator; the validators' logs have the fault",
+            ),
             "refused" => Failure::new(
                 format!(
                     "the validators refused the record {digest}: {}{charged}",

@@ -168,7 +168,7 @@ pub(crate) fn check_is_component(bytes: &[u8]) -> Result<(), Findings> {
     if wasmparser::Parser::is_component(bytes) {
         return Ok(());
     }
-    let build = "`pingward policy build DIR` makes a component";
+    let build = "`pingward policy build DIR` makes a component, and so does componentize-py";
     if wasmparser::Parser::is_core_wasm(bytes) {
         let hint = format!("{build}; without our SDK, compile for wasm32-wasip2, or run `wasm-tools component new`");
         return Err(Findings::one("component", "this is a core module, not a component", hint));
