@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
+use api::problem::Code;
 use api::view::{PolicyView, ReplicaView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -14,6 +15,8 @@ use super::stage::policies_of_slot;
 
 /// Interval between two checks of the nodes' progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Nodes go on compiling during an election, so the wait outlasts one of this length.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(60);
 
 /// The latest states of the nodes for one policy.
 pub struct Progress<'a> {
@@ -63,11 +66,15 @@ impl<'a> Progress<'a> {
     }
 
     async fn wait_until(&mut self, is_enough: impl Fn(&Self) -> bool) -> Result<(), Failure> {
+        let mut answered = Instant::now();
         loop {
-            self.refresh().await?;
-            if self.is_complete() || is_enough(self) {
-                return Ok(());
+            match self.refresh().await {
+                Ok(()) if self.is_complete() || is_enough(self) => return Ok(()),
+                Ok(()) => answered = Instant::now(),
+                Err(failure) if failure.has_code(Code::NoLeader) && answered.elapsed() < ELECTION_PATIENCE => {}
+                Err(failure) => return Err(failure),
             }
+
             if self.began.elapsed().as_secs() >= STAGE_S {
                 let (minutes, waiting) = (STAGE_S / 60, self.names(Readiness::Waiting).join(", "));
                 return Err(Failure::new(
