@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::thread;
 
 use kernel::Digest;
+use kernel::policies::upload::is_large;
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
@@ -46,7 +47,9 @@ struct Inner {
     /// The component that was loaded last, so that it is not loaded again: tools inspect, admit and test the same
     /// component one after the other.
     last: Mutex<Option<(Digest, Component)>>,
-    compiling: Mutex<()>,
+    compiling_small: Mutex<()>,
+    /// Large components wait only for each other, because one can take minutes.
+    compiling_large: Mutex<()>,
 }
 
 /// Options for how an engine compiles and caches components.
@@ -117,8 +120,16 @@ impl Engine {
             .spawn(move || timer_gate.tick(&timer_engine))
             .map_err(|error| engine_error(error.to_string()))?;
         let fingerprint = fingerprint(&engine);
-        let inner =
-            Inner { engine, gate, pooled, options, fingerprint, last: Mutex::default(), compiling: Mutex::default() };
+        let inner = Inner {
+            engine,
+            gate,
+            pooled,
+            options,
+            fingerprint,
+            last: Mutex::default(),
+            compiling_small: Mutex::default(),
+            compiling_large: Mutex::default(),
+        };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -139,14 +150,15 @@ impl Engine {
         }
     }
 
-    /// Loads a component. If it must be compiled, this blocks while another thread compiles one.
+    /// Loads a component. If it must be compiled, this blocks while another thread compiles one of its size.
     pub(crate) fn load(&self, bytes: &[u8]) -> Result<Component, CompileError> {
         let digest = Digest::of(bytes);
         if let Some(component) = self.load_compiled(digest) {
             return Ok(component);
         }
 
-        let _compiling = self.inner.compiling.lock();
+        let turn = if is_large(bytes.len()) { &self.inner.compiling_large } else { &self.inner.compiling_small };
+        let _compiling = turn.lock();
         // The thread that held the lock may have compiled the same component.
         if let Some(component) = self.load_compiled(digest) {
             return Ok(component);

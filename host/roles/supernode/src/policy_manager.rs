@@ -45,6 +45,8 @@ struct Inner {
     prepared: RwLock<BTreeMap<Digest, Preparation>>,
     /// Allows one change at a time: two reloads would mix their uploads and activations.
     change_lock: tokio::sync::Mutex<()>,
+    /// Takes its place for staging a large candidate, so that an urgent correction does not wait for minutes.
+    large_candidate_lock: tokio::sync::Mutex<()>,
     /// `None` until the start has loaded the config. Code that also reads the state takes this lock first.
     file: parking_lot::Mutex<Option<config_file::LoadedFile>>,
     /// The time limit of policies that a test has set.
@@ -102,6 +104,7 @@ impl PolicyManager {
             engine,
             prepared: RwLock::default(),
             change_lock: tokio::sync::Mutex::new(()),
+            large_candidate_lock: tokio::sync::Mutex::new(()),
             file: parking_lot::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
             deadline_ms: RwLock::new(None),

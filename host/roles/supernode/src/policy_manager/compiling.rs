@@ -33,6 +33,9 @@ enum CompileError {
     Panicked,
 }
 
+/// Says whether a caller is responsible for a policy.
+type Selection = fn(&State, Digest) -> bool;
+
 impl PolicyManager {
     /// Compiles the policies of the state that are not compiled on this super. Removes compiled policies that the state
     /// no longer contains. `known` contains the state's policies at the last call; this function updates it.
@@ -46,16 +49,12 @@ impl PolicyManager {
         let is_awaited = |state: &State, policy: Digest| {
             let Some(row) = state.policies.get(&policy) else { return false };
             let slot = &state.slot(row.slot).row;
-            essential_policies(slot).contains(&policy) || !is_large(state.uploaded_bytes(&row.component))
+            essential_policies(slot).contains(&policy) || !has_large_component(state, policy)
         };
         self.compile_selected(&mut BTreeSet::new(), is_awaited).await
     }
 
-    async fn compile_selected(
-        &self,
-        known: &mut BTreeSet<Digest>,
-        selects: fn(&State, Digest) -> bool,
-    ) -> Result<(), PolicyError> {
+    async fn compile_selected(&self, known: &mut BTreeSet<Digest>, selects: Selection) -> Result<(), PolicyError> {
         let (now, seat) = (Instant::now(), self.seat());
         let needs_no_work = |preparation: &Preparation| match preparation {
             Preparation::Ready(_) => true,
@@ -91,9 +90,8 @@ impl PolicyManager {
         self.follow_wasi_answers();
         // Remove failed policies that are not compiled again, because the state no longer contains them. Otherwise
         // their retry would stay due forever.
-        let to_compile: BTreeSet<Digest> = missing.iter().map(|(digest, ..)| *digest).collect();
         self.update_prepared(|prepared| {
-            prepared.retain(|digest, preparation| needs_no_work(preparation) || to_compile.contains(digest))
+            prepared.retain(|digest, preparation| needs_no_work(preparation) || known.contains(digest))
         });
         for (digest, slot, bytes, config, was_admitted) in missing {
             match self.compile(slot, bytes, config, limits, was_admitted).await {
@@ -116,7 +114,7 @@ impl PolicyManager {
             }
         }
         // Repeat acknowledgements that the group did not accept earlier.
-        for policy in self.unacknowledged() {
+        for policy in self.unacknowledged(selects) {
             ignore_retryable(self.acknowledge(policy).await)?;
         }
         Ok(())
@@ -152,11 +150,14 @@ impl PolicyManager {
     }
 
     /// Policies that can run on this super, although it has not acknowledged them to the group yet.
-    fn unacknowledged(&self) -> Vec<Digest> {
+    fn unacknowledged(&self, selects: Selection) -> Vec<Digest> {
         let Some(seat) = self.seat() else { return Vec::new() };
         self.inner.group.read(|state| {
             let unacknowledged = state.policies.iter().filter(|(_, row)| !row.ready_seats.contains(&seat));
-            unacknowledged.map(|(digest, _)| *digest).filter(|digest| self.prepared(digest).is_some()).collect()
+            unacknowledged
+                .map(|(digest, _)| *digest)
+                .filter(|digest| selects(state, *digest) && self.prepared(digest).is_some())
+                .collect()
         })
     }
 
@@ -188,16 +189,18 @@ impl PolicyManager {
     }
 
     /// When the next retry of a compilation or an acknowledgement is due; `None` = nothing must be retried.
-    fn next_retry(&self) -> Option<Instant> {
-        let unacknowledged = (!self.unacknowledged().is_empty()).then(|| Instant::now() + FIRST_WAIT);
-        let failed = self.read_prepared(|all| {
-            let failed = all.values().filter_map(|preparation| match preparation {
+    fn next_retry(&self, selects: Selection) -> Option<Instant> {
+        let unacknowledged = (!self.unacknowledged(selects).is_empty()).then(|| Instant::now() + FIRST_WAIT);
+        let mut failed: Vec<(Digest, Instant)> = self.read_prepared(|all| {
+            let failed = all.iter().filter_map(|(digest, preparation)| match preparation {
                 Preparation::Ready(_) => None,
-                Preparation::Failed { retry_at, .. } => Some(*retry_at),
+                Preparation::Failed { retry_at, .. } => Some((*digest, *retry_at)),
             });
-            failed.min()
+            failed.collect()
         });
-        failed.into_iter().chain(unacknowledged).min()
+
+        self.inner.group.read(|state| failed.retain(|(digest, _)| selects(state, *digest)));
+        failed.into_iter().map(|(_, retry_at)| retry_at).chain(unacknowledged).min()
     }
 
     /// Keeps the compiled policies up to date with the state until the node drains.
@@ -205,6 +208,15 @@ impl PolicyManager {
     /// # Errors
     /// [`PolicyError`] when the group has ended.
     pub async fn run(self, draining: CancellationToken) -> Result<(), PolicyError> {
+        // A large component takes minutes, and must not hold up an urgent correction.
+        tokio::try_join!(
+            self.keep_compiled(|state, policy| !has_large_component(state, policy), &draining),
+            self.keep_compiled(has_large_component, &draining),
+        )?;
+        Ok(())
+    }
+
+    async fn keep_compiled(&self, selects: Selection, draining: &CancellationToken) -> Result<(), PolicyError> {
         let mut cluster_events = self.inner.group.events();
         let mut applied = self.inner.group.applied();
         let mut known = BTreeSet::new();
@@ -212,11 +224,11 @@ impl PolicyManager {
             // Compiling can take minutes, which is longer than a node may drain.
             tokio::select! {
                 () = draining.cancelled() => return Ok(()),
-                compiled = self.compile_missing(&mut known) => compiled?,
+                compiled = self.compile_selected(&mut known, selects) => compiled?,
             }
 
             loop {
-                let next_retry = self.next_retry();
+                let next_retry = self.next_retry(selects);
                 let retry_due = async {
                     match next_retry {
                         Some(at) => tokio::time::sleep_until(at.into()).await,
@@ -247,6 +259,10 @@ impl PolicyManager {
             }
         }
     }
+}
+
+fn has_large_component(state: &State, policy: Digest) -> bool {
+    state.policies.get(&policy).is_some_and(|row| is_large(state.uploaded_bytes(&row.component)))
 }
 
 /// The policies that can decide a round without a further request. A rollback does not wait for the compiler.

@@ -9,7 +9,7 @@ use kernel::base::limits::COMPONENT_BYTES;
 use kernel::checks::instructions::Instructions;
 use kernel::policies::IncomingMemory;
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::policies::upload::feature_for_size;
+use kernel::policies::upload::{feature_for_size, is_large};
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit_for_cluster};
 
@@ -109,7 +109,8 @@ impl PolicyManager {
         by: AuthMethod,
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
-        let _guard = self.inner.change_lock.lock().await;
+        let lock = if is_large(bytes.len()) { &self.inner.large_candidate_lock } else { &self.inner.change_lock };
+        let _guard = lock.lock().await;
         self.stage(slot, bytes, config, by, author).await
     }
 

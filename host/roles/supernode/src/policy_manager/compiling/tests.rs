@@ -59,7 +59,7 @@ async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
     })
     .await
     .unwrap();
-    assert_eq!(policies.next_retry(), None);
+    assert_eq!(policies.next_retry(|_, _| true), None);
 
     policies.update_prepared(|all| all.insert(active, failed(HANG * 10)));
     policies.compile_missing(&mut BTreeSet::new()).await.unwrap();
@@ -112,6 +112,29 @@ async fn draining_does_not_wait_for_the_compiler() {
     tokio::task::yield_now().await;
     draining.cancel();
     assert!(matches!(running.now_or_never(), Some(Ok(()))));
+    end(&tasks, &group).await;
+}
+
+#[tokio::test]
+async fn large_and_small_components_do_not_wait_for_each_other() {
+    let (tasks, group, policies) = start_super(&Disks::memory()).await;
+    policies.reload_file(&config()).await.unwrap();
+    let small = active(&group);
+
+    // The padding is a custom section of 4 MiB without a name.
+    let padded = [config::builtin::BAN.component, &[0, 0x80, 0x80, 0x80, 2], &vec![0; 4 << 20]].concat();
+    let other_change = policies.inner.change_lock.lock().await;
+    let staging = policies.stage_candidate(Slot::Ban, padded.into(), "{}", kernel::AuthMethod::File, None);
+    let large = timeout(HANG * 5, staging).await.unwrap().unwrap().unwrap().policy;
+    drop(other_change);
+
+    policies.update_prepared(|all| all.clear());
+    policies.compile_for_start().await.unwrap();
+    assert!(policies.prepared(&small).is_some() && policies.prepared(&large).is_none());
+
+    policies.update_prepared(|all| all.clear());
+    policies.compile_selected(&mut BTreeSet::new(), has_large_component).await.unwrap();
+    assert!(policies.prepared(&small).is_none() && policies.prepared(&large).is_some());
     end(&tasks, &group).await;
 }
 
