@@ -41,4 +41,4 @@ pub mod validators;
 pub mod witness;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

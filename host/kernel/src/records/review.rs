@@ -204,7 +204,7 @@ pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use alloc::vec;
 
     use super::*;

@@ -6,7 +6,6 @@ mod copies;
 mod disagreement;
 mod order;
 mod past;
-mod rehearsal;
 mod seal;
 mod times;
 mod validators;
@@ -32,7 +31,7 @@ use crate::{
     RoundId, RowWrite, SettingChange, Settings, Signature, Transfer, Transferred, testing,
 };
 
-fn key(number: u8) -> SigningKey {
+pub(crate) fn key(number: u8) -> SigningKey {
     SigningKey::from_bytes(&[number; 32])
 }
 
@@ -50,7 +49,7 @@ fn record(author: &SigningKey, body: &str) -> Record {
     Record::new(id(author), payload, Some(signature))
 }
 
-fn submitted(author: &SigningKey, body: &str, expires_ms: u64) -> SubmittedRecord {
+pub(crate) fn submitted(author: &SigningKey, body: &str, expires_ms: u64) -> SubmittedRecord {
     SubmittedRecord { record: record(author, body), forward: 0, expires_ms }
 }
 
@@ -59,7 +58,7 @@ fn cluster() -> ClusterId {
 }
 
 /// A cluster with a signing policy and the validators with keys 1 to n.
-fn world(n: u8, settings: Settings) -> World {
+pub(crate) fn world(n: u8, settings: Settings) -> World {
     let mut world = World::create(settings, &["sign"]);
     for number in 1..=n {
         assert_eq!(add_validator(&mut world, number), Ok(Reply::Changed { count: 1 }));
@@ -79,7 +78,7 @@ fn intact(nodes: &BTreeSet<NodeId>) -> Attached<'static> {
     nodes.iter().map(|node| (*node, &NONE)).collect()
 }
 
-fn order(world: &mut World, records: Vec<SubmittedRecord>) -> Vec<OrderResult> {
+pub(crate) fn order(world: &mut World, records: Vec<SubmittedRecord>) -> Vec<OrderResult> {
     let order = Order { now_ms: world.now_ms, forwards: Vec::new(), records, via: None };
     match world.apply(Command::Order(Box::new(order))).reply {
         Ok(Reply::Ordered(results)) => results,
@@ -123,7 +122,7 @@ fn create_seal(world: &World, batch: u64, codes: &[u16], signers: &[u8]) -> Seal
     }
 }
 
-fn seal(world: &mut World, batch: u64, codes: &[u16], signers: &[u8]) -> Result<Reply, Rejection> {
+pub(crate) fn seal(world: &mut World, batch: u64, codes: &[u16], signers: &[u8]) -> Result<Reply, Rejection> {
     let seal = create_seal(world, batch, codes, signers);
     world.apply(Command::Seal(Box::new(seal))).reply
 }

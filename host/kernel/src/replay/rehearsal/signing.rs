@@ -196,3 +196,6 @@ impl fmt::Display for SigningConcern {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,9 +1,12 @@
 //! The rehearsal of a signing policy.
 
+use alloc::vec;
+
 use super::*;
+use crate::Settings;
 use crate::policies::decide::{Description, FaultKind};
 use crate::records::review::tests::Picky;
-use crate::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
+use crate::records::tests::{key, order, seal, submitted, world};
 
 /// Orders the bodies in one command, seals them with these codes, and tries [`Picky`].
 fn rehearse(bodies: &[&str], codes: &[u16], kind: FaultKind, has_time: bool) -> Vec<SigningConcern> {
