@@ -144,7 +144,8 @@ impl Stage {
         if !self.activate {
             return Ok(());
         }
-        let activation = self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm).await;
+        let activation =
+            Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await;
         let activation = activation.map_err(|failure| failure.with("digest", staged.digest))?;
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
             all.extend(more);
