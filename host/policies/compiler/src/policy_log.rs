@@ -4,7 +4,8 @@ use kernel::policies::decide::{LogLine, Slot};
 
 /// Logs a line that a policy wrote.
 pub fn log(slot: Slot, line: &LogLine) {
-    let (slot, message) = (slot.name(), &line.message);
+    let slot = slot.name();
+    let message = &line.message;
     match line.level {
         0 => tracing::trace!(target: "policy", slot, message),
         1 => tracing::debug!(target: "policy", slot, message),

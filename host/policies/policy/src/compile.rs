@@ -468,7 +468,8 @@ mod tests {
     fn an_unoptimised_build_refuses_much_code_but_not_much_data() {
         // Each section has 5 MiB, and declares that size in LEB128.
         let module = |id: u8| [&b"\0asm\x01\0\0\0"[..], &[id, 0x80, 0x80, 0xc0, 0x02], &vec![0; 5 << 20]].concat();
-        let (code, data) = (module(10), module(11));
+        let code = module(10);
+        let data = module(11);
 
         assert_eq!(check_build_can_compile(&data), Ok(()));
         assert_eq!(check_build_can_compile(&code).is_err(), cfg!(debug_assertions));

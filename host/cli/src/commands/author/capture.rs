@@ -179,7 +179,8 @@ fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> Str
 /// Runs the cases. If one fails with the same fault as in its round, it is reduced to the fewest members that cause the
 /// fault. The inner result is an error if a decision differs from the recorded one.
 fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Result<(), Failure>, Failure> {
-    let (engine, location) = (create_engine_for(bytes)?, file.display().to_string());
+    let engine = create_engine_for(bytes)?;
+    let location = file.display().to_string();
     let mut different = 0;
     for case in cases {
         let parsed_cases = authoring::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
