@@ -1,4 +1,4 @@
-"""Writes the chart's version and list of config keys from the program in $PINGWARD, and then the plain manifests.
+"""Writes the chart's version from the program in $PINGWARD, its config keys from the manual, and then the plain manifests.
 
 With --check, it only reports a file that is out of date.
 """
@@ -7,7 +7,6 @@ import os
 import re
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent
@@ -27,16 +26,17 @@ def run(*command, **options):
 
 def config_keys(role):
     """Yields section and name of each key that a user of the chart may set, and whether it needs a restart."""
-    with tempfile.TemporaryDirectory() as folder:
-        run(PROGRAM, "init", "--role", role, "--cluster", "lab", "--dir", f"{folder}/node")
-        text = Path(folder, "node/node.toml").read_text()
-    for section, body in re.findall(r"^\[(.+)\]\n((?:.+\n)+)", text, re.M):
-        if section.startswith("policy."):
-            yield *section.split("."), False
+    # A test keeps this page equal to the program's table of keys.
+    page = (FOLDER / "../../docs/settings.md").read_text()
+    for section, key, readers in re.findall(r"^\| `([\w.]+)\.(\w+)` \| ([a-z, ]+) \|", page, re.M):
+        roles = ["super"] if readers == "cluster" else readers.split(", ")
+        if (readers != "all" and role not in roles) or SET_BY_CHART.fullmatch(f"{section}.{key}"):
             continue
-        for comment, key in re.findall(r"((?:#:.*\n)+)(?:# )?(\w+) =", body):
-            if not SET_BY_CHART.fullmatch(f"{section}.{key}"):
-                yield section, key, "node setting" in comment.replace("\n#:", "")
+
+        if not section.startswith("policy."):
+            yield section, key, readers != "cluster"
+        elif key == "component":
+            yield *section.split("."), False
 
 
 def key_list():

@@ -155,10 +155,7 @@ fn run_only_approved_policies(lab: &mut Lab) {
     lab.refused("pingward policy rollback reward $alice", "not_approved");
     let file = lab.path("super-2/node.toml");
     let config = std::fs::read_to_string(&file).unwrap();
-    let section = "[policy.reward]\n";
-    assert!(config.contains(section), "{config}");
-    std::fs::write(file, config.replace(section, &format!("{section}config = {{ points_per_round = 999 }}\n")))
-        .unwrap();
+    std::fs::write(file, config + "[policy.reward]\nconfig = { points_per_round = 999 }\n").unwrap();
     lab.wait_for_log("super-2", "has 0 of 2 approvals");
     lab.wait_for_rounds(3);
     let slot = &lab.json("pingward policy list")["slots"]["reward"];

@@ -114,41 +114,10 @@ fn run_demo(shell: &mut Shell, line: &str) -> (i32, String) {
     (code, shell.run_ok("cat demo.log"))
 }
 
-/// Sets the keys of a `toml` block in a config file from `pingward init`, which contains all keys as comments.
-fn write_config(file: &Path, lines: &[String]) {
-    let section = lines.first().unwrap();
+/// Appends a `toml` block to a config file from `pingward init`. Keys without a section belong to `[follower]`.
+fn append_config(file: &Path, lines: &[String]) {
     let text = std::fs::read_to_string(file).unwrap();
-    let (head, tail) = text.split_once(&format!("{section}\n")).unwrap();
-    let set: Vec<(&str, &String)> =
-        lines.iter().skip(1).map(|line| (line.split_once(" = ").unwrap().0, line)).collect();
-    let mut inside = true;
-    let tail: Vec<String> = tail
-        .lines()
-        .map(|line| {
-            inside &= !line.starts_with('[');
-            let key = line.trim_start_matches("# ").split_once(" = ").map(|(key, _)| key);
-            let replacement = set.iter().find(|(name, _)| inside && Some(*name) == key);
-            replacement.map_or_else(|| line.to_string(), |(_, setting)| (*setting).clone())
-        })
-        .collect();
-    for (_, setting) in &set {
-        assert!(tail.contains(setting), "{} does not contain the key of `{setting}`", file.display());
-    }
-    std::fs::write(file, format!("{head}{section}\n{}\n", tail.join("\n"))).unwrap();
-}
-
-/// Puts the sections of a `toml` block into a config file, in place of those with the same names.
-fn replace_sections(file: &Path, lines: &[String]) {
-    let text = std::fs::read_to_string(file).unwrap();
-    let mut is_replaced = false;
-    let kept = text.lines().filter(|line| {
-        if line.starts_with('[') {
-            is_replaced = lines.iter().any(|other| other == line);
-        }
-        !is_replaced
-    });
-    let all: Vec<&str> = kept.chain(lines.iter().map(String::as_str)).collect();
-    std::fs::write(file, all.join("\n") + "\n").unwrap();
+    std::fs::write(file, format!("{text}{}\n", lines.join("\n"))).unwrap();
 }
 
 /// Prepares for a command: does what the page asks the user to do first, and waits until the command can succeed.
@@ -296,20 +265,20 @@ fn all_commands_in_the_docs_work() {
             "toml" if !block.lines[0].starts_with("[policy.") => {
                 // These are settings of a follower, whose service does not exist here.
                 shell.run_ok("cp follower-1/node.toml follower-1/example.toml");
-                write_config(&lab.join("follower-1/example.toml"), &block.lines);
+                append_config(&lab.join("follower-1/example.toml"), &block.lines);
                 shell.run_ok("pingward config check follower-1/example.toml");
                 continue;
             }
             "toml" if block.lines.iter().any(|line| line.contains("builtin:")) => {
                 // The later commands expect the default policies.
                 shell.run_ok("cp super-1/node.toml super-1/example.toml");
-                replace_sections(&lab.join("super-1/example.toml"), &block.lines);
+                append_config(&lab.join("super-1/example.toml"), &block.lines);
                 shell.run_ok("pingward config check super-1/example.toml");
                 continue;
             }
             "toml" => {
                 if has_wasm_target {
-                    write_config(&lab.join("super-1/node.toml"), &block.lines);
+                    append_config(&lab.join("super-1/node.toml"), &block.lines);
                     let _pid = shell.send_signal("super-1", Signal::HUP);
                     until("the policy of the config file", || {
                         let policies = shell.json("pingward policy list");

@@ -25,8 +25,8 @@ const DEFAULT_CLUSTER: &str = "lab";
 
 /// Write a commented config and a key for a new node
 ///
-/// Writes DIR/node.key, and DIR/node.toml with every setting of the role, its meaning, bounds and default. Existing
-/// files are never overwritten.
+/// Writes DIR/node.key, and DIR/node.toml with the chosen settings and some examples. `pingward config show` lists all
+/// keys. Existing files are never overwritten.
 ///
 /// A number at the end of the name (follower-2) sets the ports, so that nodes on one machine do not collide. A follower
 /// uses connect_port 7100 + number and REST port 8080 + number, or any free ports if its name has no number. A
@@ -289,8 +289,6 @@ impl NewNode {
                 values.insert("cluster.supers", self.named_supers());
             }
         }
-        // The default serves the programs that read the hooks of earlier releases.
-        values.insert("notify.audience", quoted(config::Audience::People.name()));
         for (key, value) in &self.options.set {
             let entries = || config::schema::schema().iter().filter(|entry| entry.roles.contains(&self.role));
             let entry = entries().find(|entry| entry.name == *key).ok_or_else(|| {
@@ -309,7 +307,7 @@ impl NewNode {
             }
             values.insert(&entry.name, value);
         }
-        Ok(template::render(self.role, &values))
+        Ok(template::render(self.role, values))
     }
 
     /// The supers as a TOML array.
@@ -371,6 +369,7 @@ mod tests {
             let config = config::load(&at.join("node.toml"), &[]).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!((config.role, config.name.as_str(), config.warnings.len()), (role, folder, 0));
             assert!(NodeKey::load(&config.key_file).is_ok());
+            assert!(std::fs::read_to_string(&config.file).unwrap().lines().count() <= 45, "choices need space too");
             let ports = (config.rest.port(), config.connect_port);
             let expected = match folder {
                 "super-1" => (8_080, 7_101),

@@ -26,7 +26,7 @@ tls:
 supers:
   # Three tolerate one failure, and five tolerate two. 0 in a release of followers.
   replicas: 3
-  # Sections of node.toml, such as `round: {interval_ms: 5000}`. `pingward init` lists all keys.
+  # Sections of node.toml, such as `round: {interval_ms: 5000}`. config-keys.yaml lists all keys.
   # Cluster settings and policies apply without a restart.
   config: {}
   # A ConfigMap with your own components, which appear in /policies.

@@ -81,6 +81,9 @@ impl Values {
             let mut span = error.span().unwrap_or(source.len()..source.len());
             let mut message = format!("this is not TOML: {}", error.message());
             let mut hint = String::new();
+            if error.message() == "duplicate key" {
+                hint = "the file has this section or key already; make the change there".into();
+            }
             // The parser's message does not name a character that looks like a space or a straight quote.
             if let Some(found) = lookalike_in_line(source, span.start) {
                 span = found.at..found.at + found.found.len_utf8();
@@ -154,7 +157,7 @@ impl Values {
             let Some(entry) = schema().iter().find(|entry| entry.name == name) else {
                 let near = nearest(&name, schema().iter().map(|entry| entry.name.as_str()));
                 let hint = near.map_or_else(
-                    || "unset it; `pingward init` writes a file with every key".into(),
+                    || "unset it; `pingward config show` then lists the keys".into(),
                     |near| format!("did you mean {}?", variable_of(near)),
                 );
                 self.problems.push(ConfigProblem { location, message: format!("there is no key `{name}`"), hint });

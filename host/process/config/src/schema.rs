@@ -1,5 +1,5 @@
 //! Describes all config keys, those of a node and those of the cluster. Parsing, suggestions, environment overrides and
-//! the file that `init` writes use this list, so no key can be missing in one of them.
+//! the manual's page of settings use this list, so no key can be missing in one of them.
 
 use std::sync::LazyLock;
 
@@ -126,16 +126,6 @@ pub enum Scope {
     Cluster,
 }
 
-impl Scope {
-    /// The words that `init` appends to the key's description.
-    pub const fn description(self) -> &'static str {
-        match self {
-            Self::Node => "node setting",
-            Self::Cluster => "cluster setting",
-        }
-    }
-}
-
 /// One config key.
 #[derive(Clone, Debug)]
 pub struct ConfigKey {
@@ -145,7 +135,7 @@ pub struct ConfigKey {
     pub kind: Kind,
     /// The default as TOML; `None` if the key is required.
     pub default: Option<String>,
-    /// A short description for the file that `init` writes.
+    /// A short description for the manual.
     pub doc: String,
     /// Whether it applies to the node or to the cluster.
     pub scope: Scope,

@@ -1,69 +1,83 @@
-//! The commented config file that `init` writes: every key that the role reads, with its meaning, bounds and default.
+//! The config file that `init` and `join` write: the chosen keys, and examples of what people add first.
+//!
+//! Invariant: a section without a chosen key is at most a comment. TOML allows each section only once, so nobody could
+//! append a section that the file has already.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::Role;
-use super::schema::{ConfigKey, Kind, SECTIONS, schema};
+use crate::schema::{ConfigKey, SECTIONS, schema};
+use crate::{Audience, Role, keys};
 
-const WIDTH: usize = 118;
+/// The keys that appear as examples, each with its value unless that is the default.
+const EXAMPLES: &[(&str, Option<&str>)] = &[
+    (keys::SERVICE_PORT.name, Some("80")),
+    (keys::REWARD_COMPONENT.name, None),
+    (keys::REWARD_CONFIG.name, None),
+    (keys::BAN_COMPONENT.name, None),
+    (keys::BAN_CONFIG.name, None),
+    (keys::SIGNING_COMPONENT.name, None),
+    (keys::SIGNING_CONFIG.name, None),
+    (keys::CHECK_COMPONENT.name, Some(r#""builtin:check-http""#)),
+    (keys::CHECK_CONFIG.name, Some(r#"{ path = "/health" }"#)),
+    (keys::WEBHOOK.name, Some(r#""https://chat.example.org/hooks/TOKEN""#)),
+    (keys::NOTIFY_AUDIENCE.name, Some(r#""people""#)),
+];
 
-/// Writes the config file for a role. It sets the keys in `values`, which are TOML; the other keys are comments with
-/// their defaults.
-pub fn render(role: Role, values: &BTreeMap<&str, String>) -> String {
-    let mut out = format!(
-        "# Config of a pingward {role}, with every key that a {role} reads. A line `# key = value` shows a default:\n\
-         # remove the `# ` to change it. Restart the node to apply node settings. Cluster settings apply to the\n\
-         # whole cluster: edit and reload a super's file, or run `pingward cluster set KEY VALUE`.\n\
-         # The environment variable `PINGWARD_SECTION__KEY` overrides a key. Check with: pingward config check FILE\n"
+/// Writes the config file for a role. The `values` are TOML, by the full names of their keys.
+pub fn render(role: Role, mut values: BTreeMap<&str, String>) -> String {
+    if values.keys().any(|key| key.starts_with("notify.")) {
+        // The default serves the programs that read the hooks of earlier releases.
+        values.entry(keys::NOTIFY_AUDIENCE.name).or_insert_with(|| format!("\"{}\"", Audience::People.name()));
+    }
+
+    let mut text = format!(
+        "# Config of a pingward {role}. `pingward config show` lists all keys with their values,\n\
+         # and the manual's page settings.md explains them. Test an edit with `pingward config check`.\n"
     );
-    // Most operators edit the policies first, so these follow `[node]`. The sort keeps the order of the others.
-    let mut sections = SECTIONS.to_vec();
-    sections.sort_by_key(|(section, _)| (*section != "node", !section.starts_with("policy.")));
-    for (section, about) in &sections {
-        let keys: Vec<&ConfigKey> =
-            schema().iter().filter(|entry| entry.section() == *section && entry.roles.contains(&role)).collect();
-        if keys.is_empty() {
-            continue;
-        }
-        let _ = writeln!(out, "\n# {about}\n[{section}]");
-        for entry in keys {
-            let _ = write!(out, "{}", entry_text(entry, values.get(entry.name.as_str())));
-        }
+    for (section, _) in SECTIONS {
+        text += &section_text(role, section, &values);
     }
-    out
+    text
 }
 
-fn entry_text(entry: &ConfigKey, configured: Option<&String>) -> String {
-    let mut doc = format!("{}; {}", entry.doc, entry.scope.description());
-    if let Kind::Setting(key) = entry.kind {
-        let _ = write!(doc, ", {} to {}", key.min, key.max);
+/// The chosen keys of a section, or else its example. Empty if it has neither.
+fn section_text(role: Role, section: &str, values: &BTreeMap<&str, String>) -> String {
+    let mut chosen = String::new();
+    let mut examples = String::new();
+    for entry in schema().iter().filter(|entry| entry.section() == section && entry.roles.contains(&role)) {
+        if let Some(value) = values.get(entry.name.as_str()) {
+            let _ = writeln!(chosen, "{} = {value}", entry.key());
+        } else if let Some(value) = example(entry) {
+            let _ = writeln!(examples, "# {} = {value}", entry.key());
+        }
     }
-    let line = match (configured, entry.default.as_ref()) {
-        (Some(value), _) => format!("{} = {value}", entry.key()),
-        (None, Some(default)) => format!("# {} = {default}", entry.key()),
-        (None, None) => format!("{} = ", entry.key()),
-    };
-    let mut out = String::new();
-    for part in wrap(&doc) {
-        let _ = writeln!(out, "#: {part}");
+
+    let introduction = introduction(section);
+    if !chosen.is_empty() {
+        format!("\n{introduction}[{section}]\n{chosen}")
+    } else if !examples.is_empty() {
+        format!("\n{introduction}# [{section}]\n{examples}")
+    } else {
+        String::new()
     }
-    let _ = writeln!(out, "{line}");
-    out
 }
 
-fn wrap(text: &str) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut line = String::new();
-    for word in text.split(' ') {
-        if !line.is_empty() && line.len() + word.len() + 4 > WIDTH {
-            lines.push(std::mem::take(&mut line));
+fn example(entry: &ConfigKey) -> Option<&str> {
+    let (_, value) = EXAMPLES.iter().find(|(name, _)| *name == entry.name)?;
+    value.or(entry.default.as_deref())
+}
+
+/// The comment above a section. It has two marks, so that it stays a comment if an editor removes one from each line.
+fn introduction(section: &str) -> &'static str {
+    match section {
+        "service" => "## The service that the supers check.\n",
+        "policy.reward" => {
+            "## A policy's component is `builtin:NAME` or a .wasm file. An edit applies to the whole cluster\n\
+             ## at a start or reload. The examples for pay, bans and signing are the defaults.\n"
         }
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        line.push_str(word);
+        "policy.check" => "## Checks of the members' services run only if `checks.mode` is set too.\n",
+        "notify" => "## Messages about outages. Chats and mail need the audience `people`.\n",
+        _ => "",
     }
-    lines.push(line);
-    lines
 }

@@ -548,34 +548,46 @@ fn a_missing_file_gets_a_hint() {
     assert!(error.to_string().contains("pingward init --role super"), "{error}");
 }
 
+fn initial_file(role: Role, chosen: &[(&str, &str)]) -> String {
+    let mut values = BTreeMap::from([("node.role", format!("\"{role}\""))]);
+    values.extend(chosen.iter().map(|&(key, value)| (key, value.to_owned())));
+    template::render(role, values)
+}
+
 #[test]
-fn the_file_that_init_writes_is_valid_and_has_every_key_of_its_role() {
+fn the_file_that_init_writes_is_valid_with_and_without_its_examples() {
     for role in Role::ALL {
-        let text = template::render(role, &BTreeMap::from([("node.role", format!("\"{role}\""))]));
-        let config = read(&text).unwrap_or_else(|error| panic!("{error}"));
-        assert_eq!((config.role, config.warnings.as_slice()), (role, [].as_slice()));
-        // Uncommenting every default changes nothing.
-        let all: String = text
-            .lines()
-            .map(|line| {
-                line.strip_prefix("# ").filter(|line| line.contains(" = ") && !line.contains('`')).unwrap_or(line)
-            })
-            .fold(String::new(), |all, line| all + line + "\n");
-        let full = read(&all).unwrap_or_else(|error| panic!("{error}"));
-        assert_eq!((full.settings, full.policies), (config.settings, config.policies));
-        for entry in schema::schema().iter().filter(|entry| entry.roles.contains(&role)) {
-            assert!(all.lines().any(|line| line.starts_with(&format!("{} = ", entry.key()))), "{}", entry.name);
+        let text = initial_file(role, &[]);
+        let config = read(&text).unwrap();
+        assert_eq!((config.role, config.warnings.len()), (role, 0));
+
+        let body = text.lines().skip_while(|line| !line.is_empty());
+        let lines: Vec<&str> = body.map(|line| line.strip_prefix('#').unwrap_or(line)).collect();
+        let mut full = read(&lines.join("\n")).unwrap();
+        assert!(full.warnings.is_empty(), "{:?}", full.warnings);
+        assert_eq!(full.policies.remove(&Slot::Check).is_some(), role == Role::Super);
+        assert_eq!(full.policies, config.policies);
+    }
+}
+
+#[test]
+fn a_section_can_be_appended_unless_one_of_its_keys_was_chosen() {
+    for role in Role::ALL {
+        for (section, _) in schema::SECTIONS {
+            let result = read(&format!("{}[{section}]\n", initial_file(role, &[])));
+            if *section == "node" {
+                assert!(result.unwrap_err().to_string().contains("the file has this section or key already"));
+            } else {
+                assert_eq!(result.unwrap().role, role);
+            }
         }
     }
 }
 
 #[test]
-fn the_file_that_init_writes_has_the_policies_near_its_top() {
-    let text = template::render(Role::Super, &BTreeMap::new());
-    let sections: Vec<&str> = text.lines().filter(|line| line.starts_with('[')).take(6).collect();
-    assert_eq!(
-        sections,
-        ["[node]", "[policy.reward]", "[policy.ban]", "[policy.signing]", "[policy.check]", "[listen]"]
-    );
-    assert!(text.lines().take(30).any(|line| line == "[policy.reward]"), "{text}");
+fn a_hook_that_init_writes_is_for_people_unless_the_user_chooses() {
+    let audience = |chosen: &[(&str, &str)]| read(&initial_file(Role::Super, chosen)).unwrap().notify.audience;
+    let hook = ("notify.command", "['true']");
+    assert_eq!(audience(&[hook]), Audience::People);
+    assert_eq!(audience(&[hook, ("notify.audience", "'programs'")]), Audience::Programs);
 }

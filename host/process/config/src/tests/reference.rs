@@ -9,7 +9,7 @@ use crate::schema::{ConfigKey, Kind, SECTIONS, Scope, TextKind, schema};
 const INTRODUCTION: &str = "\
 # Settings
 
-These are all keys of `node.toml`. `pingward init` writes those of one role into the file, and `pingward config check FILE` tests it.
+These are all keys of `node.toml`. Add a key to its section, or append the section if the file lacks it. `pingward config check FILE` tests the result.
 
 | kind | where it applies | how to change it |
 |---|---|---|
