@@ -9,6 +9,7 @@ pub mod join;
 pub mod key;
 pub mod machine;
 pub mod manpages;
+mod obstacles;
 pub mod run;
 
 pub use run::start_command;

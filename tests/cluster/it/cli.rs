@@ -131,6 +131,30 @@ fn existing_files_are_not_overwritten_and_keys_are_private() {
 }
 
 #[test]
+fn init_warns_of_everything_that_would_keep_the_node_from_starting() {
+    let folder = tempfile::tempdir().unwrap();
+    let init = |options: &[&str]| {
+        let output = run(folder.path(), &[&["init", "--grpc", "127.0.0.1:0"], options].concat());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let text = init(&["--dir=super-1", "--rest=127.0.0.1:0", "--set=policy.ban.config={ ban = 9 }"]);
+    assert!(!text.contains("warning"), "{text}");
+
+    let other_program = TcpListener::bind("127.0.0.1:0").unwrap();
+    let text = init(&[
+        "--dir=super-2",
+        &format!("--rest={}", other_program.local_addr().unwrap()),
+        "--set=policy.reward.component=gone.wasm",
+        "--set=policy.ban.config={ supsend = 4 }",
+    ]);
+    assert_eq!(text.matches("warning: ").count(), 3, "{text}");
+    for expected in ["is in use", "listen.rest", "gone.wasm", "supsend"] {
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn unknown_config_key_is_reported_with_line_and_suggestion() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("node.toml"), "[node]\nrole = \"super\"\n\n[round]\nintervall_ms = 1000\n")

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use config::{self, Role};
-use net::listen::certificate::{Certificate, CertificateError};
+use config::{self, Config, PolicySource, Role};
+use kernel::policies::decide::Slot;
+use net::listen::certificate::Certificate;
 use serde_json::{Map, Value, json};
 
 use crate::block_on;
@@ -58,29 +59,13 @@ impl ConfigCommand {
             Self::Check(CheckConfig { file, config, output }) => {
                 let file = file.or(config).unwrap_or_else(|| "node.toml".into());
                 let config = config::load_complete(&file, &config::environment())?;
-                let at_file = |failure: Failure| failure.at(file.display().to_string());
-                program.require_role(config.role).map_err(at_file)?;
-                block_on(async { Ok(server::check_start(&config).await?) }).map_err(at_file)?;
-                for remark in &config.warnings {
-                    note(&format!("note: {remark}"));
-                }
-                if let Some(files) = &config.tls {
-                    let at_file =
-                        |error: CertificateError| Failure::plain(error.to_string()).at(file.display().to_string());
-                    if let Some(expired) = Certificate::load(files).map_err(at_file)?.expired {
-                        note(&format!("note: {expired}"));
-                    }
-                }
+                check_node(program, &config)?;
                 if config.role == Role::Super {
-                    if let Some(Err(error)) = config.check_secret_file.as_deref().map(config::read_secret) {
-                        note(&format!("note: {error}"));
-                    }
-                    let check_policy = program.check_policy.ok_or_else(|| program.unsupported_role(config.role))?;
                     for (slot, source) in &config.policies {
-                        check_policy(*slot, source, &config.settings)
-                            .map_err(|failure| failure.at(format!("{}, [policy.{slot}]", file.display())))?;
+                        check_policy(program, &config, *slot, source)?;
                     }
                 }
+
                 let answer = json!({
                     "file": file.display().to_string(), "role": config.role.name(), "name": config.name,
                     "warnings": config.warnings,
@@ -107,6 +92,41 @@ impl ConfigCommand {
             }
         }
     }
+}
+
+/// Fails if the node's start would, for another reason than a policy or a taken port. Prints what is merely odd.
+pub(super) fn check_node(program: &Program, config: &Config) -> Result<(), Failure> {
+    let at_file = |failure: Failure| failure.at(config.file.display().to_string());
+    program.require_role(config.role).map_err(at_file)?;
+    block_on(async { Ok(server::check_start(config).await?) }).map_err(at_file)?;
+
+    for remark in &config.warnings {
+        note(&format!("note: {remark}"));
+    }
+    if let Some(files) = &config.tls {
+        let certificate = Certificate::load(files).map_err(|error| at_file(Failure::plain(error.to_string())))?;
+        if let Some(expired) = certificate.expired {
+            note(&format!("note: {expired}"));
+        }
+    }
+    if config.role == Role::Super
+        && let Some(Err(error)) = config.check_secret_file.as_deref().map(config::read_secret)
+    {
+        note(&format!("note: {error}"));
+    }
+    Ok(())
+}
+
+/// Fails if nodes would reject a policy of a super's config.
+pub(super) fn check_policy(
+    program: &Program,
+    config: &Config,
+    slot: Slot,
+    source: &PolicySource,
+) -> Result<(), Failure> {
+    let check = program.check_policy.ok_or_else(|| program.unsupported_role(config.role))?;
+    check(slot, source, &config.settings)
+        .map_err(|failure| failure.at(format!("{}, [policy.{slot}]", config.file.display())))
 }
 
 /// A config value as JSON; null if it is empty, as for a key without a default. Policies' configs are JSON already, and

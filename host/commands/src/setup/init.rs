@@ -12,7 +12,7 @@ use net::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
 
-use super::machine;
+use super::{machine, obstacles};
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
@@ -26,7 +26,8 @@ const DEFAULT_CLUSTER: &str = "lab";
 /// Write a commented config and a key for a new node
 ///
 /// Writes DIR/node.key, and DIR/node.toml with the chosen settings and some examples. `pingward config show` lists all
-/// keys. Existing files are never overwritten.
+/// keys. Existing files are never overwritten. It warns of what would keep the node from starting, such as a port in
+/// use or an invalid policy.
 ///
 /// A number at the end of the name (follower-2) sets the ports, so that nodes on one machine do not collide. A follower
 /// uses connect_port 7100 + number and REST port 8080 + number, or any free ports if its name has no number. A
@@ -151,8 +152,18 @@ impl Init {
         }
         let key = if new.write_key()? { "the key" } else { "kept the existing key" };
         new.write_config()?;
-        let (start, file, key_file) = (start_command(&file), file.display(), config.key_file.display());
-        note(&format!("wrote {file} and {key} {key_file}\nstart it: {start}"));
+        note(&format!("wrote {} and {key} {}", file.display(), config.key_file.display()));
+
+        let obstacles = obstacles::find(program, &new.config()?);
+        for obstacle in &obstacles {
+            note(&format!("warning: {}", obstacle.message));
+            if let Some(hint) = &obstacle.hint {
+                note(&format!("  hint: {hint}"));
+            }
+        }
+
+        let next = if obstacles.is_empty() { "start it" } else { "correct that, then start it" };
+        note(&format!("{next}: {}", start_command(&file)));
         print_files(&config, self.output)
     }
 
