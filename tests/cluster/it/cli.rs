@@ -155,6 +155,19 @@ fn init_warns_of_everything_that_would_keep_the_node_from_starting() {
 }
 
 #[test]
+fn commands_say_that_a_node_runs_already_or_does_not_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, process) = start_super(folder.path(), "");
+    until("the admin socket", || run(&site.folder, &["status"]).status.success().then_some(()));
+    let (code, text) = run_err(&site.folder, &["run"]);
+    assert!(code == 1 && text.contains("this node is running already"), "{code}: {text}");
+
+    drop(process);
+    let (code, text) = run_err(&site.folder, &["status"]);
+    assert!(code == 1 && text.contains("error: the node is not running"), "{code}: {text}");
+}
+
+#[test]
 fn unknown_config_key_is_reported_with_line_and_suggestion() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("node.toml"), "[node]\nrole = \"super\"\n\n[round]\nintervall_ms = 1000\n")

@@ -171,6 +171,15 @@ impl ApiClient {
     }
 
     fn unreachable(&self, error: &std::io::Error) -> Failure {
+        // A stop removes the socket's file, and a crash leaves it behind.
+        let has_no_server =
+            matches!(error.kind(), std::io::ErrorKind::NotFound | std::io::ErrorKind::ConnectionRefused);
+        if has_no_server && matches!(self.target, Target::Unix(_)) {
+            let message = format!("the node is not running, or is still starting: cannot reach {}", self.address());
+            let hint = "start it with `pingward run --config FILE`; if it has stopped, its log says why";
+            return Failure::new(message, hint).with("cause", "unreachable");
+        }
+
         let hint = match &self.target {
             Target::Tcp { .. } => {
                 "start a node there (`pingward run --config FILE`, or `pingward demo`), or name another with --api URL \

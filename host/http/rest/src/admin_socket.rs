@@ -40,7 +40,7 @@ pub enum SocketError {
     #[error("{path} is not a socket; move it away")]
     NotASocket { path: PathBuf },
     /// Another process serves the socket.
-    #[error("another process serves {path}; stop it, or use another node.data_dir")]
+    #[error("this node is running already, and serves {path}; stop it first, or use another node.data_dir")]
     InUse { path: PathBuf },
     /// The socket cannot be created.
     #[error("the admin socket {path} cannot be created")]
@@ -52,8 +52,16 @@ pub enum SocketError {
     },
 }
 
+/// Fails if a process serves the admin socket of a data folder.
+pub fn check_unused(data_dir: &Path) -> Result<(), SocketError> {
+    let path = data_dir.join(SOCKET_FILE);
+    if std::os::unix::net::UnixStream::connect(&path).is_ok() { Err(SocketError::InUse { path }) } else { Ok(()) }
+}
+
 /// Creates the admin socket of a data folder, with mode 0600. A socket that an earlier run left is replaced.
 pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
+    check_unused(data_dir)?;
+
     let path = data_dir.join(SOCKET_FILE);
     let bytes = path.as_os_str().as_bytes().len();
     if bytes > PATH_BYTES {
@@ -62,7 +70,6 @@ pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
     let failed = |source| SocketError::Io { path: path.clone(), source };
     match std::fs::symlink_metadata(&path) {
         Ok(metadata) if !metadata.file_type().is_socket() => return Err(SocketError::NotASocket { path }),
-        Ok(_) if std::os::unix::net::UnixStream::connect(&path).is_ok() => return Err(SocketError::InUse { path }),
         Ok(_) => std::fs::remove_file(&path).map_err(failed)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(failed(error)),

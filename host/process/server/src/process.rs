@@ -43,10 +43,15 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
         let options = Options { restart: Some(restart.clone()), ..options.clone() };
         Node::start(config.clone(), options, Arc::clone(&start_role))
     };
+    // An earlier run may be about to end, so the start is still tried. If it fails, that run is the cause to report.
+    let earlier_run = rest::admin_socket::check_unused(&config.data_dir).err();
     // In a separate task, so that a hanging disk does not block signals.
     let mut starting = tokio::spawn(start(&config, &restart));
     let mut node = tokio::select! {
-        node = &mut starting => node.context("the start panicked")??,
+        node = &mut starting => match (node.context("the start panicked")?, earlier_run) {
+            (Err(_), Some(in_use)) => return Err(in_use.into()),
+            (node, _) => node?,
+        },
         _ = terminate.recv() => return abort_start(&starting),
         _ = interrupt.recv() => return abort_start(&starting),
     };
