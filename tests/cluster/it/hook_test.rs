@@ -19,6 +19,8 @@ fn the_running_node_sends_the_test() {
     until("the start", || try_get(&site.api, "/v1/problems"));
     assert_eq!(site.run_ok(&test).trim(), "delivered to the command sh by the running node");
     assert_eq!(site.run_ok(&[&test[..], &["--", "true"]].concat()).trim(), "delivered to the command true");
+    let in_folder = run(&site.folder, &["notify", "test"]);
+    assert_eq!(String::from_utf8_lossy(&in_folder.stdout).trim(), "delivered to the command sh by the running node");
     assert_eq!(request(&site.api, "POST", "/local/notify/test", &[], b"").unwrap().json["code"], "unknown_route");
 
     site.edit_config("test -n", "test -z");

@@ -31,7 +31,7 @@ use crate::text::sentences;
 
 /// The heading of these options in the help.
 pub const HEADING: &str = "Connection";
-const DEFAULT_CONFIG: &str = "node.toml";
+pub(crate) const DEFAULT_CONFIG: &str = "node.toml";
 
 /// The node that a command asks, with which rights, and how the answer is printed.
 // The variables are not left to clap, which would let them override --config and conflict with other options.

@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::block_on;
 use crate::failure::Failure;
 use crate::hooks::test_message;
+use crate::options::connection::DEFAULT_CONFIG;
 use crate::options::output::OutputOptions;
 
 /// Test notifications, or watch your nodes from another machine
@@ -72,7 +73,7 @@ impl HookOptions {
   pingward notify test --config follower-1/node.toml
   pingward notify test -- ./page.sh night")]
 pub struct Test {
-    /// Test this node's hooks; if the node runs, it sends the test itself
+    /// Test this node's hooks; if the node runs, it sends the test itself. Without any hook, the default is node.toml
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -82,9 +83,20 @@ pub struct Test {
 }
 
 impl Test {
+    /// A test of a named hook must not also write to the chat of the node in whose folder it runs.
+    fn config_file(&self) -> Option<&Path> {
+        let names_hook =
+            self.hooks.webhook.as_ref().is_some_and(|url| !url.is_empty()) || !self.hooks.command.is_empty();
+        if self.config.is_some() || names_hook {
+            return self.config.as_deref();
+        }
+        Some(Path::new(DEFAULT_CONFIG)).filter(|file| file.exists())
+    }
+
     async fn run(self) -> Result<(), Failure> {
-        let hooks = self.hooks.load(self.config.as_deref())?;
-        let config = self.config.map(|file| config::load(&file, &config::environment())).transpose()?;
+        let file = self.config_file();
+        let hooks = self.hooks.load(file)?;
+        let config = file.map(|file| config::load(file, &config::environment())).transpose()?;
         let of_node = match &config {
             // A node runs only its own hooks, never those of the options.
             Some(config) if config.notify == hooks => test_message::ask_node(config).await?,
