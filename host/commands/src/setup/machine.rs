@@ -14,7 +14,14 @@ use net::known_peers::KnownPeers;
 
 /// The first part of the machine's name, if it is valid as the name of a node.
 pub fn host_name() -> Option<String> {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?.trim().to_lowercase();
+    // A container may have no other program, and only Linux has the file.
+    let name = if cfg!(target_os = "linux") {
+        std::fs::read("/proc/sys/kernel/hostname").ok()?
+    } else {
+        std::process::Command::new("uname").arg("-n").output().ok()?.stdout
+    };
+
+    let name = String::from_utf8_lossy(&name).trim().to_lowercase();
     name.split('.').next().filter(|name| is_name(name) && *name != "localhost").map(Into::into)
 }
 

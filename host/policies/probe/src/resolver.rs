@@ -83,6 +83,11 @@ pub(crate) fn lookups_within(descriptors: Option<u64>) -> usize {
 /// Whether the name service answered that the name does not exist. The standard library drops the code of such errors.
 /// So this compares the error with that for a name that is too long to exist, for which the system asks no server.
 fn is_no_such_name(error: &io::Error) -> bool {
+    // macOS gives the same error if it reaches no name server, which is not the member's fault.
+    if cfg!(target_os = "macos") {
+        return false;
+    }
+
     let impossible = ("x".repeat(300), 0).to_socket_addrs();
     error.raw_os_error().is_none() && impossible.is_err_and(|known| known.to_string() == error.to_string())
 }

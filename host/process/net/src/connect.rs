@@ -96,9 +96,13 @@ async fn connect_to_first(
     let attempt = |to: SocketAddr| async move {
         let connected = timeout(within, open_socket(to, from)?.connect(to)).await;
         connected.unwrap_or_else(|_| Err(timed_out("no answer", within))).map_err(|error| {
-            // This port has a connection to the same address already. A machine without an IPv6 address reports the
-            // same error, so IPv4 decides if the name has both.
-            let is_taken = error.kind() == io::ErrorKind::AddrNotAvailable && (to.is_ipv4() || !has_ipv4);
+            // This port has a connection to the same address already. On Linux, a machine without an IPv6 address
+            // reports the same error, so IPv4 decides if the name has both.
+            let is_taken = if cfg!(target_os = "linux") {
+                error.kind() == io::ErrorKind::AddrNotAvailable && (to.is_ipv4() || !has_ipv4)
+            } else {
+                error.kind() == io::ErrorKind::AddrInUse
+            };
             if is_taken && from.port != 0 { ConnectError::LocalPort(error) } else { ConnectError::Unreachable(error) }
         })
     };
@@ -121,6 +125,11 @@ fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, Connect
     };
     let socket = socket.map_err(ConnectError::Unreachable)?;
     socket.set_reuseaddr(true).map_err(ConnectError::Unreachable)?;
+    // On macOS, sockets need this option too to share an address and a port.
+    if from.port != 0 && !cfg!(target_os = "linux") {
+        socket.set_reuseport(true).map_err(ConnectError::Unreachable)?;
+    }
+
     let local = SocketAddr::new(from.address.unwrap_or(any), from.port);
     let bind_error = |error: io::Error| match from.address {
         Some(source) if error.kind() == io::ErrorKind::AddrNotAvailable => {

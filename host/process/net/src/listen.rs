@@ -40,6 +40,8 @@ use proxy::TrustedProxies;
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 /// Descriptors that are reserved for files, databases, other listeners and outgoing connections.
 const OWN_DESCRIPTORS: u64 = 256;
+/// A limit of open files that macOS accepts. It calls its maximum unlimited, but may refuse that value.
+const MACOS_OPEN_MAX: u64 = 10_240;
 /// Number of connections that are accepted above the limit if they come from addresses of supers. It is enough for all
 /// Raft connections of all other supers.
 const RESERVED: usize = 64;
@@ -97,8 +99,12 @@ impl Limits {
 /// Raises the limit of open files to what the system allows, and returns it.
 pub fn raise_descriptor_limit() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    // If the limit cannot be raised, the old one applies.
-    let _raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let raise_to = |limit| setrlimit(Resource::Nofile, Rlimit { current: limit, maximum });
+    if raise_to(maximum).is_err() && current.is_some_and(|current| current < MACOS_OPEN_MAX) {
+        // If the limit cannot be raised, the old one applies.
+        let _raised = raise_to(Some(MACOS_OPEN_MAX));
+    }
+
     getrlimit(Resource::Nofile).current.or(current).unwrap_or(u64::MAX)
 }
 

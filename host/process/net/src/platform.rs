@@ -27,7 +27,7 @@ pub trait Platform: Debug + Send + Sync {
     /// The wall clock, ms since 1970. It can jump in both directions.
     fn time_ms(&self) -> u64;
 
-    /// Time since the machine started, including sleep; zero if the system does not provide it.
+    /// Time since the machine started, including sleep.
     fn since_boot(&self) -> Duration;
 
     /// A seed for random waits.
@@ -69,9 +69,12 @@ impl Platform for System {
 
     fn since_boot(&self) -> Duration {
         #[cfg(target_os = "linux")]
-        return rustix::time::clock_gettime(rustix::time::ClockId::Boottime).try_into().unwrap_or_default();
+        let clock = rustix::time::ClockId::Boottime;
+        // On macOS, this clock counts sleep.
         #[cfg(not(target_os = "linux"))]
-        Duration::ZERO
+        let clock = rustix::time::ClockId::Monotonic;
+
+        rustix::time::clock_gettime(clock).try_into().unwrap_or_default()
     }
 
     fn random_seed(&self) -> io::Result<u64> {

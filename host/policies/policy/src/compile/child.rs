@@ -78,7 +78,12 @@ fn apply_limits(cpu_s: u32, memory_bytes: u64) -> io::Result<()> {
     lower_limit(Resource::Nofile, 3, 3)?;
     // The hard limit kills the process a second later, in case the signal of the soft limit is ignored.
     lower_limit(Resource::Cpu, u64::from(cpu_s), u64::from(cpu_s) + 1)?;
-    lower_limit(Resource::As, memory_bytes, memory_bytes)
+
+    // macOS refuses a limit below the current size, and a process there starts with hundreds of GiB of address space.
+    if cfg!(target_os = "linux") {
+        lower_limit(Resource::As, memory_bytes, memory_bytes)?;
+    }
+    Ok(())
 }
 
 /// Sets a limit of this process permanently, but never above its current hard limit.
