@@ -96,6 +96,8 @@ pub struct Summary {
     pub detail: String,
     /// Equal for details that differ only in a time, such as "2 days behind" and "3 days behind".
     pub timed_reason: Option<u16>,
+    /// The end of a ban that the detail names, ms since 1970. Details that differ only in it share a line.
+    pub until_ms: Option<u64>,
     /// What the owner can do, in whole sentences; may be empty.
     pub advice: String,
 }
@@ -147,6 +149,11 @@ impl Notification {
     pub fn in_plural(self, predicate: &'static str, detail: &str) -> Self {
         let summary = Summary { predicate: Some(predicate.into()), detail: detail.into(), ..Summary::default() };
         Self { summary: Some(summary), ..self }
+    }
+
+    /// Sets [`Summary::until_ms`].
+    pub(crate) fn lasting_until(self, until_ms: Option<u64>) -> Self {
+        Self { summary: self.summary.map(|summary| Summary { until_ms, ..summary }), ..self }
     }
 
     /// The page that shows this node with others: the outages since its own began, or else all nodes.
@@ -216,7 +223,7 @@ impl Subject<'_> {
             Standing::Suspended => report(Kind::Suspended, "are suspended", " (not paid meanwhile)"),
             Standing::Banned => {
                 let until = until_ms.map(|ms| format!(" (until about {})", format_utc(ms))).unwrap_or_default();
-                report(Kind::Banned, "are banned", &until)
+                report(Kind::Banned, "are banned", &until).lasting_until(until_ms)
             }
         }
     }

@@ -47,8 +47,13 @@ fn down(number: u16, reason: &str) -> Notification {
     let cause = Cause::new(CauseKind::FailedCheck, Some(reason));
     let timed_reason = reason.ends_with("behind").then_some(1);
     let mut down = about(number, |subject| subject.notification(Kind::Down, "is down", None));
-    down.summary =
-        Some(Summary { predicate: None, detail: cause.text.clone(), timed_reason, advice: "Repair it.".into() });
+    down.summary = Some(Summary {
+        predicate: None,
+        detail: cause.text.clone(),
+        timed_reason,
+        until_ms: None,
+        advice: "Repair it.".into(),
+    });
     down.state = Some(NodeState::Down);
     down.outage = Some(Box::new(OutageView {
         round: 1,
@@ -113,6 +118,16 @@ async fn each_text_fits_a_chat_and_mentions_nobody() {
     assert!(texts.iter().all(|text| !text.contains(['@', '<', '[']) && text.len() <= CONTENT_BYTES), "{texts:?}");
     assert_eq!(texts.concat().matches("pingward: ").count(), 102);
     assert_eq!(bodies[0]["notifications"][0]["text"], original);
+}
+
+#[test]
+fn bans_that_differ_only_in_their_ends_share_a_line() {
+    let bans = [(1, 4_000), (2, 12_000), (3, 8_000)].map(|(number, until_ms)| {
+        about(number, |subject| subject.standing(Standing::Banned, None, Some(until_ms), None))
+    });
+    let body = body(&Message { notifications: bans.into(), ..Message::default() });
+    let line = "- banned (until about 1970-01-01 00:00:12Z at the latest) (3): mirror-1, mirror-2, mirror-3";
+    assert!(body["text"].as_str().unwrap().contains(line), "{body}");
 }
 
 #[test]

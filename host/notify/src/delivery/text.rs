@@ -146,9 +146,19 @@ impl<'a> Paragraph<'a> {
         let mut by_cause = BTreeMap::<_, NamesOfCause>::new();
         for one in by_name(self.all.iter().copied(), |one| one.name.as_deref()) {
             let Some(summary) = &one.summary else { continue };
-            let likeness = (summary.timed_reason, summary.timed_reason.is_none().then_some(&summary.detail));
+            let detail = match summary.until_ms {
+                Some(until_ms) => summary.detail.replace(&format_utc(until_ms), ""),
+                None => summary.detail.clone(),
+            };
+            let likeness = (summary.timed_reason, summary.timed_reason.is_none().then_some(detail));
+
             let cause = by_cause.entry(likeness).or_insert_with(|| NamesOfCause::new(&summary.detail));
             cause.is_example |= cause.text != summary.detail;
+            // The line names the last end, by which all these nodes may return.
+            if summary.until_ms > cause.until_ms {
+                cause.until_ms = summary.until_ms;
+                cause.text.clone_from(&summary.detail);
+            }
             cause.names.push(name(one, namesakes.get(&one.name) == Some(&1)));
         }
         let mut causes = Vec::from_iter(by_cause.into_values());
@@ -165,20 +175,27 @@ struct NamesOfCause {
     text: String,
     /// Whether the text has another time for some of the nodes.
     is_example: bool,
+    until_ms: Option<u64>,
     names: Vec<String>,
 }
 
 impl NamesOfCause {
     fn new(text: &str) -> Self {
-        Self { text: text.into(), is_example: false, names: Vec::new() }
+        Self { text: text.into(), is_example: false, until_ms: None, names: Vec::new() }
     }
 
     fn heading(&self) -> String {
         if self.text.is_empty() {
             return "\n- ".into();
         }
+
         let text = plain::shortened(&plain::for_chat(&self.text), CAUSE_BYTES);
-        format!("\n- {text}{} ({}): ", if self.is_example { ", or similar" } else { "" }, self.names.len())
+        let text = match (self.is_example, self.until_ms.map(format_utc)) {
+            (false, _) => text,
+            (true, None) => format!("{text}, or similar"),
+            (true, Some(until)) => text.replace(&until, &format!("{until} at the latest")),
+        };
+        format!("\n- {text} ({}): ", self.names.len())
     }
 }
 

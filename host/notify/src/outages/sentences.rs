@@ -25,8 +25,13 @@ impl Tracked {
             NodeState::Up => format!("{cause}. {history}. {cure}"),
             state => format!("is {state}: it {cause}. {history}. {cure}"),
         };
-        let summary =
-            Summary { predicate, detail: cause.clone(), timed_reason: self.reading.timed_reason, advice: cure.clone() };
+        let summary = Summary {
+            predicate,
+            detail: cause.clone(),
+            timed_reason: self.reading.timed_reason,
+            until_ms: None,
+            advice: cure.clone(),
+        };
         Notification { summary: Some(summary), ..self.notification(Kind::Down, &text, self.outage.clone(), time_ms) }
     }
 
@@ -54,7 +59,9 @@ impl Tracked {
                 detail
             }
         };
-        self.notification(Kind::Up, &text, outage, time_ms).in_plural(plural, &detail)
+        self.notification(Kind::Up, &text, outage, time_ms)
+            .in_plural(plural, &detail)
+            .lasting_until(self.reading.until_ms)
     }
 
     pub(super) fn gone(&self, time_ms: u64) -> Notification {
