@@ -79,6 +79,10 @@ async fn nodes_of_all_roles_are_listed_with_what_they_announced() {
     let address = "10.0.0.9:7001".to_owned();
     let row = Validator { node: validator, name: "validator-1".into(), address, has_connected: false };
     rig.decide(Operation::AddValidator(row)).await;
+    let health = rig.read("/v1/followers/summary").await["health"].take();
+    assert!(health["text"].as_str().unwrap().contains("records cannot be sealed"), "{health}");
+    assert_eq!(rig.read("/v1/status").await["records"], "too few validators connected");
+
     let announced = &rig.part.announced;
     let rest = ([10, 0, 0, 9], 8080).into();
     announced.insert(validator, announce::own_info(Role::Validator, "validator-1", rest));

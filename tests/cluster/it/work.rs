@@ -27,6 +27,10 @@ fn wait_for_explanation(site: &Site, node: &str, words: &str) {
 fn wait_for_alert(site: &Site, is_open: bool) {
     let has_alert = || get(&site.api, "/v1/status")["alerts"].to_string().contains("pay_stopped");
     until("the alert about the pay", || (has_alert() == is_open).then_some(()));
+    if is_open {
+        let health = || get(&site.api, "/v1/followers/summary")["health"]["text"].to_string();
+        until("the sentence about the pay", || health().contains("nobody is paid").then_some(()));
+    }
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod policies;
 mod records;
 mod rounds;
 mod status;
+mod stoppages;
 
 mod app;
 mod conditions;

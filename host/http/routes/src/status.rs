@@ -19,6 +19,7 @@ use supernode::metrics::{StateFigures, add_history, add_summary};
 use crate::App;
 use crate::nodes::summary::Tally;
 use crate::response::Freshness;
+use crate::stoppages::RecordsState;
 
 pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let part = &app.part;
@@ -65,7 +66,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 settings_version: meta.settings_version,
                 validators: state.validators.set.len(),
                 quorum: state.quorum(),
-                records: records_state(state, &health.stuck_batches),
+                records: RecordsState::of(state, &health).to_string(),
                 voters: Some(voters),
                 voters_answering,
                 validators_connected: Some(health.validators.iter().filter(|(_, connected)| *connected).count()),
@@ -86,17 +87,6 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
         }
     });
     Ok(read.await?.into_response())
-}
-
-/// The state of the records as text for the API.
-fn records_state(state: &kernel::State, stuck: &[u64]) -> String {
-    match (stuck.first(), state.validators.set.len()) {
-        (Some(batch), _) => format!("stuck({batch})"),
-        (None, 0) => "no validators".into(),
-        (None, _) if state.slot(Slot::Signing).row.active.is_none() => "no policy".into(),
-        (None, n) if state.quorum() == n => "tolerates no failure".into(),
-        (None, _) => "ok".into(),
-    }
 }
 
 pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
@@ -174,7 +164,7 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     });
     if let Some(figures) = read.await?.body {
         figures.add_to(series);
-        let tally = Tally::new(app);
+        let tally = Tally::new(app, health);
         let summary = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| tally.count_all(state));
         add_summary(series, &summary.await?.body);
     }

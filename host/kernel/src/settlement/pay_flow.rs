@@ -60,6 +60,12 @@ impl State {
         if members > 0 { Some((flow.pause, members)) } else { None }
     }
 
+    /// Whether nobody is paid, and that may be intended: there never was any pay, or an operator accepted the pause.
+    pub fn is_pay_idle(&self) -> bool {
+        let flow = self.meta.policy_usage.and_then(|usage| usage.pay_flow);
+        flow.is_some_and(|flow| !flow.is_expected && flow.pause >= STOP_ROUNDS)
+    }
+
     pub(super) fn note_pay(&mut self, record: &RoundRecord) {
         if !self.has(Feature::PayFlow) {
             return;

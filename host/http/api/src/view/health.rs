@@ -21,7 +21,7 @@ kernel::named_enum! {
     pub enum HealthState {
         /// At least 90 % of the nodes serve.
         Healthy = "healthy",
-        /// At least half of them serve, or the pool is old.
+        /// At least half of them serve, the pool is old, or pay or records have stopped.
         Degraded = "degraded",
         /// Less than half of them serve, or no node has served for a day.
         Down = "down",
@@ -36,7 +36,7 @@ kernel::named_enum! {
 impl HealthState {
     /// The verdict on a part of the network. `pool` is its part of the pool.
     pub fn of_group(members: &ConditionCounts, pool: Option<PoolHealth>) -> Self {
-        judge_active(members, pool.filter(|pool| pool.is_enforced), false).0
+        judge_active(members, pool.filter(|pool| pool.is_enforced), false, &[]).0
     }
 }
 
@@ -98,12 +98,39 @@ pub struct PoolHealth {
     pub is_enforced: bool,
 }
 
+/// Work that the network does not do, however many of its nodes are up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stoppage {
+    /// The reward policy fails, or the pay that used to flow has stopped.
+    Pay,
+    /// Nobody is paid, which the operator may intend. This does not lower the verdict.
+    IdlePay,
+    /// Records get too few signatures.
+    Sealing,
+    /// The signing policy fails, and has accepted none of the latest records.
+    Signing,
+}
+
+impl Stoppage {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Pay | Self::IdlePay => "nobody is paid",
+            Self::Sealing => "records cannot be sealed",
+            Self::Signing => "a failing policy refuses records",
+        }
+    }
+
+    fn join(all: &[Self]) -> String {
+        all.iter().map(|stoppage| stoppage.text()).collect::<Vec<_>>().join(" and ")
+    }
+}
+
 /// The health of a network, from the nodes that have served within a day and are not in maintenance. A node serves if
 /// it is up and, while checks are enforced, in the pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NetworkHealth {
-    /// `healthy` from 90 % of the observed nodes serving, `degraded` from 50 % or with an old pool, else `down`; `unknown`
-    /// without current data; `empty` without nodes.
+    /// `healthy` from 90 % of the observed nodes serving, `degraded` from 50 %, with an old pool, or if pay or records
+    /// have stopped; else `down`; `unknown` without current data; `empty` without nodes.
     pub state: HealthState,
     /// One sentence for people.
     pub text: String,
@@ -130,6 +157,7 @@ impl NetworkHealth {
         pool: Option<PoolHealth>,
         trouble: Option<OldReason>,
         is_suspect: bool,
+        stoppages: &[Stoppage],
     ) -> Self {
         let MembersByActivity { active, inactive } = *members;
         let enforced_pool = pool.filter(|pool| pool.is_enforced);
@@ -139,9 +167,9 @@ impl NetworkHealth {
             (HealthState::Unknown, format!("The state of the network is unknown: {}.", trouble.text()), Some(caveat))
         } else if active.total() == 0 {
             let (state, text) = judge_inactive(&inactive);
-            (state, text, None)
+            (state, with_stoppages(text, stoppages), None)
         } else {
-            let (state, text) = judge_active(&active, enforced_pool, is_suspect);
+            let (state, text) = judge_active(&active, enforced_pool, is_suspect, stoppages);
             let old = enforced_pool.and_then(|pool| pool.old);
             let notes = [
                 old.map(|old| format!("The pool is not renewed, because {}.", old.text())),
@@ -212,20 +240,33 @@ fn judge_inactive(inactive: &ConditionCounts) -> (HealthState, String) {
     (HealthState::Down, format!("The network {is} down: it has {nodes}, but none has served in the last 24 hours."))
 }
 
-fn judge_active(active: &ConditionCounts, pool: Option<PoolHealth>, is_suspect: bool) -> (HealthState, String) {
+/// Adds the stoppages to a verdict that does not depend on them.
+fn with_stoppages(verdict: String, stoppages: &[Stoppage]) -> String {
+    if stoppages.iter().all(|stoppage| *stoppage == Stoppage::IdlePay) {
+        return verdict;
+    }
+    format!("{verdict} Also, {}.", Stoppage::join(stoppages))
+}
+
+fn judge_active(
+    active: &ConditionCounts,
+    pool: Option<PoolHealth>,
+    is_suspect: bool,
+    stoppages: &[Stoppage],
+) -> (HealthState, String) {
     let (up, nodes) = (active.up, expected(active));
     if nodes == 0 {
         let text = format!(
             "The network is in maintenance: no node is up, and {}.",
             count_is(active.maintenance, "in maintenance")
         );
-        return (HealthState::Unknown, text);
+        return (HealthState::Unknown, with_stoppages(text, stoppages));
     }
     let is_surely_down = 100 * (up + active.unobserved) < DEGRADED_PERCENT * nodes;
     if 4 * active.unobserved > nodes && !is_surely_down {
         let unobserved = of_expected(active.unobserved, active);
         let text = format!("The state of the network is unknown: the last round has no result for {unobserved}.");
-        return (HealthState::Unknown, text);
+        return (HealthState::Unknown, with_stoppages(text, stoppages));
     }
 
     // An old pool has nodes that have not passed, so its size proves nothing.
@@ -238,22 +279,49 @@ fn judge_active(active: &ConditionCounts, pool: Option<PoolHealth>, is_suspect: 
         _ if serving > 0 => (HealthState::Down, "mostly down"),
         _ => (HealthState::Down, "down"),
     };
-    let others = [
+
+    let numbers = numbers_text(active, serving, pool);
+    let is = if doubt(active, is_suspect).is_some() { "seems to be" } else { "is" };
+    if state != HealthState::Healthy || stoppages.is_empty() {
+        return (state, with_stoppages(format!("The network {is} {word}: {numbers}."), stoppages));
+    }
+
+    let stopped = Stoppage::join(stoppages);
+    if stoppages == [Stoppage::IdlePay] {
+        return (state, format!("The network {is} {word}, but {stopped}: {numbers}."));
+    }
+    (HealthState::Degraded, format!("The network is degraded: {stopped}, although {numbers}."))
+}
+
+/// The share from which the verdict follows, and then the nodes that it does not count as serving.
+fn numbers_text(active: &ConditionCounts, serving: u64, pool: Option<PoolHealth>) -> String {
+    let observed = expected(active) - active.unobserved;
+    let idle = active.up - serving;
+    let are = if serving == 1 || observed == 1 { "is" } else { "are" };
+    let offered = if idle > 0 { " and offered to users" } else { "" };
+    let share = format!("{serving} of {} {are} up{offered}", pluralize(&observed, "node", "nodes"));
+
+    let others =
+        |count: u64, what: &str| (count > 0).then(|| format!("{} {what}", pluralize(&count, "other is", "others are")));
+    let about_pool = match pool {
+        Some(pool) if pool.old.is_some() => Some("users may be sent to nodes that do not work".to_owned()),
+        Some(pool) if pool.size > active.up => Some(count_is(pool.size, "offered to users")),
+        _ => None,
+    };
+    let parts = [
+        (idle > 0).then(|| count_is(idle, "up without traffic")),
         (active.doubtful > 0).then(|| count_is(active.doubtful, "doubtful")),
-        pool_size.filter(|size| *size != up).map(|size| count_is(size, "offered to users")),
-        is_old.then(|| "users may be sent to nodes that do not work".to_owned()),
-        (active.maintenance > 0).then(|| {
-            let others = pluralize(&active.maintenance, "other is", "others are");
-            format!("{others} in maintenance")
-        }),
+        others(active.unobserved, "without a result"),
+        about_pool,
+        others(active.maintenance, "in maintenance"),
     ];
-    let mut others: Vec<String> = others.into_iter().flatten().collect();
-    if let Some(last) = others.last_mut() {
+
+    let mut parts: Vec<String> = parts.into_iter().flatten().collect();
+    if let Some(last) = parts.last_mut() {
         last.insert_str(0, "and ");
     }
-    others.insert(0, format!("{} {} up", of_expected(up, active), if up == 1 { "is" } else { "are" }));
-    let is = if doubt(active, is_suspect).is_some() { "seems to be" } else { "is" };
-    (state, format!("The network {is} {word}: {}.", others.join(", ")))
+    parts.insert(0, share);
+    parts.join(", ")
 }
 
 #[cfg(test)]
@@ -272,13 +340,16 @@ mod tests {
     fn the_sentence_is_true_in_every_state() {
         let text = |active: &[(Condition, u64)], pool, trouble| {
             let members = MembersByActivity { active: counts(active), ..MembersByActivity::default() };
-            NetworkHealth::of(&members, pool, trouble, false).text
+            NetworkHealth::of(&members, pool, trouble, false, &[]).text
         };
         let pool = |size, old, is_enforced| Some(PoolHealth { size, old, is_enforced });
         let (no_leader, unchecked) = (Some(OldReason::NoLeader), Some(OldReason::Unchecked));
         for (found, end) in [
             (text(&[(Up, 9), (Out, 1)], None, None), "is healthy: 9 of 10 nodes are up."),
-            (text(&[(Up, 8), (Unobserved, 2)], None, None), "seems to be healthy: 8 of 10 nodes are up."),
+            (
+                text(&[(Up, 8), (Unobserved, 2)], None, None),
+                "seems to be healthy: 8 of 8 nodes are up, and 2 others are without a result.",
+            ),
             (text(&[(Up, 1)], pool(1, None, true), None), "is healthy: 1 of 1 node is up."),
             (
                 text(&[(Up, 5), (Doubtful, 5)], None, None),
@@ -286,17 +357,21 @@ mod tests {
             ),
             (
                 text(&[(Up, 10)], pool(4, None, true), None),
-                "is mostly down: 10 of 10 nodes are up, and 4 are offered to users.",
+                "is mostly down: 4 of 10 nodes are up and offered to users, and 6 are up without traffic.",
             ),
             (text(&[(Up, 10)], pool(0, None, false), None), "is healthy: 10 of 10 nodes are up."),
             (text(&[(Up, 10)], pool(10, unchecked, false), None), "is healthy: 10 of 10 nodes are up."),
+            (text(&[(Down, 1)], None, None), "is down: 0 of 1 node is up."),
             (text(&[(Down, 10)], None, None), "is down: 0 of 10 nodes are up."),
             (
                 text(&[(Up, 10)], pool(10, unchecked, true), None),
                 "is degraded: 10 of 10 nodes are up, and users may be sent to nodes that do not work.",
             ),
             (text(&[(Up, 10)], pool(10, None, true), no_leader), "is unknown: the super has no leader."),
-            (text(&[(Up, 1), (Unobserved, 3), (Down, 6)], None, None), "seems to be mostly down: 1 of 10 nodes is up."),
+            (
+                text(&[(Up, 1), (Unobserved, 3), (Down, 6)], None, None),
+                "seems to be mostly down: 1 of 7 nodes is up, and 3 others are without a result.",
+            ),
             (
                 text(&[(Up, 7), (Unobserved, 3)], None, None),
                 "is unknown: the last round has no result for 3 of 10 nodes.",
@@ -313,10 +388,28 @@ mod tests {
     }
 
     #[test]
+    fn the_sentence_names_the_work_that_has_stopped() {
+        use HealthState::{Degraded, Empty, Healthy};
+        use Stoppage::{IdlePay, Pay, Sealing, Signing};
+
+        let check = |active: &[(Condition, u64)], stoppages: &[Stoppage], state: HealthState, part: &str| {
+            let members = MembersByActivity { active: counts(active), ..MembersByActivity::default() };
+            let health = NetworkHealth::of(&members, None, None, false, stoppages);
+            assert!(health.state == state && health.text.contains(part), "{health:?}");
+        };
+
+        check(&[(Up, 2)], &[Pay], Degraded, "is degraded: nobody is paid, although 2 of 2 nodes are up.");
+        check(&[(Up, 2)], &[IdlePay], Healthy, "is healthy, but nobody is paid: 2 of 2 nodes are up.");
+        check(&[(Up, 2)], &[IdlePay, Signing], Degraded, "nobody is paid and a failing policy refuses records");
+        check(&[(Up, 2), (Down, 1)], &[Sealing], Degraded, "2 of 3 nodes are up. Also, records cannot be sealed.");
+        check(&[], &[Sealing], Empty, "has no nodes. Also, records cannot be sealed.");
+    }
+
+    #[test]
     fn nodes_that_have_not_served_for_a_day_are_named_apart() {
         let health = |active: &[(Condition, u64)], inactive: &[(Condition, u64)]| {
             let members = MembersByActivity { active: counts(active), inactive: counts(inactive) };
-            NetworkHealth::of(&members, None, None, false)
+            NetworkHealth::of(&members, None, None, false, &[])
         };
         let beside = health(&[(Up, 4)], &[(Out, 2)]);
         assert_eq!((beside.state, beside.nodes), (HealthState::Healthy, 6));

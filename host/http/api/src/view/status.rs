@@ -168,8 +168,8 @@ pub struct GroupStatus {
     pub validators: usize,
     /// Number of signatures that seal a batch of records.
     pub quorum: usize,
-    /// State of the records: `ok`, `tolerates no failure`, `no validators`, `no policy`, or `stuck(b)` with the first
-    /// batch that gets no quorum.
+    /// State of the records: `ok`, `tolerates no failure`, `no validators`, `no policy`, `failing policy`, `too few
+    /// validators connected`, or `stuck(b)` with the first batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.
     // Older releases do not send this field.

@@ -10,12 +10,15 @@ use kernel::checks::CheckMode;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId};
+use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadQuery};
+use supernode::alerts::Health;
 
 use crate::App;
 use crate::nodes::list::STANDINGS;
-use crate::nodes::pool::{PoolCache, leader_and_time, own_trouble};
+use crate::nodes::pool::{PoolCache, own_trouble};
 use crate::response::ReadResponse;
+use crate::stoppages::stoppages;
 
 /// Maximum number of held members in a summary.
 const MAX_HELD: usize = 100;
@@ -29,7 +32,10 @@ pub async fn member_summary(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<MemberSummary>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    app.fold_members(freshness, Tally::new(&app), add_member, Tally::finish).await
+    let alerts = app.part.alerts.clone();
+    let supers = blocking(move || alerts.health()).await?;
+
+    app.fold_members(freshness, Tally::new(&app, supers), add_member, Tally::finish).await
 }
 
 /// The members that were counted so far.
@@ -40,12 +46,12 @@ pub(crate) struct Tally {
     /// The round of the members in `held`.
     held_at: RoundId,
     pool: PoolCache,
-    has_leader: bool,
+    supers: Box<Health>,
     now_ms: u64,
 }
 
 impl Tally {
-    pub(crate) fn new(app: &App) -> Self {
+    pub(crate) fn new(app: &App, supers: Health) -> Self {
         let summary = MemberSummary {
             standings: STANDINGS.map(|name| (name.into(), 0)).into(),
             shown_standings: STANDINGS
@@ -55,9 +61,16 @@ impl Tally {
                 .collect(),
             ..MemberSummary::default()
         };
-        let (has_leader, now_ms) = leader_and_time(&app.part);
+        let now_ms = app.part.group.now_ms();
         let pool = app.caches.pool.clone();
-        Self { summary, members: MembersByActivity::default(), held_at: RoundId(0), pool, has_leader, now_ms }
+        Self {
+            summary,
+            members: MembersByActivity::default(),
+            held_at: RoundId(0),
+            pool,
+            supers: Box::new(supers),
+            now_ms,
+        }
     }
 
     /// Counts all members at once.
@@ -74,8 +87,13 @@ impl Tally {
             old: OldPoolView::of(state).map(|old| old.reason),
             is_enforced: state.check_mode() == CheckMode::Enforce,
         });
-        let trouble = own_trouble(state, self.has_leader, self.now_ms);
-        let health = NetworkHealth::of(&self.members, pool, trouble, state.meta.suspect);
+
+        // A leader keeps its title for some seconds after it has lost the majority.
+        let has_leader = self.supers.leader.is_some() && self.supers.lost_majority().is_none();
+        let trouble = own_trouble(state, has_leader, self.now_ms);
+        let health =
+            NetworkHealth::of(&self.members, pool, trouble, state.meta.suspect, &stoppages(state, &self.supers));
+
         MemberSummary { text: self.summary.states_text(), health, pays: state.pays_points(), ..self.summary }
     }
 }

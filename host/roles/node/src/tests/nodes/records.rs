@@ -101,6 +101,13 @@ async fn records_on_which_validators_disagree_are_refused_and_hold_up_no_other()
         validator.faults.has_small_stack.store(true, Ordering::Relaxed);
     }
 
+    // The status reports a policy that accepts nothing, but not a single bad record.
+    let records = async || http::get(cluster.supers[0].node(), "/v1/status").await["records"].take();
+    for (number, expected) in ["ok", "ok", "failing policy"].into_iter().enumerate() {
+        wait_until_stored(&follower, submit(&follower, &format!("deep alone {number}")).await.0).await;
+        assert_eq!(records().await, expected);
+    }
+
     // These are more batches than the leader sends at a time.
     let mut pairs = Vec::new();
     for number in 0..10 {

@@ -1,0 +1,102 @@
+//! Whether the network pays and seals. The status and the sentence on health both read it here, so they agree.
+
+use std::fmt;
+
+use api::view::Stoppage;
+use kernel::State;
+use kernel::policies::decide::Slot;
+use supernode::alerts::Health;
+
+/// Only the leader knows which batches are stuck. The other supers assume it of a batch that has waited this long, ms.
+const STUCK_MS: u64 = 60_000;
+/// A signing policy works if it has accepted a record in this many of the latest batches. Otherwise anybody could lower
+/// the verdict on the network with one bad record.
+const LATEST_BATCHES: usize = 3;
+
+/// Whether records are sealed, as one super sees it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RecordsState {
+    Ok,
+    NoSpareValidator,
+    NoValidators,
+    NoPolicy,
+    FailingPolicy,
+    TooFewConnected,
+    Stuck { batch: u64 },
+}
+
+impl RecordsState {
+    pub(crate) fn of(state: &State, health: &Health) -> Self {
+        let stuck = if health.leads { health.stuck_batches.first().copied() } else { overdue_batch(state) };
+        let validators = state.validators.set.len();
+
+        if let Some(batch) = stuck {
+            Self::Stuck { batch }
+        } else if validators == 0 {
+            Self::NoValidators
+        } else if state.slot(Slot::Signing).row.active.is_none() {
+            Self::NoPolicy
+        } else if health.validators.iter().filter(|(_, connected)| *connected).count() < health.quorum {
+            Self::TooFewConnected
+        } else if is_signing_broken(state) {
+            Self::FailingPolicy
+        } else if state.quorum() == validators {
+            Self::NoSpareValidator
+        } else {
+            Self::Ok
+        }
+    }
+}
+
+/// The field `records` of the status.
+impl fmt::Display for RecordsState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ok => f.write_str("ok"),
+            Self::NoSpareValidator => f.write_str("tolerates no failure"),
+            Self::NoValidators => f.write_str("no validators"),
+            Self::NoPolicy => f.write_str("no policy"),
+            Self::FailingPolicy => f.write_str("failing policy"),
+            Self::TooFewConnected => f.write_str("too few validators connected"),
+            Self::Stuck { batch } => write!(f, "stuck({batch})"),
+        }
+    }
+}
+
+fn overdue_batch(state: &State) -> Option<u64> {
+    let oldest = state.batches.get(state.contents.keys().next()?)?;
+    (state.meta.settled_ms.saturating_sub(oldest.ordered_ms) > STUCK_MS).then_some(oldest.number)
+}
+
+fn is_signing_broken(state: &State) -> bool {
+    let Some(failure) = state.recent_failure(Slot::Signing) else { return false };
+    if state.slot(Slot::Signing).row.active != Some(failure.policy) {
+        return false;
+    }
+
+    let batches = state.batches.values().rev().take_while(|batch| batch.policy == failure.policy);
+    let mut seals = batches.filter_map(|batch| batch.sealed.as_ref()).take(LATEST_BATCHES);
+    // An accepted record has the code 0.
+    !seals.any(|seal| seal.codes.contains(&0))
+}
+
+/// The work that the network does not do. A network without validators is not meant to seal records.
+pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
+    let mut all = Vec::new();
+
+    let reward = &state.slot(Slot::Reward).row;
+    if health.stopped_pay.is_some() || reward.faults_in_a_row.is_some() {
+        all.push(Stoppage::Pay);
+    } else if reward.active.is_some() && state.is_pay_idle() {
+        all.push(Stoppage::IdlePay);
+    }
+
+    match RecordsState::of(state, health) {
+        RecordsState::Ok | RecordsState::NoSpareValidator | RecordsState::NoValidators => {}
+        RecordsState::FailingPolicy => all.push(Stoppage::Signing),
+        RecordsState::NoPolicy | RecordsState::TooFewConnected | RecordsState::Stuck { .. } => {
+            all.push(Stoppage::Sealing);
+        }
+    }
+    all
+}
