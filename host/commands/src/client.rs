@@ -207,6 +207,14 @@ impl ApiClient {
         decode(&self.get(route).await?).map_err(|failure| failure.at(self.location(&Method::GET, route)))
     }
 
+    /// Like [`Self::read`]; `None` if the node is too old for the route, or does not show it to this client.
+    pub async fn read_if_offered<T: DeserializeOwned>(&self, route: &str) -> Result<Option<T>, Failure> {
+        match self.read(route).await {
+            Err(failure) if failure.is_refusal() => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
     /// Reads a whole list, after the position `start` if there is one. `route` has a query. `take` gets each page, and
     /// returns its `next`. The result is what is left of the last page.
     pub async fn read_pages<T: DeserializeOwned>(

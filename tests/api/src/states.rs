@@ -161,6 +161,10 @@ async fn all_places_show_the_same_state() {
         assert_eq!(detail.outage.is_some(), has_outage, "{word}");
         let page = rig.read("/v1/page/nodes").await;
         assert_eq!(state_among(&page["not_up"], node).as_ref(), has_outage.then_some(view), "the first page");
+        for (filter, is_selected) in [("not_up", has_outage), ("down", has_outage && state != NodeState::Maintenance)] {
+            let selected = rig.read(&format!("/v1/nodes?state={filter}")).await;
+            assert_eq!(state_among(&selected["nodes"], node).is_some(), is_selected, "{word} among {filter}");
+        }
         let badge = rig.get(&format!("/v1/nodes/{node}/badge.svg")).await.text;
         assert!(badge.contains(&format!(">{word}</text>")), "{word}: {badge}");
         assert!(tones.contains(&format!(" {code}: ")), "the console has no tone for `{word}`");
@@ -177,7 +181,7 @@ async fn all_places_show_the_same_state() {
         assert!(rig.get("/metrics").await.text.contains(&series), "{series}");
 
         let table = nodes_text(std::slice::from_ref(&detail.node));
-        assert!(table.contains(&format!("  {word}  ")) && !(state.is_gone() && table.contains("good")), "{table}");
+        assert!(table.contains(&format!("  {word}  ")) && table.contains(cause), "{table}");
         let text = node_text(&detail, None);
         assert_eq!(row(&text, "state"), Some(word));
         assert!(text.contains(cause) && row(&text, "since").is_some(), "{text}");

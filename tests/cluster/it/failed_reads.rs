@@ -61,6 +61,7 @@ fn commands_warn_about_a_request_that_failed() {
 
     for (command, broken, warning) in [
         ("status", "/summary", "cannot read the health of the network"),
+        ("nodes", "/uptimes", "cannot read the uptimes"),
         ("nodes home", "/days", "cannot read the node's daily uptime"),
         ("claim --key ../home/node.key", "GET /v1/nodes/", "no payout will pay for them"),
         ("cluster set guardrails.probation_rounds 7", "/preview", "were not checked"),

@@ -1,5 +1,4 @@
-//! The figures about failures and forecast that `nodes` and `forecast` show. A list has no uptime, because that takes a
-//! read of 90 days for each node.
+//! The figures about failures and forecast that `nodes` and `forecast` show.
 
 use api::view::{NodeView, Percent, ReliabilityColumns};
 

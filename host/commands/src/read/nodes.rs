@@ -4,7 +4,7 @@ mod remove;
 mod set;
 mod text;
 
-use api::view::{self, NodeState, NodeView, UptimeShare};
+use api::view::{self, NodeView, StateFilter, UptimeShare};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
@@ -12,7 +12,7 @@ use kernel::members::list::is_member_name;
 use remove::RemoveNodes;
 use serde::Deserialize;
 use set::SetNode;
-use text::sorted_nodes_text;
+use text::{Uptimes, sorted_nodes_text};
 pub use text::{node_text, nodes_text};
 
 use crate::block_on;
@@ -29,7 +29,7 @@ use crate::text::{note, print};
     after_help = "Examples:
   pingward nodes
   pingward nodes follower-1
-  pingward nodes --state down
+  pingward nodes --state not_up
   pingward nodes --open --standing warned
   pingward nodes --role validator
   pingward nodes --list mirrors --label country=DE
@@ -55,8 +55,8 @@ pub struct Nodes {
         default_missing_value = "true"
     )]
     open: Option<bool>,
-    /// Show only nodes in this state
-    #[arg(long, value_name = "STATE", value_parser = PossibleValuesParser::new(NodeState::ALL.map(NodeState::code)))]
+    /// Show only nodes in this state; not_up shows all that do not serve, and down those outside of maintenance
+    #[arg(long, value_name = "STATE", value_parser = PossibleValuesParser::new(StateFilter::codes()))]
     state: Option<String>,
     /// Show only nodes with this standing
     #[arg(long, value_name = "STANDING", value_parser = ["good", "warned", "suspended", "banned", "probation"])]
@@ -73,7 +73,7 @@ pub struct Nodes {
     /// Show only nodes with this label; if you repeat the option, all must match
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<LabelFilter>,
-    /// Sort by a field such as name, failures_7d or down_6h_percent; with a `-` before it, in reverse
+    /// Sort by a field such as name, points, failures_7d or down_6h_percent; with a `-` before it, in reverse
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
     sort: Option<String>,
     #[command(subcommand)]
@@ -109,9 +109,8 @@ impl Nodes {
         ])
     }
 
-    async fn execute(self) -> Result<(), Failure> {
-        let filters = self.filters();
-        match (self.change, self.node) {
+    async fn execute(mut self) -> Result<(), Failure> {
+        match (self.change.take(), self.node.take()) {
             (Some(NodesChange::Set(set)), _) => set.run().await,
             (Some(NodesChange::Remove(remove)), _) => remove.run().await,
             (None, Some(node)) => {
@@ -130,24 +129,37 @@ impl Nodes {
                 }
                 Ok(())
             }
-            (None, None) => {
-                let is_plain = self.open.is_none() && self.sort.is_none() && !self.page.has_position();
-                if is_plain && self.source.output().output == Format::Table {
-                    let api = self.source.api()?;
-                    let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
-                    let (nodes, more) = connected_first(&api, &filters, limit).await?;
-                    print(&nodes_text(&nodes))?;
-                    if let Some(options) = more {
-                        note(&format!("there are more: add {options}"));
-                    }
-                    return Ok(());
-                }
-                let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
-                let (route, sort) = (format!("{}{open}{filters}", self.page.route("/v1/nodes")?), self.sort.as_deref());
-                let text = |page: &view::Nodes| sorted_nodes_text(&page.nodes, sort);
-                self.source.show_sorted(&route, (&self.page, sort), text).await
-            }
+            (None, None) => self.list().await,
         }
+    }
+
+    async fn list(&self) -> Result<(), Failure> {
+        let api = self.source.api()?;
+        let filters = self.filters();
+        let is_table = self.source.output().output == Format::Table;
+
+        let answer = if is_table { api.read_if_offered::<Uptimes>("/v1/page/uptimes").await } else { Ok(None) };
+        let uptimes = answer.as_ref().ok().and_then(Option::as_ref);
+
+        if is_table && self.open.is_none() && self.sort.is_none() && !self.page.has_position() {
+            let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
+            let (nodes, more) = connected_first(&api, &filters, limit).await?;
+            print(&sorted_nodes_text(&nodes, uptimes, None))?;
+            if let Some(options) = more {
+                note(&format!("there are more: add {options}"));
+            }
+        } else {
+            let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
+            let route = format!("{}{open}{filters}", self.page.route("/v1/nodes")?);
+            let sort = self.sort.as_deref();
+            let text = |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort);
+            self.source.show_sorted_from(api, &route, (&self.page, sort), text).await?;
+        }
+
+        if let Err(failure) = answer {
+            note(&format!("warning: cannot read the uptimes: {}", failure.message));
+        }
+        Ok(())
     }
 }
 

@@ -128,7 +128,7 @@ use serde_json::Value;
 pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
 pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
 pub use staging::{DryRunView, PolicyWarnings, RemovedView, StagedView, TrialView};
-pub use state::{NodeState, StateView};
+pub use state::{NodeState, StateFilter, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{
     Alert, BackupStatus, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, RefusalView, Refusals,

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::view::{NodeDetail, NodeState, NodeView, UptimeShare};
+use api::view::{NodeDetail, NodeState, NodeView, Percent, UptimeShare};
+use kernel::Standing;
+use serde::Deserialize;
 
 use crate::read::figures::known_figures;
 use crate::read::{checks, state};
@@ -10,8 +12,14 @@ use crate::text::{Columns, NONE, duration_text, field, pairs, rtt, short, time};
 
 const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to claim the node";
 
+/// The uptimes of the members, by key.
+#[derive(Deserialize)]
+pub(super) struct Uptimes {
+    uptimes: BTreeMap<String, Percent>,
+}
+
 pub fn nodes_text(nodes: &[NodeView]) -> String {
-    sorted_nodes_text(nodes, None)
+    sorted_nodes_text(nodes, None, None)
 }
 
 fn state_word(node: &NodeView) -> Option<String> {
@@ -46,40 +54,75 @@ fn labels_text(node: &NodeView) -> String {
     field(&labels)
 }
 
+/// What is wrong with a node, with a standing that its state does not show.
+fn cause_text(node: &NodeView) -> String {
+    let Some(standing) = node.standing.as_deref() else {
+        return if node.connected { NONE.into() } else { "is not connected".into() };
+    };
+
+    match &node.state.state_cause {
+        Some(cause) if node.banned && node.state.state == Some(NodeState::Down) => format!("{cause}; is banned"),
+        Some(cause) => cause.clone(),
+        None if standing == Standing::Probation.name() => "is on probation".into(),
+        None if standing == Standing::Warned.name() => "is warned".into(),
+        None => NONE.into(),
+    }
+}
+
 /// The table of nodes. It has the most useful figure of the forecast, and the one that it is sorted by.
-pub(super) fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
-    let shown = ["down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
-    let figures = known_figures(nodes, |name| shown.contains(&name));
-    let mut headings = vec!["name", "key", "role"];
-    let has_states = nodes.iter().any(|node| state_word(node).is_some());
-    headings.extend(has_states.then_some("state"));
-    headings.push("standing");
-    let has_lists = nodes.iter().any(|node| node.list.is_some());
-    let has_pings = !has_lists || nodes.iter().any(|node| node.standing.is_some() && node.list.is_none());
-    headings.extend(["stream", "last pong", "rtt"].into_iter().filter(|_| has_pings));
-    let has_checks = nodes.iter().any(|node| node.check.is_some());
-    headings.extend(has_checks.then_some("check"));
-    headings.extend(figures.iter().map(|figure| figure.heading));
-    let has_labels = nodes.iter().any(|node| !node.labels.is_empty());
-    headings.extend(has_lists.then_some("list").into_iter().chain(has_labels.then_some("labels")));
-    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
+pub(super) fn sorted_nodes_text(nodes: &[NodeView], uptimes: Option<&Uptimes>, sort: Option<&str>) -> String {
+    let sort = sort.unwrap_or_default().trim_start_matches('-');
     let mut name_counts = BTreeMap::new();
     for name in nodes.iter().filter_map(|node| node.name.as_deref()) {
         *name_counts.entry(name).or_default() += 1;
     }
-    for node in nodes {
-        let mut cells = vec![name_text(node, &name_counts), short(&node.node), role_text(node)];
-        cells.extend(has_states.then(|| field(&state_word(node))));
-        cells.push(standing_text(node));
-        if has_pings {
-            let stream = if node.connected { "open" } else { NONE };
-            cells.extend([stream.into(), duration_text(node.last_answer_ago_ms), rtt(node.rtt_us)]);
+
+    let mut headings = Vec::new();
+    let mut rows = vec![Vec::new(); nodes.len()];
+    let mut add = |heading: &'static str, cell: &dyn Fn(&NodeView) -> String| {
+        headings.push(heading);
+        for (row, node) in rows.iter_mut().zip(nodes) {
+            row.push(cell(node));
         }
-        cells.extend(has_checks.then(|| field(&node.check.as_ref().map(|check| check.outcome.clone()))));
-        cells.extend(figures.iter().map(|figure| field(&figure.text(node))));
-        cells.extend(has_lists.then(|| field(&node.list.as_ref().map(|list| list.name.clone()))));
-        cells.extend(has_labels.then(|| labels_text(node)));
-        columns.row(cells);
+    };
+
+    add("name", &|node| name_text(node, &name_counts));
+    add("key", &|node| short(&node.node));
+    add("role", &role_text);
+    if nodes.iter().any(|node| state_word(node).is_some()) {
+        add("state", &|node| field(&state_word(node)));
+    }
+    // An older super sends no causes, so only the standing shows a ban.
+    if sort == "standing" || nodes.iter().any(|node| node.standing.is_some() && node.state.state.is_none()) {
+        add("standing", &standing_text);
+    }
+
+    if let Some(Uptimes { uptimes }) = uptimes {
+        add("uptime", &|node| field(&uptimes.get(&node.node).map(ToString::to_string)));
+    }
+    // Most networks of listed nodes pay nothing.
+    let may_earn = |node: &NodeView| node.points.is_some_and(|points| points != 0 || node.list.is_none());
+    if sort == "points" || nodes.iter().any(may_earn) {
+        add("points", &|node| field(&node.points));
+    }
+    if sort == "last_answer_ago_ms" {
+        add("last pong", &|node| duration_text(node.last_answer_ago_ms));
+    }
+    for figure in known_figures(nodes, |name| name == sort || name == "down_6h_percent") {
+        add(figure.heading, &|node| field(&figure.text(node)));
+    }
+
+    if nodes.iter().any(|node| node.list.is_some()) {
+        add("list", &|node| field(&node.list.as_ref().map(|list| list.name.clone())));
+    }
+    if nodes.iter().any(|node| !node.labels.is_empty()) {
+        add("labels", &labels_text);
+    }
+    add("cause", &cause_text);
+
+    let mut columns = Columns::new(&headings).hiding_first(&["list", "role", "key", "labels"]);
+    for row in rows {
+        columns.row(row);
     }
     columns.text("no nodes")
 }
@@ -201,16 +244,25 @@ mod tests {
 
     #[test]
     fn nodes_fit_eighty_columns() {
-        let text = nodes_text(&[
-            NodeView { node: KEY.into(), name: Some("super-1".into()), role: "super".into(), ..NodeView::default() },
-            NodeView { connected: true, last_answer_ago_ms: Some(400), rtt_us: Some(1_250), ..follower() },
-        ]);
+        let dead = StateView { state_cause: Some("was not connected".into()), ..in_state(NodeState::Banned) };
+        let nodes = [
+            NodeView {
+                node: "1073a03e".into(),
+                name: Some("super-1".into()),
+                role: "super".into(),
+                ..NodeView::default()
+            },
+            NodeView { state: dead, banned: true, points: Some(40), ..follower() },
+        ];
+        let uptimes: Uptimes = decode(&serde_json::json!({ "uptimes": { KEY: 75 } })).unwrap();
+
+        let text = sorted_nodes_text(&nodes, Some(&uptimes), None);
         check(
             &text,
             "
-name        key       role      standing  stream  last pong  rtt
-super-1     8a88e3dd  super     -         -       -          -
-follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
+name        key       role      state   uptime  points  cause
+super-1     1073a03e  super     -       -       -       is not connected
+follower-1  8a88e3dd  follower  banned  75 %    40      was not connected
 ",
         );
         assert!(text.lines().all(|line| line.len() <= 80));
@@ -229,12 +281,11 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
         check(
             &nodes_text(&[listed(false), listed(true)]),
             "
-name   key       role    state    standing  list     labels
-a.org  8a88e3dd  listed  up       good      mirrors  country=DE
-a.org  8a88e3dd  listed  dropped  -         mirrors  country=DE
+name   key       role    state    list     labels      cause
+a.org  8a88e3dd  listed  up       mirrors  country=DE  -
+a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
 ",
         );
-        assert!(nodes_text(&[listed(false), follower()]).contains("last pong"));
         let text = node_text(&NodeDetail { node: listed(false), ..NodeDetail::default() }, None);
         for row in ["mirrors, with the id a.org/debian", "country=DE", "how to claim the node"] {
             assert!(text.contains(row), "{text}");
@@ -257,7 +308,7 @@ a.org  8a88e3dd  listed  dropped  -         mirrors  country=DE
             ..follower()
         };
         let table = nodes_text(std::slice::from_ref(&node));
-        assert!(table.contains("follower  doubtful  good"), "{table}");
+        assert!(table.contains("follower  doubtful") && !table.contains("good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         let rows =
             "state         doubtful\nsince         1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";

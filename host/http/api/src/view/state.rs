@@ -146,6 +146,54 @@ impl NodeState {
     }
 }
 
+/// A selection of members by their state. A member has one state, but it can be down and banned at once, so these two
+/// words select by the fact.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StateFilter {
+    /// The members that belong to the network and did not serve, for any reason.
+    NotUp,
+    /// The members in this state.
+    Is(NodeState),
+}
+
+impl StateFilter {
+    /// The word for [`Self::NotUp`] in queries.
+    pub const NOT_UP: &'static str = "not_up";
+
+    /// The words of all filters.
+    pub fn codes() -> Vec<String> {
+        std::iter::once(Self::NOT_UP.to_owned()).chain(NodeState::ALL.map(NodeState::code)).collect()
+    }
+
+    /// Reads one of [`Self::codes`].
+    pub fn parse(code: &str) -> Option<Self> {
+        if code == Self::NOT_UP {
+            return Some(Self::NotUp);
+        }
+        NodeState::parse(&code.replace('_', " ")).map(Self::Is)
+    }
+
+    /// Whether the filter selects a member.
+    pub fn selects(self, node: &NodeId, member: &Member, cluster: &State) -> bool {
+        let Self::Is(wanted) = self else {
+            let has_failed = !matches!(cluster.facts_of(member).condition, Condition::Up | Condition::Unobserved);
+            return has_failed && cluster.may_return(node, member);
+        };
+
+        let state = NodeState::of(node, member, cluster);
+        if state == wanted {
+            return true;
+        }
+        if wanted == NodeState::Down {
+            let may_be_down = matches!(state.counts_as(), NodeState::Down | NodeState::Doubtful);
+            return may_be_down && Self::NotUp.selects(node, member, cluster);
+        }
+        wanted == NodeState::Banned
+            && !state.is_gone()
+            && member.imposed_ban(cluster.meta.settled).is_some_and(|ban| !ban.is_over)
+    }
+}
+
 /// A member's state, with its cause and its beginning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StateView {

@@ -5,7 +5,7 @@ use std::ops::{RangeBounds as _, RangeInclusive};
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use api::view::{NodeState, NodeView, Nodes, OtherNode, is_connected, other_view};
+use api::view::{NodeView, Nodes, OtherNode, StateFilter, is_connected, other_view};
 use axum::extract::State;
 use config::Role;
 use kernel::State as Cluster;
@@ -45,7 +45,8 @@ list_query! {
         pub label: Option<LabelFilters>,
         /// Only the nodes of the list with this name, also the dropped ones.
         pub list: Option<String>,
-        /// Only members in this state, such as `up`, `no_traffic` or `down`.
+        /// Only members in this state, such as `up` or `no_traffic`. `not_up` selects all that do not serve, and `down`
+        /// those of them that are not in maintenance. `banned` also selects banned members that are down.
         pub state: Option<String>,
         /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
         pub standing: Option<String>,
@@ -190,21 +191,23 @@ impl NodesQuery {
         let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
-        let state_code = || member.map(|member| NodeState::of(node, member, state).code());
+        let has_state = |code: &str| {
+            StateFilter::parse(code).zip(member).is_some_and(|(filter, member)| filter.selects(node, member, state))
+        };
         self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
             && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
             && self.label.as_ref().is_none_or(|wanted| member.is_some_and(|member| wanted.matches(member)))
             && self.list.as_ref().is_none_or(|wanted| list == Some(wanted))
             && self.role.as_deref().is_none_or(|wanted| wanted == row.role().name())
-            && (self.state.is_none() || self.state == state_code())
+            && self.state.as_deref().is_none_or(has_state)
             && matches_connection(self.connected)
             && matches_connection(self.open)
     }
 
     fn check(&self) -> Result<(), Problem> {
-        let states = NodeState::ALL.map(NodeState::code);
-        check_word("state", self.state.as_deref(), &states.each_ref().map(String::as_str))?;
+        let states = StateFilter::codes();
+        check_word("state", self.state.as_deref(), &states.iter().map(String::as_str).collect::<Vec<_>>())?;
         check_word("standing", self.standing.as_deref(), &STANDINGS)?;
         check_word("role", self.role.as_deref(), &Role::NAMES)
     }
