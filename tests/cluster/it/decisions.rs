@@ -72,7 +72,9 @@ fn the_terminal_names_a_mirror_that_is_down_and_its_ban() {
     wait_for_rounds(api, 2);
     sync(&broken);
     until("the ban", || get(api, "/v1/bans")["bans"].get(0).map(drop));
-    for words in [&["nodes", "--state", "down"][..], &["nodes", "--state", "banned"], &["outages"], &["bans"]] {
+    for words in
+        [&["nodes", "--state", "down"][..], &["nodes", "--state", "banned"], &["status"], &["outages"], &["bans"]]
+    {
         let text = site.run_ok(words);
         assert!(text.contains("failing") && !text.contains("working"), "{text}");
     }

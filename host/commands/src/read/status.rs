@@ -1,25 +1,24 @@
 //! `status`: shows one node.
 
-use api::view::{
-    self, Alert, ComingRule, GroupStatus, MemberSummary, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules,
-};
+mod network;
+
+use api::view::{self, Alert, ComingRule, GroupStatus, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules};
 use clap::Args;
 use kernel::PolicyEventKind;
+use network::Network;
 
 use super::{checks, state};
 use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
-use crate::text::{
-    NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, sentence, short, time,
-};
+use crate::text::{NONE, duration_text, field, format_duration, pairs, pluralize, rounds, short, time};
 use crate::{block_on, renaming};
 
 /// Show how a running node is doing
 ///
-/// For a super, this begins with the health of the network and ends with the alerts. For a follower, it has the
-/// state, outages, points and policies. `pingward nodes` lists the nodes of the network.
+/// For a super, this begins with the health of the network and the nodes that are not up, and ends with the alerts.
+/// For a follower, it has the state, outages, points and policies. `pingward nodes` lists the nodes of the network.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward status
@@ -39,39 +38,31 @@ impl Status {
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
         if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {
-            // The rows matter most when a super is in trouble, so they do not depend on this read.
-            match api.read::<MemberSummary>("/v1/followers/summary?read=local").await {
-                Ok(summary) => print(&health_text(&summary.health))?,
-                // The super is too old, or does not show the summary to this client.
-                Err(failure) if failure.is_refusal() => {}
-                Err(failure) => note(&format!("warning: cannot read the health of the network: {}", failure.message)),
-            }
+            let Network { opening, pay } = Network::read(&api).await;
+            return output.show(&status, |status| format!("{opening}{}", rows_text(status, &pay)));
         }
         output.show(&status, status_text)
     }
 }
 
-/// The paragraph on the health of the network; empty if an older super sent none.
-fn health_text(health: &view::NetworkHealth) -> String {
-    if health.text.is_empty() {
-        return String::new();
-    }
-    let lines: String = std::iter::once(&health.text).chain(&health.caveat).map(|line| sentence(line, 0)).collect();
-    lines + "\n"
+pub fn status_text(status: &view::Status) -> String {
+    rows_text(status, &[])
 }
 
-pub fn status_text(status: &view::Status) -> String {
+fn rows_text(status: &view::Status, pay: &[(&'static str, String)]) -> String {
+    let leads = status.leader.as_ref() == Some(&status.node);
     let mut rows = vec![
         ("node", field(&status.node)),
         ("name", field(&status.name)),
         ("role", field(&status.role)),
         ("version", field(&status.version)),
         ("cluster", field(&status.cluster)),
-        ("leader", field(&status.leader)),
+        ("leader", if leads { "this super".into() } else { short(&status.leader) }),
         ("round", field(&status.round)),
-        ("suspect", field(&status.suspect)),
-        ("up for", duration_text(status.uptime_ms)),
     ];
+    rows.extend((status.suspect == Some(true)).then(|| ("suspect", field(&status.suspect))));
+    rows.push(("up for", duration_text(status.uptime_ms)));
+    rows.extend_from_slice(pay);
     rows.extend(status.record_fee.and_then(view::RecordFeeView::text).map(|fee| ("record fee", fee)));
     rows.extend(status.own.iter().flat_map(|own| follower_rows(own, status.round)));
     if let Some(validator) = &status.validator {
@@ -135,14 +126,17 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
 fn super_rows(group: &GroupStatus) -> Rows {
     let voters = field(&group.voters);
     let mut rows = vec![
-        ("storage", field(&group.storage)),
         ("supers", group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters)),
         ("queue", pluralize(&group.queue, "node", "nodes")),
         ("followers", format!("{} connected", group.connected)),
-        ("paused slots", field(&group.held)),
-        ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
-        ("records", field(&group.records)),
     ];
+    rows.extend((group.storage != "disk").then(|| ("storage", field(&group.storage))));
+    rows.extend((!group.held.is_empty()).then(|| ("paused slots", field(&group.held))));
+    if group.validators > 0 {
+        rows.push(("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))));
+    }
+    rows.push(("records", field(&group.records)));
+
     if let Some(history) = &group.history {
         rows.push(("history", history.text()));
         // A limit that is too low is listed with the alerts once it has lasted for some seconds.
@@ -254,7 +248,6 @@ version         0.1.0
 cluster         lab#00
 leader          -
 round           7
-suspect         no
 up for          1 min 5 s
 standing        warned
 reason          missed 1
@@ -307,19 +300,6 @@ scheduled       from round 22 on (in 12 rounds, about 2 min), because the active
 ban policy      -
 signing policy  -",
     );
-    }
-
-    #[test]
-    fn the_health_is_a_paragraph_of_its_own_if_the_super_sends_it() {
-        let health = |text: &str, caveat: Option<&str>| {
-            health_text(&view::NetworkHealth {
-                text: text.into(),
-                caveat: caveat.map(Into::into),
-                ..Default::default()
-            })
-        };
-        assert_eq!(health("It seems to be down.", Some("It is suspect.")), "It seems to be down.\nIt is suspect.\n\n");
-        assert_eq!(health("", None), "");
     }
 
     #[test]

@@ -1,0 +1,131 @@
+//! What the status of a super says about the whole network: its health, the nodes in trouble, and the pay.
+
+use api::view::{MemberSummary, NetworkHealth, PoliciesView, Rewards, StateView};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::Rows;
+use crate::client::ApiClient;
+use crate::text::{Columns, field, name_or_key, note, pluralize, sentence, time};
+
+/// More nodes in a list would push the first sentence off the screen.
+const SHOWN_NODES: usize = 5;
+
+#[derive(Default)]
+pub(super) struct Network {
+    /// The paragraphs above the rows.
+    pub(super) opening: String,
+    pub(super) pay: Rows,
+}
+
+/// The lists of the console's first page.
+#[derive(Deserialize)]
+struct Troubles {
+    not_up: Vec<TroubledNode>,
+    not_up_total: usize,
+    // An older super sends only the first list.
+    #[serde(default)]
+    idle: Vec<TroubledNode>,
+    #[serde(default)]
+    idle_total: usize,
+}
+
+#[derive(Deserialize)]
+struct TroubledNode {
+    node: String,
+    name: Option<String>,
+    #[serde(flatten)]
+    state: StateView,
+}
+
+impl Network {
+    pub(super) async fn read(api: &ApiClient) -> Self {
+        let summary = read::<MemberSummary>(api, "/v1/followers/summary?read=local", "the health of the network").await;
+        let Some(summary) = summary else { return Self::default() };
+
+        let mut opening = health_text(&summary.health);
+        if let Some(troubles) = read::<Troubles>(api, "/v1/page/nodes?read=local", "which nodes are not up").await {
+            opening.push_str(&troubles.text());
+        }
+
+        let mut pay = Rows::new();
+        if let Some(policies) = read::<PoliciesView>(api, "/v1/policies?read=local", "the reward policy").await {
+            let active = policies.slots.reward.active;
+            pay.extend(active.map(|policy| ("reward policy", field(&policy.name))));
+        }
+        if let Some(rewards) = read::<Rewards>(api, "/v1/rewards?limit=1&read=local", "the points").await {
+            pay.push(("points earned", field(&rewards.total_issued)));
+        }
+        Self { opening, pay }
+    }
+}
+
+/// The rows of a super matter most when it is in trouble, so a failure of another read is only a warning.
+async fn read<T: DeserializeOwned>(api: &ApiClient, route: &str, what: &str) -> Option<T> {
+    api.read_if_offered(route).await.unwrap_or_else(|failure| {
+        note(&format!("warning: cannot read {what}: {}", failure.message));
+        None
+    })
+}
+
+/// The paragraph on the health of the network; empty if an older super sent none.
+fn health_text(health: &NetworkHealth) -> String {
+    if health.text.is_empty() {
+        return String::new();
+    }
+    let lines: String = std::iter::once(&health.text).chain(&health.caveat).map(|line| sentence(line, 0)).collect();
+    lines + "\n"
+}
+
+impl Troubles {
+    fn text(&self) -> String {
+        let not_up = list_text("not up", &self.not_up, self.not_up_total, "pingward nodes --state not_up");
+        let idle = list_text("without traffic", &self.idle, self.idle_total, "pingward nodes");
+        format!("{not_up}{idle}")
+    }
+}
+
+/// The first of `total` nodes. `command` shows all of them.
+fn list_text(heading: &str, nodes: &[TroubledNode], total: usize, command: &str) -> String {
+    if nodes.is_empty() {
+        return String::new();
+    }
+
+    let mut columns = Columns::new(&[heading, "state", "since", "cause"]);
+    for TroubledNode { node, name, state } in nodes.iter().take(SHOWN_NODES) {
+        let word = field(&state.state.map(|state| state.to_string()));
+        columns.row([name_or_key(name.as_ref(), node), word, time(state.state_since_ms), field(&state.state_cause)]);
+    }
+
+    let more = match total.saturating_sub(SHOWN_NODES) {
+        0 => String::new(),
+        count => format!("and {}: see `{command}`\n", pluralize(&count, "other", "others")),
+    };
+    format!("{}{more}\n", columns.text(""))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::client::decode;
+
+    #[test]
+    fn the_health_is_a_paragraph_of_its_own_if_the_super_sends_it() {
+        let health = |text: &str, caveat: Option<&str>| {
+            health_text(&NetworkHealth { text: text.into(), caveat: caveat.map(Into::into), ..Default::default() })
+        };
+        assert_eq!(health("It seems to be down.", Some("It is suspect.")), "It seems to be down.\nIt is suspect.\n\n");
+        assert_eq!(health("", None), "");
+    }
+
+    #[test]
+    fn a_long_list_names_the_first_nodes_and_counts_the_others() {
+        let nodes = vec![json!({ "node": "8a", "state": "banned", "state_cause": "was not connected" }); 20];
+        let text = decode::<Troubles>(&json!({ "not_up": nodes, "not_up_total": 36 })).unwrap().text();
+
+        assert_eq!(text.matches("was not connected").count(), SHOWN_NODES);
+        assert!(text.ends_with("and 31 others: see `pingward nodes --state not_up`\n\n"), "{text}");
+    }
+}
