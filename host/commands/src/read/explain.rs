@@ -18,6 +18,9 @@ use crate::{block_on, renaming};
 const FOLLOWER_OPTIONS: &str = " --config node.toml";
 const LISTED_OPTIONS: &str = " --api URL";
 
+/// A terminal has 24 lines, and the command and the next prompt need two.
+const SCREEN_LINES: usize = 22;
+
 /// The first line of the help. `pingward` has the same help, and more options.
 pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what to do";
 
@@ -49,7 +52,7 @@ pub struct Question {
     /// The round; the default is the one in which the node was warned, suspended or banned, or else the last one
     #[arg(long, value_name = "N")]
     round: Option<u64>,
-    /// Also show the evidence in a terminal; with --round, and in a pipe, it is always shown
+    /// Show the evidence and all that exceeds one screen; --round and a pipe do so too
     #[arg(long)]
     evidence: bool,
 }
@@ -90,8 +93,66 @@ fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence:
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))
     };
-    let (folded, shown): (Vec<_>, Vec<_>) = explanation.text.iter().partition(|part| folds_evidence && part.evidence);
-    let more =
-        (!folded.is_empty()).then(|| format!("For the evidence of round {}, add --evidence.\n", explanation.round));
-    shown.into_iter().map(paragraph).chain(more).collect::<Vec<_>>().join("\n")
+    let join = |paragraphs: &[Paragraph]| paragraphs.iter().map(paragraph).collect::<Vec<_>>().join("\n");
+    if !folds_evidence {
+        return join(&explanation.text);
+    }
+
+    let mut shown: Vec<Paragraph> = explanation.text.iter().filter(|part| !part.evidence).cloned().collect();
+    let has_evidence = shown.len() < explanation.text.len();
+    let mut left_out = has_evidence.then_some("the evidence");
+    loop {
+        let mut text = join(&shown);
+        text.extend(left_out.map(|what| format!("\nFor {what} of round {}, add --evidence.\n", explanation.round)));
+        if text.lines().count() <= SCREEN_LINES || !shorten(&mut shown, &explanation.advice) {
+            return text;
+        }
+        left_out = Some("more, and the evidence");
+    }
+}
+
+/// Removes what the reader needs least: details of the past, then their sums, then later steps of the advice. Returns
+/// `false` if only the first paragraph and the first step are left.
+fn shorten(paragraphs: &mut Vec<Paragraph>, advice: &[Advice]) -> bool {
+    let is_step = |sentence: &String| advice.iter().any(|step| step.text == *sentence);
+    let is_past = |paragraph: &Paragraph| !paragraph.sentences.first().is_some_and(is_step);
+
+    let past = paragraphs.iter_mut().enumerate().skip(1).filter(|(_, paragraph)| is_past(paragraph));
+    if let Some((at, longest)) = past.max_by_key(|(_, paragraph)| paragraph.sentences.len()) {
+        longest.sentences.pop();
+        if longest.sentences.is_empty() {
+            paragraphs.remove(at);
+        }
+        return true;
+    }
+
+    let Some(steps) = paragraphs.get_mut(1) else { return false };
+    let Some(last) = steps.sentences.iter().rposition(is_step).filter(|at| *at > 0) else { return false };
+    steps.sentences.truncate(last);
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_past_gives_way_first_and_the_cause_and_its_cure_stay() {
+        let paragraph = |words: &str| Paragraph {
+            title: String::new(),
+            sentences: words.split(' ').map(String::from).collect(),
+            evidence: false,
+        };
+        let step =
+            |text: &str| Advice { cause: "policy".into(), text: text.into(), command: None, link: None, round: None };
+        let advice = ["repair", "object"].map(step);
+        let mut shown = Vec::from(["failed banned", "repair run object run", "sum outage", "uptime"].map(paragraph));
+
+        let mut lengths: Vec<Vec<usize>> = Vec::new();
+        while shorten(&mut shown, &advice) {
+            lengths.push(shown.iter().map(|paragraph| paragraph.sentences.len()).collect());
+        }
+
+        assert_eq!(lengths, [vec![2, 4, 1, 1], vec![2, 4, 1], vec![2, 4], vec![2, 2]]);
+    }
 }
