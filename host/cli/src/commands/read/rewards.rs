@@ -49,7 +49,7 @@ fn rewards_text(answer: &view::Rewards) -> String {
                 .chain(has_addresses.then(|| field(&row.address))),
         );
     }
-    format!("{}total issued: {}\n", columns.text("no node has earned points"), field(&answer.total_issued))
+    format!("{}total earned: {}\n", columns.text("no node has earned points"), field(&answer.total_issued))
 }
 
 #[cfg(test)]
@@ -68,7 +68,7 @@ mod tests {
             "
 name  key       balance  claimed  penalties  paid out
 a     8a88e3dd  30       5        1          9
-total issued: 45
+total earned: 45
 ",
         );
     }

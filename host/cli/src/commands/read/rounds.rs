@@ -63,7 +63,7 @@ fn rounds_text(answer: &view::Rounds) -> String {
     let mut titles = vec!["round", "time", "up", "down"];
     titles.extend(has_doubt.then_some("doubtful"));
     titles.extend(has_maintenance.then_some("maintenance"));
-    titles.extend(["unknown", "issued", "moves", "suspect", "reward", "ban"]);
+    titles.extend(["unknown", "earned", "moves", "suspect", "reward", "ban"]);
     let has_checks = answer.rounds.iter().any(|round| round.checks.is_some());
     titles.extend(has_checks.then_some("checks"));
     let mut columns = Columns::new(&titles).hiding_first(&["ban", "reward"]);
@@ -101,7 +101,7 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
         ("suspect", field(&round.suspect)),
         ("causes", field(&round.causes)),
         ("nodes", round.node_counts().to_string()),
-        ("points issued", field(&round.issued)),
+        ("points earned", field(&round.issued)),
         ("changes of standing", field(&round.moves)),
         (
             "deferred / paused / clamped",
@@ -181,7 +181,7 @@ mod tests {
         check(
             &rounds_text(&decode(&json!({ "rounds": [round] })).unwrap()),
             "
-round  time                  up  down  unknown  issued  moves  suspect  reward    ban
+round  time                  up  down  unknown  earned  moves  suspect  reward    ban
 9      2025-11-25 09:55:02Z  3   1     0        30      0      lag      ba7816bf  -
 ",
         );

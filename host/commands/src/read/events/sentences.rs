@@ -35,7 +35,7 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
             let counts = summary.node_counts();
             let RoundSummary { round, issued, suspect, causes, .. } = summary;
             let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
-            Some(format!("round {round}: {counts}, issued {issued}{causes}"))
+            Some(format!("round {round}: {counts}, earned {issued}{causes}"))
         }
         EventKind::Warning => {
             let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
@@ -228,7 +228,7 @@ mod tests {
             (
                 "round",
                 json!(RoundSummary { round: 3, up: 2, down: 1, issued: 20, ..RoundSummary::default() }),
-                "round 3: up 2, down 1, unknown 0, issued 20",
+                "round 3: up 2, down 1, unknown 0, earned 20",
             ),
             (
                 "round",
