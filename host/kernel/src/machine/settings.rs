@@ -125,7 +125,7 @@ settings! {
     4 observers: "round.observers", number, 1, 8, 2, "supers that a follower connects to";
     5 require_declared_port: "round.require_declared_port", switch, 0, 1, 1, "a follower must connect from the port that it declares";
     6 suspect_share_bp: "round.suspect_share_bp", number, 500, 10_000, 3_000, "a round is suspect if this share of the members that were up is missing, basis points";
-    7 suspect_min: "round.suspect_min", number, 1, 1_000_000, 5, "`suspect_share_bp` applies only if at least this many members are missing; a loss of more than two thirds always counts";
+    7 suspect_min: "round.suspect_min", number, 1, 1_000_000, 5, "`suspect_share_bp` applies only if at least this many members are missing; a loss of more than two thirds of several members always counts";
     8 disagree_share_bp: "guard.disagree_share_bp", number, 500, 10_000, 2_000, "a round is suspect if supers disagree about this share of the members that two of them pinged, basis points";
     9 disagree_min: "guard.disagree_min", number, 1, 1_000_000, 5, "`disagree_share_bp` applies only if supers disagree about at least this many members";
     10 suspect_rounds: "guard.suspect_rounds", number, 1, 1_000, 3, "suspect rounds in a row before an event asks the operator to confirm the loss";

@@ -6,7 +6,7 @@
 //! report is read ([`Report::excuse`]): the [guard](super::guard) doubts a whole round, and the ban policy decides what
 //! maintenance is worth.
 //!
-//! Invariant: no failure of a super makes a member down in a trusted round.
+//! Invariant: no failure of a super makes a member down in a trusted round, unless no other member was working.
 //!
 //! [`audit`](crate::replay::audit) repeats this for old rounds, so a change of its results needs a new feature level.
 //! Before you add an excuse, write the scenario of `tests/sim` that fails without it.
@@ -27,7 +27,7 @@ use crate::{RoundId, Standing, State};
 
 /// A doubted link excuses a follower that is down for this many rounds after its last answer. The test of a lossy link
 /// misses some silences, and one such strike must not lead to the next.
-const RECENT_ANSWER_ROUNDS: u64 = 8;
+pub(super) const RECENT_ANSWER_ROUNDS: u64 = 8;
 
 crate::named_enum! {
     /// A reason why a member that did not serve gets no strike.

@@ -128,7 +128,11 @@ pub(crate) fn merge_at_each_level(
     let mut earlier_state = state.clone();
     for level in [FeatureLevel(0), FeatureLevel::SIX] {
         earlier_state.meta.level = level;
-        let earlier = merge::merge(&earlier_state, open, queue, partials);
+        let mut earlier = merge::merge(&earlier_state, open, queue, partials);
+        // These levels take one of one for a mass loss.
+        if guard::has_lone_follower(state) {
+            earlier.guard_result.causes &= !cause::MISSING;
+        }
         assert_eq!(earlier, Report { excuses: None, ..report.clone() }, "feature level {level}");
     }
     report

@@ -344,6 +344,8 @@ features! {
     SteadyShares = 10,
     /// A newly staged policy gets constant answers to what its language's runtime asks of WASI.
     WasiAnswers = 10,
+    /// The [`guard`](crate::round::guard) does not doubt the silence of the only working member.
+    LoneBans = 10,
 }
 
 #[cfg(test)]

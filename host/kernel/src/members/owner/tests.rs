@@ -71,7 +71,7 @@ fn rounds_that_overlap_a_window_have_the_flag_and_a_miss_does_not_make_them_susp
     declare(&mut world, 15_000, 20_000).unwrap();
     for is_covered in [false, true, true, true, false] {
         let report = world.settlement(&down()).report;
-        assert_eq!(guard::evaluate(&report, &world.state).is_suspect(), !is_covered);
+        assert_eq!(guard::evaluate(&report, &world.state).missing, u32::from(!is_covered));
         let inputs = DecisionInputs::gather(&world.state, report, Vec::new(), world.now_ms + 10_000);
         for slot in Slot::OF_ROUNDS {
             assert_eq!(inputs.inputs(slot).unwrap().members.flags[0] == flag::MAINTENANCE, is_covered);

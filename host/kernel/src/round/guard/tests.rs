@@ -36,7 +36,7 @@ fn a_round_is_suspect_if_a_large_share_and_a_minimum_number_are_missing() {
 #[test]
 fn a_round_is_suspect_if_nearly_all_are_missing_even_in_a_small_queue() {
     for (members, down, suspect) in [
-        (1, 1, true),
+        (1, 1, false),
         (2, 1, false),
         (2, 2, true),
         (3, 2, false),
@@ -48,6 +48,34 @@ fn a_round_is_suspect_if_nearly_all_are_missing_even_in_a_small_queue() {
         let result = evaluate_round(&state(1, members), &single_report(usize::from(members - down), down.into()), &[0]);
         assert_eq!(result.causes, if suspect { cause::MISSING } else { 0 }, "{down} of {members}");
     }
+}
+
+#[test]
+fn the_last_working_member_is_judged_unless_another_fell_silent_just_before() {
+    use crate::Standing::{Good, Suspended};
+
+    // The second member is down since `last_up`, or has only answered in suspect rounds.
+    for (last_up, standing, suspect) in
+        [(99, Good, true), (97, Suspended, false), (91, Good, false), (109, Good, false)]
+    {
+        let mut state = state(1, 2);
+        state.meta.trusted = RoundId(100);
+        let other = &mut state.members.get_mut(&node(1)).unwrap().hot;
+        other.trusted_up = false;
+        other.last_up = RoundId(last_up);
+        other.standing = standing;
+
+        assert_eq!(evaluate_round(&state, &single_report(0, 2), &[0]).is_suspect(), suspect, "{last_up}");
+    }
+}
+
+#[test]
+fn lag_and_a_new_leader_excuse_the_only_member() {
+    let mut state = state(1, 1);
+    assert_eq!(evaluate_round(&state, &single_report(0, 1), &[1_001]).causes, cause::LAG);
+
+    state.meta.settled_term = Term(3);
+    assert_eq!(evaluate_round(&state, &single_report(0, 1), &[0]).causes, cause::LEADER);
 }
 
 #[test]
@@ -175,7 +203,7 @@ proptest! {
         let (pinged_twice, disputed) = ((0..40).filter(pinged_twice).count(), (0..40).filter(disputed).count());
         let share = |part: usize, whole: usize, percent: usize| part >= 5 && 100 * part >= percent * whole;
         let causes = [
-            (share(missing, up, 30) || 3 * missing > 2 * up, cause::MISSING),
+            (share(missing, up, 30) || up > 1 && 3 * missing > 2 * up, cause::MISSING),
             (2 * lagging >= letters.len() && lagging > 0, cause::LAG),
             (share(disputed, pinged_twice, 20), cause::DISAGREEMENT),
         ];

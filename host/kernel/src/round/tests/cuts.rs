@@ -72,7 +72,7 @@ fn try_cuts(count: u8, lengths_us: &[u64], phases: u64) {
 
 #[test]
 fn no_member_is_struck_while_the_super_is_cut_off() {
-    let sizes = seeds(vec![1, 2, 5], vec![1, 2, 3, 5, 20], (1..=50).collect());
+    let sizes = seeds(vec![2, 5], vec![2, 3, 5, 20], (2..=50).collect());
     let lengths_us = &seeds(
         vec![I / 10, I / 2, 2 * I, 7 * I / 2],
         vec![I / 50, I / 10, I / 5, I / 4, 3 * I / 10, I / 2, 9 * I / 10, 2 * I, 7 * I / 2, 9 * I],
@@ -89,8 +89,8 @@ fn no_member_is_struck_while_the_super_is_cut_off() {
 }
 
 #[test]
-fn a_dead_member_is_banned_on_time_even_in_a_network_of_two() {
-    for count in [2, 3, 5, 20] {
+fn a_dead_member_is_banned_on_time_even_in_a_network_of_one() {
+    for count in [1, 2, 3, 5, 20] {
         for (phase, behaviour) in
             (0..20).step_by(seeds(13, 1, 1)).zip([Behaviour::Dead, Behaviour::Mute].into_iter().cycle())
         {
@@ -115,7 +115,7 @@ fn a_dead_member_is_banned_on_time_even_in_a_network_of_two() {
 /// All followers lose power at the same time. They are not judged before they return.
 #[test]
 fn followers_that_lose_power_together_are_not_struck() {
-    for count in [1, 2, 3, 5, 8, 20] {
+    for count in [2, 3, 5, 8, 20] {
         for phase in (0..10).step_by(seeds(7, 1, 1)) {
             let mut sim = Sim::new(1, 1, count, u64::from(count) << 8 | phase);
             sim.run(6 * I + I * phase / 10);
@@ -131,9 +131,9 @@ fn followers_that_lose_power_together_are_not_struck() {
 }
 
 #[test]
-fn the_only_follower_leaves_the_queue_once_an_operator_confirms_the_loss() {
+fn below_level_10_the_only_follower_leaves_the_queue_once_an_operator_confirms_the_loss() {
     // A super that loses all its followers cannot rule out an outage of its own. From level 6 on, that spares the strike.
-    for (level, standing) in [(FeatureLevel::FIVE, Standing::Banned), (FeatureLevel::NEWEST, Standing::Good)] {
+    for (level, standing) in [(FeatureLevel::FIVE, Standing::Banned), (FeatureLevel(9), Standing::Good)] {
         let mut sim = Sim::new(1, 1, 1, 3);
         sim.state.meta.level = level;
         sim.run(6 * I);

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::round::OpenRound;
-use crate::round::guard::is_expected;
+use crate::round::guard::{has_lone_follower, is_expected};
 use crate::round::link::Path;
 use crate::round::merge::bit;
 use crate::{Digest, Ip, NodeId, Seat, Settings, State};
@@ -100,7 +100,7 @@ pub struct Contact {
     /// `None` for a listed member.
     pub path: Option<Path>,
     /// Whether it was up in the last trusted round in which it could be observed, and this super was among those that
-    /// pinged it last.
+    /// pinged it last. False for the only working follower, whose silence is no sign of a lost link.
     pub is_expected: bool,
     /// Its round trip in the last settled round, µs; `None` unless only this super can have measured that.
     pub last_rtt_us: Option<u32>,
@@ -115,13 +115,14 @@ impl Contact {
 /// The contacts of the super on a seat. `source` gives the address of a member's stream to that super, which can have
 /// another family than the member's last hello.
 pub fn contacts(state: &State, queue: &[NodeId], seat: Seat, source: impl Fn(&NodeId) -> Option<Ip>) -> Vec<Contact> {
+    let has_witnesses = !has_lone_follower(state);
     let contact = |node| {
         let member = state.members.get(node).filter(|member| !member.is_listed())?;
         let hot = &member.hot;
         Some(Contact {
             path: Some(Path::of(source(node).unwrap_or_else(|| member.profile.ip))),
             // A round may open before the round before it is settled.
-            is_expected: is_expected(state, member, 2) && seat.is_in(hot.last_pinged_by),
+            is_expected: has_witnesses && is_expected(state, member, 2) && seat.is_in(hot.last_pinged_by),
             last_rtt_us: if hot.rtt_us > 0 && hot.last_pinged_by == bit(seat) { Some(hot.rtt_us) } else { None },
         })
     };
