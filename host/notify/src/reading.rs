@@ -103,6 +103,11 @@ impl Reading {
 
     /// Leaves out the outages that are no failures, and takes the cure that fits the last round.
     pub(crate) fn refined(mut self, last_cause: Option<Cause>, is_missing_despite_ban: bool) -> Self {
+        // For its owner the failure is over, like that of a listed member that passes during its ban.
+        if last_cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::RunsAgain.name()) {
+            return Self { outage: None, is_confirmed: false, ended_ms: None, ..self };
+        }
+
         let Some(outage) = &mut self.outage else { return self };
         if outage.maintenance || self.state == Some(NodeState::Maintenance) {
             self.is_confirmed = false;

@@ -82,6 +82,30 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_outage_after_the_recove
 }
 
 #[test]
+fn the_only_follower_is_banned_and_is_not_told_to_start_once_it_runs_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let long_ban = "[policy.ban]\nconfig = { ban_rounds = 1000 }\n";
+    let (site, _super) = start_super(folder.path(), &format!("{long_ban}{}", HOOK.replace("warned", "up")));
+    let home = Site::of_follower(folder.path(), "home", &site);
+    let follower = home.start();
+    wait_until_paid(&site.api, "home");
+
+    follower.kill();
+    wait_for_notification(&site.folder, "banned");
+    assert_contains(&site.run_ok(&["explain", "home"]), &["Start the node."]);
+
+    let _follower = home.start();
+    let (_, up) = wait_for_notification(&site.folder, "up");
+    assert_contains(up["text"].as_str().unwrap(), &["is back after", "but banned", "until about"]);
+    for path in ["/v1/nodes", "/v1/nodes/home", "/v1/nodes/home/explain", "/v1/bans"] {
+        assert_contains(&get(&site.api, path).to_string(), &["runs again, and is banned until"]);
+    }
+    for text in [site.run_ok(&["explain", "home"]), get(&site.api, "/v1/bans").to_string()] {
+        assert!(!text.contains("Start the node"), "{text}");
+    }
+}
+
+#[test]
 fn the_commands_of_a_stopped_follower_find_a_super_whose_url_it_has_never_seen() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

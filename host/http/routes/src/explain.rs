@@ -119,6 +119,8 @@ struct Background {
     was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
     is_missing_despite_ban: bool,
+    /// Set if it has come back during its ban, so that its last fault is cured.
+    returned: Option<Cause>,
     has_points: bool,
     /// Whether the cluster has made payouts, and the member has no address for them.
     lacks_payout_address: bool,
@@ -192,7 +194,8 @@ pub fn explain(
         cluster_warning: state.cluster_warning(&node).map(|warning| warning.text),
         is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
-        is_missing_despite_ban: member.is_missing_despite_ban(&state.meta),
+        is_missing_despite_ban: member.is_missing_despite_ban(&state.meta) && !state.runs_again(&member),
+        returned: Cause::of_return(&member, state),
         enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
         check: state.running_check().cloned(),
         // A round whose settlement is deleted has neither facts nor sightings.
@@ -270,8 +273,8 @@ pub fn explain(
     if cluster.read_state(|state| Cause::concerns(&node, &member, state)) {
         let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
         let fault = background.fault.or(failed_check);
-        explanation.cause =
-            fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest, member.is_listed()));
+        let cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest, member.is_listed()));
+        explanation.cause = background.returned.clone().or(cause);
     }
     explanation.advice = advice::all(&explanation, &background);
     explanation.sections = sentences::sections(&explanation, &background);

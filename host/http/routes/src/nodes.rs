@@ -60,7 +60,7 @@ pub async fn node(
         match state.members.get(&node) {
             Some(member) => {
                 let detail = NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state);
-                let is_unchecked = member.ban(state.meta.settled).is_some();
+                let is_unchecked = member.ban(state.meta.settled).is_some() && !state.runs_again(member);
                 let ban_round = (is_unchecked && detail.cause.is_some()).then_some(member.hot.excluded_at);
                 Ok((ban_round, (state.member_tag(&node), detail)))
             }

@@ -167,6 +167,9 @@ pub enum Command {
     /// A validator stores these given-up records again, so another loss of them raises an alert.
     #[n(104)]
     RecordsReturned(#[n(0)] RecordSet),
+    /// A super has refused this follower for its ban, which shows that the follower runs.
+    #[n(105)]
+    BannedHello(#[n(0)] NodeId),
 }
 
 impl_codec!(Command);

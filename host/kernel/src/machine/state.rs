@@ -138,6 +138,7 @@ impl State {
             Command::Join(join) => self.join(join, fx),
             Command::Leave(leave) => self.leave(leave, fx),
             Command::ReportOutdated(outdated) => self.mark_outdated(outdated, fx),
+            Command::BannedHello(node) => Ok(self.note_banned_hello(*node, fx)),
             Command::Settle(settle) => self.settle(settle, fx),
             Command::Claim(claim) => self.claim(claim, fx),
             Command::Owner(request) => self.apply_owner_request(request, fx),

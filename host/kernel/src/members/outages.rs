@@ -18,6 +18,7 @@ use crate::round::blame::ExcuseKind;
 use crate::round::facts::{Condition, Observation, RoundFacts};
 use crate::{Digest, Effects, LogIndex, MemberNumber, NodeId, RoundId, RowWrite, Standing, State};
 
+mod banned;
 mod spot;
 pub mod together;
 
@@ -197,6 +198,9 @@ pub struct Outages {
     /// The end of its last failed round, if nobody could look since.
     #[n(8)]
     unobserved_ms: Option<u64>,
+    /// Its latest logged hello during a ban, until it serves or fails again.
+    #[n(9)]
+    banned_hello: Option<banned::BannedHello>,
 }
 
 /// What a round shows about a member.
@@ -243,6 +247,7 @@ impl Outages {
         self.failed_rounds = 0;
         self.down_rounds = 0;
         self.unobserved_ms = None;
+        self.banned_hello = None;
     }
 
     fn end(&mut self, now_ms: u64) {
@@ -336,6 +341,9 @@ impl State {
                     outages.down_rounds = CONFIRMING_ROUNDS.min(outages.down_rounds.saturating_add(1));
                 }
             }
+        }
+        if round.facts.condition == Condition::Down {
+            outages.banned_hello = None;
         }
         outages.store_within_limit(node, member, now_ms, fx);
         if before == Some(&outages) { None } else { Some(outages) }

@@ -47,7 +47,8 @@ impl ReportedMembers {
         let mut readings = Vec::new();
         for (node, member) in state.members.iter() {
             let has_outage = member.lasting_outage().is_some();
-            if self.outages.needs_reading(*node, has_outage, member.confirmed_outage().is_some()) {
+            let is_confirmed = member.confirmed_outage().is_some() && !state.runs_again(member);
+            if self.outages.needs_reading(*node, has_outage, is_confirmed) {
                 readings.push(Reading::of_member(node, member, state));
             }
         }

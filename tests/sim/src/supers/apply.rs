@@ -122,6 +122,7 @@ impl World {
             | Command::Join(_)
             | Command::Leave(_)
             | Command::ReportOutdated(_)
+            | Command::BannedHello(_)
             | Command::Claim(_)
             | Command::Operate(_)
             | Command::OperateIf(_)

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::MemberChecks;
+use crate::text::format_utc;
 
 /// The service works, so "repair it" would not help.
 const REDIRECT_CURE: &str = "`pingward check URL` shows where the redirect leads. Serve the URL without it, or ask the \
@@ -37,6 +38,8 @@ kernel::named_enum! {
         Stopped = "stopped",
         Banned = "banned",
         Outdated = "outdated",
+        /// The follower has come back, and only its ban keeps it out.
+        RunsAgain = "runs_again",
     }
 }
 
@@ -93,6 +96,7 @@ impl CauseKind {
             Self::Stopped => ("was stopped", "Start the node."),
             Self::Banned => ("was banned", "Wait until the ban ends, or object to it."),
             Self::Outdated => ("had an outdated version", "Install the release of the supers."),
+            Self::RunsAgain => ("runs again", "Keep the node running: it connects when the ban ends."),
             Self::Silent => {
                 ("did not answer in time", "Check the node's process, its network, its load and any health command.")
             }
@@ -109,7 +113,7 @@ impl CauseKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cause {
     /// `failed_check`, `no_connection`, `no_answer`, `late_answer` or `invalid_messages`; `silent` for any of the last four.
-    /// An outage can also have `stopped`, `banned` or `outdated`.
+    /// An outage can also have `stopped`, `banned` or `outdated`. A follower that has come back during its ban has `runs_again`.
     pub kind: Cow<'static, str>,
     /// What failed, as it follows the node's name: `failed its check: 3 days behind, limit 6 h`. The wording may change.
     pub text: String,
@@ -148,6 +152,20 @@ impl Cause {
         Some(Self::new(CauseKind::of_miss(grounds)?, failed.map(|(_, text)| text.as_str())))
     }
 
+    /// Why a follower that has come back during its ban does not serve yet; `None` for all other members.
+    pub fn of_return(member: &Member, state: &State) -> Option<Self> {
+        if !state.runs_again(member) {
+            return None;
+        }
+
+        let cause = Self::new(CauseKind::RunsAgain, None);
+        let text = match member.imposed_ban(state.meta.settled).filter(|ban| !ban.is_over) {
+            Some(ban) => format!("{}, and is banned until {}", cause.text, format_utc(state.round_end_ms(ban.until))),
+            None => format!("{}, and is about to return from its ban", cause.text),
+        };
+        Some(Self { text, ..cause })
+    }
+
     /// Whether it can be a fault that a member does not serve. It is none after a decision of its owner or an operator,
     /// and only such a decision takes a listed member out of the queue.
     pub fn concerns(node: &NodeId, member: &Member, state: &State) -> bool {
@@ -164,6 +182,9 @@ impl Cause {
         let check = checks.and_then(MemberChecks::failure).or(recorded.as_deref());
         if !Self::concerns(node, member, state) {
             return None;
+        }
+        if let Some(cause) = Self::of_return(member, state) {
+            return Some(cause);
         }
         if hot.standing == Standing::Banned {
             let was_down = member.profile.decided_by.is_some() && hot.last_up < hot.excluded_at;

@@ -334,10 +334,20 @@ pub struct BanView {
 impl BanView {
     /// Converts a ban from history. Whether it still applies is read from the state.
     pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
-        let began = MoveView::of(moved, state).caused_by(cause);
-        let ban =
-            state.members.get(&state.latest_key(&moved.node)).and_then(|member| member.imposed_ban(state.meta.settled));
+        let member = state.members.get(&state.latest_key(&moved.node));
+        let ban = member.and_then(|member| member.imposed_ban(state.meta.settled));
         let ban = ban.filter(|ban| Some(ban.until) == moved.until);
+
+        // The cause of the ban stays, but its cure is done.
+        let returned = member.filter(|_| ban.is_some()).and_then(|member| Cause::of_return(member, state));
+        let cause = match (cause, returned) {
+            (Some(cause), Some(now)) => {
+                Some(Cause { cure: format!("The node {}. Keep it running.", now.text), ..cause })
+            }
+            (cause, _) => cause,
+        };
+
+        let began = MoveView::of(moved, state).caused_by(cause);
         Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
     }
 }

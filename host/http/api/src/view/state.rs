@@ -300,6 +300,9 @@ impl Subject<'_> {
     }
 
     fn why_absent(&self) -> String {
+        if let Some(cause) = Cause::of_return(self.member, self.cluster) {
+            return cause.text;
+        }
         let outage = self.member.lasting_outage().map(|outage| &outage.cause);
         if self.member.hot.standing == Standing::Banned || outage == Some(&OutageCause::Banned) {
             return "has not returned since its ban ended".into();

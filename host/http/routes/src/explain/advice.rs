@@ -113,6 +113,7 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
             let text = "The node runs, but the supers refuse it. Its log says what you or the operator must change.";
             step("refused", text, in_folder("doctor"))
         }
+        _ if background.returned.is_some() => return None,
         Some(fault) if background.latest.condition == Condition::Maintenance => {
             end_maintenance(repair(fault, background).text, explanation)
         }

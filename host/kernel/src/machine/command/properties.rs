@@ -13,6 +13,7 @@ impl Command {
             Self::Join(_) => "join",
             Self::Leave(_) => "leave",
             Self::ReportOutdated(_) => "outdated",
+            Self::BannedHello(_) => "banned_hello",
             Self::Settle(_) => "settle",
             Self::Claim(_) => "claim",
             Self::Owner(_) => "owner",
@@ -60,6 +61,7 @@ impl Command {
             Self::RenewAttempt(renewal) => renewal.feature(),
             Self::AddRecordFacts(_) => Feature::KeptRecords,
             Self::RecordsReturned(_) => Feature::ReturnedRecords,
+            Self::BannedHello(_) => Feature::LoneBans,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -168,6 +170,7 @@ impl Command {
             | Self::RenewAttempt(_)
             | Self::AddRecordFacts(_)
             | Self::RecordsReturned(_)
+            | Self::BannedHello(_)
             | Self::AdjustTime(_) => return,
         };
         *via = Some(node);
@@ -221,6 +224,7 @@ impl Command {
             | Self::RenewAttempt(_)
             | Self::AddRecordFacts(_)
             | Self::RecordsReturned(_)
+            | Self::BannedHello(_)
             | Self::PolicyReadiness(_) => {
                 return;
             }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::members::owner::OwnerAction;
-use crate::round::cause;
+use crate::round::{cause, fact};
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Leave, Operation, Settings};
 
@@ -138,4 +138,51 @@ fn time_without_observations_does_not_prolong_an_outage() {
     world.now_ms += 8 * 3_600_000;
     rows.extend(play(&mut world, "+"));
     assert_eq!(kinds_and_seconds(&rows), [(OutageKind::Down, 10); 2]);
+}
+
+/// A cluster in which A was down, and has just left the queue for a long ban.
+fn banned_after(silence: u16) -> World {
+    let miss = |world: &mut World| {
+        let mut settle = world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
+        settle.report.pinged = vec![u8::from(silence == fact::MISSED)];
+        settle.report.facts = vec![silence];
+        world.apply(Command::Settle(Box::new(settle))).reply.unwrap();
+    };
+
+    let mut world = cluster(FeatureLevel::NEWEST);
+    miss(&mut world);
+    world.operate("silent", Operation::Ban { node: node("A"), rounds: 100 }).reply.unwrap();
+    miss(&mut world);
+    world
+}
+
+fn runs_again_after_hello(world: &mut World) -> bool {
+    world.apply(Command::BannedHello(node("A"))).reply.unwrap();
+    world.state.runs_again(member(world))
+}
+
+#[test]
+fn a_banned_follower_runs_again_for_as_long_as_it_says_hello() {
+    let mut world = banned_after(fact::ABSENT);
+    assert!(!world.state.runs_again(member(&world)));
+    assert!(runs_again_after_hello(&mut world));
+    assert!(!world.state.should_log_banned_hello(&node("A")));
+
+    play(&mut world, &".".repeat(10));
+    assert!(world.state.should_log_banned_hello(&node("A")) && world.state.runs_again(member(&world)));
+
+    play(&mut world, &".".repeat(11));
+    assert!(!world.state.runs_again(member(&world)));
+}
+
+#[test]
+fn a_follower_that_was_connected_at_its_ban_runs_again_only_after_a_pause() {
+    let mut world = banned_after(fact::MISSED);
+    for _ in 0..3 {
+        assert!(!runs_again_after_hello(&mut world));
+        play(&mut world, &".".repeat(10));
+    }
+
+    play(&mut world, &".".repeat(11));
+    assert!(runs_again_after_hello(&mut world));
 }

@@ -65,6 +65,9 @@ impl Supernode {
                 if matches!(refusal, HelloRejection::Outdated { .. }) {
                     self.report_outdated(node, attach.hello.version);
                 }
+                if matches!(refusal, HelloRejection::Banned { .. }) {
+                    self.report_banned_hello(node);
+                }
                 self.refuse(*attach, refusal);
             }
         }

@@ -99,6 +99,17 @@ impl Supernode {
         let now_ms = self.group.now_ms();
         self.propose_detached("outdated", node, Command::ReportOutdated(ReportOutdated { node, version, now_ms }));
     }
+
+    /// Lets all supers know that a banned follower runs.
+    pub(in crate::rounds) fn report_banned_hello(&self, node: NodeId) {
+        // A follower that was banned because this super kept refusing it has never stopped.
+        let is_news = self
+            .group
+            .read(|state| state.should_log_banned_hello(&node) && self.refused_members.refusal(&node, state).is_none());
+        if is_news {
+            self.propose_detached("banned hello", node, Command::BannedHello(node));
+        }
+    }
 }
 
 fn ping_outcome(result: MessageResult) -> Option<PingOutcome> {
