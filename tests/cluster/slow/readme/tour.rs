@@ -1,6 +1,6 @@
 //! Runs the tour of the README as one script, like a reader who pastes it at once. The test adds no waits of its own.
 
-use cluster::kit::repository;
+use cluster::kit::{repository, until};
 
 use super::{Sandbox, check_ci_runs, is_repository_command, shows, without_comment};
 use crate::manual::{Block, blocks};
@@ -9,10 +9,11 @@ use crate::manual::{Block, blocks};
 const END_OF_BLOCK: &str = "__end_of_block";
 
 fn script(blocks: &[Block]) -> String {
-    let mut script = String::from("trap 'kill $(jobs -p); wait' EXIT\n");
+    let mut script = String::from("trap 'kill $(jobs -p) || true; wait' EXIT\n");
     for block in blocks.iter().filter(|block| block.language == "sh") {
         for line in block.lines.iter().map(|line| without_comment(line)) {
-            assert!(!line.contains("sleep") || line.starts_with("until "), "`{line}` must wait for a condition");
+            let is_in_loop = line.starts_with("until ") || line.ends_with("|| break");
+            assert!(!line.contains("sleep") || is_in_loop, "`{line}` must wait for a condition");
             if is_repository_command(line) {
                 check_ci_runs(line);
             } else {
@@ -53,4 +54,23 @@ fn the_tour_of_the_readme_works() {
         }
     }
     assert!(blocks.iter().filter(|block| block.language == "output").count() >= 5, "the tour shows too few results");
+}
+
+#[test]
+fn the_tour_shows_that_its_port_is_taken_and_stops_waiting() {
+    let blocks = blocks(&std::fs::read_to_string(repository().join("README.md")).unwrap());
+    let start =
+        blocks.iter().position(|block| block.lines.iter().any(|line| line.starts_with("pingward run"))).unwrap();
+    let mut sandbox = Sandbox::start();
+    std::fs::write(sandbox.folder.path().join("tour.sh"), script(&blocks[..=start])).unwrap();
+
+    let shell = &mut sandbox.shell;
+    shell.run_ok("pingward init --role follower --dir ../other --set listen.rest=127.0.0.1:8080");
+    shell.start_background("pingward run --config ../other/node.toml");
+    until("the other node", || {
+        (shell.run_line("pingward health live --api http://127.0.0.1:8080").0 == 0).then_some(())
+    });
+
+    let (_, printed) = shell.run_line("timeout 5m bash ../tour.sh");
+    assert!(printed.contains("in use") && printed.contains("No such process"), "{printed}");
 }
