@@ -11,8 +11,9 @@ fn demo_shows_ban_return_and_penalty() {
     for word in ["-> warned", "-> suspended", "-> banned", "-> probation", "penalty"] {
         (_, from) = demo.wait_for_line_after(from, word, |line| line.contains(word) && line.contains("follower-"));
     }
-    demo.wait_for_line("the payout", |line| line.contains("the owner of follower-5, follower-6 got the payout"));
-    assert_eq!(get(&api, "/v1/payouts/demo")["rows"], 2);
+    demo.wait_for_line("the payout", |line| line.contains("follower-5, follower-6, follower-7 got the payout"));
+    assert_eq!(get(&api, "/v1/payouts/demo")["rows"], 3);
+    assert!(get(&api, "/v1/page")["text"].as_str().unwrap().starts_with("Watch follower-8:"));
     type_and_wait(&mut demo, "overclaim follower-5", &["follower-5 claimed 50 more than it earned"]);
     demo.type_line("quit");
     let status = demo.wait_for_exit();

@@ -53,7 +53,7 @@ pub struct Demo {
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=MAX_FOLLOWERS))]
     followers: u16,
     /// Number of flaky followers, which are included in --followers; they have the highest numbers
-    #[arg(long, value_name = "N", default_value_t = 2)]
+    #[arg(long, value_name = "N", default_value_t = 1)]
     flaky: u16,
     /// Number of further mirrors, which come from a list and run no follower
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(0..=MAX_FOLLOWERS))]
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn the_defaults_match_the_documentation() {
         let options = options("").unwrap();
-        assert_eq!((options.supers, options.followers, options.flaky, options.round_ms), (1, 8, 2, 1_000));
+        assert_eq!((options.supers, options.followers, options.flaky, options.round_ms), (1, 8, 1, 1_000));
         assert_eq!(options.rest.to_string(), "127.0.0.1:8080");
         assert!(options.duration.is_none() && options.data_dir.is_none() && options.policies.is_empty());
     }

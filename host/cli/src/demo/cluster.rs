@@ -4,6 +4,7 @@ mod fault;
 mod listed;
 mod member;
 mod owner;
+mod page;
 mod policies;
 mod services;
 mod show;

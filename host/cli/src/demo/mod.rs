@@ -85,7 +85,8 @@ pub async fn run(options: Options) -> Result<(), Failure> {
         Box::pin(cluster.start_supers(&options)).await?;
         Box::pin(cluster.start_validators(&options)).await?;
         cluster.start_followers(&options).await?;
-        Box::pin(cluster.start_listed(&options)).await
+        Box::pin(cluster.start_listed(&options)).await?;
+        Box::pin(cluster.write_page()).await
     };
     let started = tokio::select! {
         started = starting => started.map(|()| true),

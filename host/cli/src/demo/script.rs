@@ -5,16 +5,20 @@
 //! its steps, not their order.
 
 use kernel::Standing;
+use kernel::checks::damping::STEADY_ROUNDS;
 
 /// Points that an over-claim requests beyond the earned ones. The resulting penalty is visible, but does not cost all
 /// points.
 pub const EXCESS: u64 = 50;
 /// Rounds between the starts of two flaky followers, so that their steps do not overlap.
-const STAGGER_ROUNDS: u32 = 2;
+const STAGGER_ROUNDS: u64 = 2;
 /// Rounds for which a flaky follower waits for a ban. Then it answers again, because the policy may never ban.
-const SILENT_ROUNDS: u32 = 30;
-/// Rounds of good behaviour before the script repeats.
-const GOOD_ROUNDS: u32 = 12;
+const SILENT_ROUNDS: u64 = 30;
+/// Rounds of good behaviour before the script repeats. The pool must forget the last failure first, or it would keep
+/// the follower out for longer each time.
+const GOOD_ROUNDS: u64 = STEADY_ROUNDS + 2;
+/// Rounds before the next attempt if no ban came, as on a machine that was too busy to give strikes.
+const RETRY_ROUNDS: u64 = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptStep {
@@ -42,8 +46,8 @@ pub struct FollowerState {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    Earning { rounds: u32 },
-    Silent { rounds: u32 },
+    Earning { rounds: u64 },
+    Silent { rounds: u64 },
     Banned,
     Claiming,
 }
@@ -58,7 +62,7 @@ pub struct FlakyFollower {
 impl FlakyFollower {
     /// Creates the script for the flaky follower number `at`, from 0. Higher numbers start later.
     pub fn new(name: String, at: usize) -> Self {
-        let at = u32::try_from(at).unwrap_or(u32::MAX);
+        let at = u64::try_from(at).unwrap_or(u64::MAX);
         Self { name, phase: Phase::Earning { rounds: at.saturating_mul(STAGGER_ROUNDS) } }
     }
 
@@ -80,7 +84,7 @@ impl FlakyFollower {
                 (Phase::Banned, Some(ScriptStep::Return { banned: true }))
             }
             Phase::Silent { rounds: 0 } => {
-                (Phase::Earning { rounds: GOOD_ROUNDS }, Some(ScriptStep::Return { banned: false }))
+                (Phase::Earning { rounds: RETRY_ROUNDS }, Some(ScriptStep::Return { banned: false }))
             }
             Phase::Silent { rounds } => (Phase::Silent { rounds: rounds - 1 }, None),
             Phase::Banned if state.is_queued && state.standing != Standing::Banned => {
@@ -144,6 +148,15 @@ mod tests {
             ]),
             "{steps:?}"
         );
+    }
+
+    #[test]
+    fn the_script_repeats_only_after_the_pool_has_forgotten_the_failure() {
+        let mut flaky = FlakyFollower { name: "f".into(), phase: Phase::Claiming };
+        assert_eq!(flaky.step(seen(Standing::Probation, 10)), Some(ScriptStep::ClaimAll));
+
+        let next_failure = (0..200).find(|_| flaky.step(seen(Standing::Good, 10)).is_some());
+        assert!(next_failure > Some(STEADY_ROUNDS), "{next_failure:?}");
     }
 
     #[test]

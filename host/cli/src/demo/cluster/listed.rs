@@ -1,9 +1,8 @@
-//! The demo's listed members: mirrors that run no follower, and the first page that presents them.
+//! The demo's listed members: mirrors that run no follower.
 
 use api::problem::Problem;
 use kernel::members::list::key_of;
 use kernel::members::list::rows::{InputRow, prepare};
-use kernel::operator::page::PageChange;
 use kernel::{AuthMethod, Command, NodeId, Operate, Operation};
 
 use super::{Cluster, LOOPBACK};
@@ -12,11 +11,8 @@ use crate::failure::Failure;
 
 /// The list is not `default`, so that a user's own `nodes sync` leaves it alone.
 const LIST: &str = "demo";
-const LABEL: &str = "country";
+pub(super) const LABEL: &str = "country";
 const COUNTRIES: [&str; 3] = ["DE", "FR", "DE"];
-const TITLE: &str = "pingward demo";
-const TEXT: &str = "A small network of other people's nodes. Its supers ping, pay and ban the followers, and its \
-    validators sign users' data. The nodes with a country come from a list, and run no program of ours.";
 
 /// A mirror of the demo's list.
 pub(super) struct ListedMirror {
@@ -39,28 +35,22 @@ impl Cluster {
             self.mirrors.insert(node, mirror);
             self.listed.push(ListedMirror { name, node });
         }
-        let read = self.read(|state| {
-            let operations = state.plan_sync(LIST, prepare(&rows)).map(|plan| state.sync_operations(&plan));
-            (operations, state.meta.page.is_some())
-        });
-        let (operations, has_page) = read.ok_or_else(|| self.no_super_runs())?;
-        for operation in operations.map_err(|rejection| cannot_list(&Problem::from(rejection).detail))? {
+
+        let read = self.read(|state| state.plan_sync(LIST, prepare(&rows)).map(|plan| state.sync_operations(&plan)));
+        let operations = read.ok_or_else(|| self.no_super_runs())?;
+        for operation in operations.map_err(|rejection| cannot_set_up(&Problem::from(rejection).detail))? {
             self.set_up(operation).await?;
-        }
-        if !has_page && !rows.is_empty() {
-            let [title, text, group_by] = [TITLE, TEXT, LABEL].map(|text| Some(text.into()));
-            self.set_up(Operation::SetPage(Box::new(PageChange { title, text, group_by, ..PageChange::default() })))
-                .await?;
         }
         Ok(())
     }
 
-    async fn set_up(&self, operation: Operation) -> Result<(), Failure> {
+    pub(super) async fn set_up(&self, operation: Operation) -> Result<(), Failure> {
         let group = self.group().ok_or_else(|| self.no_super_runs())?;
-        let (by, reason) = (AuthMethod::Console, "the demo's list".into());
+        let (by, reason) = (AuthMethod::Console, "the demo's setup".into());
         let operate = Operate { by, reason, now_ms: group.now_ms(), operation, author: None };
-        let reply = group.propose(Command::Operate(operate)).await.map_err(|error| cannot_list(&error.to_string()))?;
-        reply.map(drop).map_err(|rejection| cannot_list(&Problem::from(rejection).detail))
+        let reply =
+            group.propose(Command::Operate(operate)).await.map_err(|error| cannot_set_up(&error.to_string()))?;
+        reply.map(drop).map_err(|rejection| cannot_set_up(&Problem::from(rejection).detail))
     }
 
     pub(super) fn is_listed(&self, name: &str) -> bool {
@@ -68,6 +58,6 @@ impl Cluster {
     }
 }
 
-fn cannot_list(why: &str) -> Failure {
-    Failure::new(format!("the demo cannot list its mirrors: {why}"), "start the demo again, or add `--listed 0`")
+fn cannot_set_up(why: &str) -> Failure {
+    Failure::new(format!("the demo cannot set up its list and its page: {why}"), "start the demo again")
 }
