@@ -373,7 +373,9 @@ fn participating_metrics() -> Arc<SuperMetrics> {
 
 /// The context of a super's API.
 pub fn super_context(name: &str, part: Arc<SuperPart>) -> Context {
-    Context { node: part.node, name: name.into(), ..context(Role::Super, Metrics::new(), routes::create_api(part)) }
+    let node = part.node;
+    let api = routes::create_api(part, routes::LocalValidators::default());
+    Context { node, name: name.into(), ..context(Role::Super, Metrics::new(), api) }
 }
 
 pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::Receiver<PingOrder>) -> SuperPart {

@@ -184,6 +184,13 @@ fn proof_is_checked(tab: &mut Tab, api: &str, folder: &Path) {
     assert!(summary["refusals"][0]["records"] == 1 && summary["sealed_per_second"].as_f64() > Some(0.0), "{summary}");
     tab.fill("[name=digest]", &digest[7..15]);
     tab.press("Enter", "\r");
+    tab.see(".notice", "The proof is valid");
+
+    // A super outside of the demo has no content.
+    tab.wait_for(
+        "Response.prototype.json = async function () { return { ...JSON.parse(await this.text()), body: null } }, true",
+    );
+    tab.open(api, &format!("records/{digest}"));
     tab.see(".notice", "The proof is only partly checked");
 
     tab.open(&follower, &format!("records/{digest}"));

@@ -24,7 +24,7 @@ use listed::ListedMirror;
 use member::DemoNode;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
-use node::StartOptions;
+use node::{LocalValidators, StartOptions};
 use owner::Owner;
 pub use policies::{default_source, source};
 use policies::{policies, swap_text};
@@ -71,6 +71,7 @@ pub struct Cluster {
     owner: Owner,
     round_ms: u64,
     network_faults: NetworkFaults,
+    local_validators: LocalValidators,
 }
 
 impl Cluster {
@@ -93,6 +94,7 @@ impl Cluster {
             owner: Owner::new(options)?,
             round_ms: options.round_ms,
             network_faults,
+            local_validators: LocalValidators::default(),
         };
         Box::pin(cluster.start_prepared_super(founder, options)).await?;
         Ok(cluster)
@@ -134,6 +136,7 @@ impl Cluster {
 
     /// Starts a super with the demo's policies and settings. Returns its gRPC address.
     async fn start_prepared_super(&mut self, mut member: DemoNode, options: &Options) -> Result<String, Failure> {
+        member.local_validators = self.local_validators.clone();
         member.config.public_addresses = true;
         member.config.policies = policies(options);
         let interval = options.round_ms.to_string();
@@ -164,6 +167,7 @@ impl Cluster {
                 DemoNode::new(Role::Validator, &format!("validator-{number}"), options, &self.network_faults)?;
             member.config.supers = self.supers.iter().map(DemoNode::address).collect();
             member.config.rest = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+            member.local_validators = self.local_validators.clone();
             member.start().await?;
             if let Some(node) = &member.node {
                 member.config.rest = node.rest_address();

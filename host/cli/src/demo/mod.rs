@@ -2,7 +2,8 @@
 //!
 //! Everything is real: the nodes use gRPC over TLS on loopback, the policies are the same components as on a cluster of
 //! many machines, and claims go through the REST API. Each follower and listed member has a mirror, which the supers check
-//! over HTTP. Only the disks are in memory, unless there is a data folder.
+//! over HTTP. Only the disks are in memory, unless there is a data folder, and the supers can read the validators'
+//! records.
 //!
 //! The screen shows only data that any client can get from a super. Only the scripts of the flaky followers and of an
 //! owner, the console, and the approval of mirrors for guests change the cluster.

@@ -38,4 +38,5 @@ mod table;
 
 pub use app::App;
 pub use part::create_api;
+pub use records::local_validators::LocalValidators;
 pub use table::ROUTES;

@@ -20,15 +20,16 @@ use supernode::SuperPart;
 use crate::access::operators;
 use crate::app::Caches;
 use crate::response::Freshness;
-use crate::{App, ROUTES, status};
+use crate::{App, LocalValidators, ROUTES, status};
 
 /// Creates the REST API of a super.
-pub fn create_api(part: Arc<SuperPart>) -> Arc<dyn Part> {
-    Arc::new(SuperApi { part, caches: Arc::default() })
+pub fn create_api(part: Arc<SuperPart>, local_validators: LocalValidators) -> Arc<dyn Part> {
+    Arc::new(SuperApi { part, local_validators, caches: Arc::default() })
 }
 
 pub struct SuperApi {
     pub part: Arc<SuperPart>,
+    pub local_validators: LocalValidators,
     caches: Arc<Caches>,
 }
 

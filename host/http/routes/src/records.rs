@@ -1,5 +1,6 @@
 //! The records in a super's state. A super knows a record until it expires, and its body until it is sealed.
 
+pub mod local_validators;
 pub mod summary;
 pub mod validators;
 
@@ -49,6 +50,13 @@ impl RecordReader for SuperApi {
                 snapshot.views().find(|(position, _)| *position == at).map(|(_, view)| view)
             });
             let mut found = found.await?;
+
+            if found.as_ref().is_none_or(|view| view.certificate.is_some())
+                && let Some(whole) = self.local_validators.find(digest).await
+            {
+                return Ok(whole);
+            }
+
             if let Some(view) = &mut found {
                 let failure = view.batch.and_then(|batch| self.part.hub.unsealed().remove(&batch));
                 view.unsealed_reason = failure.map(|failure| failure.reason);

@@ -21,6 +21,7 @@ use notify::Sink;
 use policy::Compiler;
 use records::RecordsPart;
 use rest::Context;
+pub use routes::LocalValidators;
 use server::{Node, Options, StartRole, Starting};
 use store::Disk;
 use supernode::SuperOptions;
@@ -54,6 +55,8 @@ pub struct StartOptions {
     pub notifications: Option<Sink>,
     /// The admin token of a node without a data folder.
     pub admin_token: Option<String>,
+    /// The validators in this process, from which a super serves the content of sealed records.
+    pub local_validators: LocalValidators,
 }
 
 /// Starts a node in this process, and returns when its API is available.
@@ -65,6 +68,7 @@ pub fn start(config: Config, options: StartOptions) -> Starting {
         supernode: SuperOptions { disk, compiler: compiler.clone() },
         follower: FollowerOptions { records: records.clone(), faults: options.follower_faults },
         validator: ValidatorOptions { records, compiler, faults: options.validator_faults },
+        local_validators: options.local_validators,
     };
     let common =
         Options { key, has_own_disks, network_faults, restart, notifications, admin_token, ..Options::default() };
@@ -77,6 +81,7 @@ pub fn run(config: Config, options: Options) -> BoxFuture<'static, anyhow::Resul
         supernode: SuperOptions { compiler: compiler::node_compiler(), ..SuperOptions::default() },
         follower: FollowerOptions::default(),
         validator: ValidatorOptions { compiler: compiler::node_compiler(), ..ValidatorOptions::default() },
+        local_validators: LocalValidators::default(),
     };
     server::run(config, options, roles.start())
 }
@@ -92,12 +97,20 @@ struct Roles {
     supernode: SuperOptions,
     follower: FollowerOptions,
     validator: ValidatorOptions,
+    local_validators: LocalValidators,
 }
 
 impl Roles {
     fn start(self) -> StartRole {
         Arc::new(move |base| match base.config.role {
-            Role::Super => supernode::start(base, self.supernode.clone(), routes::create_api),
+            Role::Super => {
+                let validators = self.local_validators.clone();
+                supernode::start(
+                    base,
+                    self.supernode.clone(),
+                    Box::new(move |part| routes::create_api(part, validators)),
+                )
+            }
             Role::Follower => follower::start(base, self.follower.clone()),
             Role::Validator => validator::start(base, self.validator.clone()),
             Role::Bootstrap => bootstrap::start(base),

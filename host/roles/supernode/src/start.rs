@@ -46,7 +46,7 @@ pub struct SuperOptions {
 }
 
 /// Creates the REST API of a super. The crate `routes` has it, and depends on this one.
-pub type CreateApi = fn(Arc<SuperPart>) -> Arc<dyn rest::Part>;
+pub type CreateApi = Box<dyn FnOnce(Arc<SuperPart>) -> Arc<dyn rest::Part> + Send>;
 
 /// Starts the role of a super.
 pub fn start(base: Base, options: SuperOptions, create_api: CreateApi) -> Starting {

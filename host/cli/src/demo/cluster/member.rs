@@ -7,7 +7,7 @@ use config::{Config, PeerAddress, Role, Storage};
 use follower::role::FollowerFaults;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
-use node::StartOptions;
+use node::{LocalValidators, StartOptions};
 use policy::Compiler;
 use rest::Context;
 use server::Node;
@@ -30,6 +30,8 @@ pub(super) struct DemoNode {
     pub(super) faults: Arc<FollowerFaults>,
     pub(super) compiler: Compiler,
     pub(super) network_faults: NetworkFaults,
+    /// Supers and validators share this list, so that the console of a super can verify records.
+    pub(super) local_validators: LocalValidators,
     pub(super) node: Option<Node>,
     /// State of the running node. `None` while it is killed.
     pub(super) context: Option<Arc<Context>>,
@@ -64,6 +66,7 @@ impl DemoNode {
             faults: Arc::default(),
             compiler,
             network_faults: network_faults.clone(),
+            local_validators: LocalValidators::default(),
             node: None,
             context: None,
         })
@@ -98,6 +101,7 @@ impl DemoNode {
             compiler: self.compiler.clone(),
             network_faults: self.network_faults.clone(),
             admin_token: super::ADMIN_TOKEN.clone(),
+            local_validators: self.local_validators.clone(),
             ..StartOptions::default()
         };
         let node = node::start(self.config.clone(), options).await.map_err(|error| {
@@ -106,6 +110,10 @@ impl DemoNode {
                 "fix the cause and start the demo again; `pingward demo --help` lists the options",
             )
         })?;
+
+        if self.config.role == Role::Validator {
+            self.local_validators.add(&node.context());
+        }
         self.context = Some(node.context());
         self.node = Some(node);
         Ok(())

@@ -9,6 +9,8 @@ import { Download } from "../parts/download.js";
 import { Table } from "../parts/table.js";
 
 const MAX_KEYS_BYTES = 4 << 20;
+/** Validators store a record a moment after its seal. */
+const CONTENT_WAIT_MS = 10_000;
 const CHECK_COLUMNS = {
   Check: (check) => check.name,
   Result: (check) => badge(check.result),
@@ -83,7 +85,9 @@ const factsOf = ({ certificate, ...record }) => ({
 
 export default function Record({ item, status }) {
   const path = `v1/records/${item}`;
-  const resource = useResource(path, { gapMs: (record) => (record.certificate ? Infinity : 1_000) });
+  const openedMs = useMemo(() => performance.now(), []);
+  const isFinal = (record) => record.certificate && (record.body != null || performance.now() - openedMs > CONTENT_WAIT_MS);
+  const resource = useResource(path, { gapMs: (record) => (isFinal(record) ? Infinity : 1_000) });
   const mayBeExpired = status.role === "super" && resource.error?.code?.startsWith("unknown_record");
   const hint = "Supers forget a record when it expires. Check the digest, or look it up on a follower or validator.";
   const error = mayBeExpired ? { message: "This super does not have the record", hint } : resource.error;
