@@ -57,6 +57,18 @@ async fn series_sum_rounds_and_follow_one_member() {
 }
 
 #[tokio::test]
+async fn the_latest_decisions_count_the_members_that_moved_together() {
+    let mut rig = Rig::new().await.with_followers(40).await;
+    for down in [&[][..], &[], &[2], &[2], &[3, 4], &[3, 4]] {
+        rig.settle(down).await;
+    }
+
+    let page = rig.read("/v1/page/decisions").await;
+    let ban = page["policies"].as_array().unwrap().iter().find(|policy| policy["slot"] == "ban").unwrap();
+    assert_eq!(ban["move_counts"]["banned"], 2, "{ban}");
+}
+
+#[tokio::test]
 async fn the_summary_names_the_members_that_an_acceptance_bans() {
     let mut rig = Rig::new().await.with_followers(5).await;
     rig.operate("PUT", "/v1/settings", &json!({ "settings": { "guardrails.moves_min": 1 } })).await;

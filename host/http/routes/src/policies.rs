@@ -7,6 +7,7 @@ pub mod overview;
 pub mod shadow;
 pub mod stage;
 pub mod warnings;
+mod withheld;
 
 use api::problem::Problem;
 use api::view::PoliciesView;

@@ -11,15 +11,27 @@ fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
     let (mut demo, api) = start_demo(folder.path(), "");
     tab.open(&api, "");
     tab.see("main", "agree on every decision through Raft");
-    for decision in ["Paid", "passed", "signed", "was banned", "returned on probation"] {
+    for decision in [
+        "nodes earned",
+        "3 nodes earned nothing: listed without an owner",
+        "passed",
+        "signed",
+        "was banned",
+        "returned on probation",
+    ] {
         tab.see(".decided li", decision);
     }
     tab.wait_for(
-        "[...document.querySelectorAll('.totals strong')].filter(e => parseInt(e.textContent) > 0).length === 3",
+        "[...document.querySelectorAll('.totals strong')].filter(e => parseInt(e.textContent) > 0).length === 4",
     );
     tab.wait_for("document.querySelectorAll('.days .day').length > 5");
 
-    tab.click(".totals a", "Points paid");
+    let paid_out = get(&api, "/v1/payouts")["total_points"].take();
+    tab.see(".totals .stat", &format!("Points paid out{paid_out}by"));
+    let totals = get(&api, "/v1/page/decisions")["points"].take();
+    assert_eq!(totals["claimed"], totals["claimed_to_wallets"].as_i64().unwrap() + paid_out.as_i64().unwrap());
+
+    tab.click(".totals a", "Points earned");
     let points =
         "[...document.querySelectorAll('[role=cell][data-column=points]')].map(e => +e.textContent.replace(',', ''))";
     tab.wait_for(&format!(

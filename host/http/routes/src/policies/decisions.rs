@@ -17,6 +17,7 @@ use serde::Serialize;
 use store::{Seek, Store, StoreError};
 use utoipa::ToSchema;
 
+use super::withheld::{self, Ownerless};
 use crate::App;
 use crate::path::PathParam;
 use crate::response::ReadResponse;
@@ -55,6 +56,9 @@ pub struct Decision {
     pub outcome: &'static str,
     /// The policy's reason; null if it gave none, and for a check.
     pub reason: Option<String>,
+    /// For `unpaid`, why the policy's answer did not apply: `no_owner` (listed), `suspect_round`, `outdated`, `retired`,
+    /// `away`, `outage`, `points_withheld` (suspended or banned) or `points_limited`. Otherwise null.
+    pub withheld: Option<&'static str>,
     /// Number of members.
     pub nodes: u64,
     /// The sum of their points; null unless the slot is `reward`.
@@ -89,10 +93,23 @@ pub async fn decisions(
     }
     let (window, caches) = (query.window()?, Arc::clone(&app.caches));
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    app.history(freshness, move |store| read(store, &caches.rewards, slot, window), |decisions, _| decisions).await
+    let ownerless = if slot == Slot::Reward { Ownerless::read(&app, freshness).await? } else { Ownerless::default() };
+
+    app.history(
+        freshness,
+        move |store| read(store, &caches.rewards, &ownerless, slot, window),
+        |decisions, _| decisions,
+    )
+    .await
 }
 
-fn read(store: &Store, rewards: &RewardCache, slot: Slot, window: Window) -> Result<Decisions, StoreError> {
+fn read(
+    store: &Store,
+    rewards: &RewardCache,
+    ownerless: &Ownerless,
+    slot: Slot,
+    window: Window,
+) -> Result<Decisions, StoreError> {
     let (mut heads, mut changes) = (BTreeMap::new(), Vec::new());
     let (mut first, mut before) = (None, None);
     window.read(store, |bucket, head| {
@@ -115,7 +132,7 @@ fn read(store: &Store, rewards: &RewardCache, slot: Slot, window: Window) -> Res
     for (bucket, head) in heads {
         let decisions = match slot {
             Slot::Ban => moves.remove(&bucket).unwrap_or_default().into_decisions(),
-            Slot::Reward | Slot::Check | Slot::Signing => of_round(store, rewards, slot, &head)?,
+            Slot::Reward | Slot::Check | Slot::Signing => of_round(store, rewards, ownerless, slot, &head)?,
         };
         buckets.push(DecisionBucket { round: head.round.0, time_ms: head.now_ms, decisions });
     }
@@ -131,15 +148,21 @@ fn read(store: &Store, rewards: &RewardCache, slot: Slot, window: Window) -> Res
 pub(super) fn of_round(
     store: &Store,
     rewards: &RewardCache,
+    ownerless: &Ownerless,
     slot: Slot,
     head: &RoundRecord,
 ) -> Result<Vec<Decision>, StoreError> {
     match (slot, head.checks) {
-        (Slot::Reward, _) => rewards.get(store, head.round),
+        (Slot::Reward, _) => rewards.get(store, ownerless, head.round),
         (Slot::Check, Some(checks)) => {
             let counts = [("passed", checks.passed), ("failed", checks.failed), ("unknown", checks.unknown)];
-            let decision =
-                |(outcome, nodes): (_, u32)| Decision { outcome, reason: None, nodes: nodes.into(), points: None };
+            let decision = |(outcome, nodes): (_, u32)| Decision {
+                outcome,
+                reason: None,
+                withheld: None,
+                nodes: nodes.into(),
+                points: None,
+            };
             Ok(counts.into_iter().filter(|(_, nodes)| *nodes > 0).map(decision).collect())
         }
         (Slot::Check | Slot::Ban | Slot::Signing, _) => Ok(Vec::new()),
@@ -148,7 +171,11 @@ pub(super) fn of_round(
 
 /// Visits the changes of standing since a round that no operator made, newest first. If there are too many, it returns
 /// the round in which it stopped.
-fn read_moves(store: &Store, since: RoundId, mut visit: impl FnMut(&Move)) -> Result<Option<RoundId>, StoreError> {
+pub(super) fn read_moves(
+    store: &Store,
+    since: RoundId,
+    mut visit: impl FnMut(&Move),
+) -> Result<Option<RoundId>, StoreError> {
     let (mut seek, mut count) = (None, 0);
     loop {
         let page = store.moves(None, seek, MAX_PAGE_ITEMS.into())?;
@@ -190,8 +217,11 @@ impl<Reason: Ord> Tally<Reason> {
     }
 
     /// The most frequent decision comes first.
-    fn into_decisions_with(self, text: impl Fn(Reason) -> Option<String>) -> Vec<Decision> {
-        let decision = |((outcome, reason), (nodes, points))| Decision { outcome, reason: text(reason), nodes, points };
+    fn into_decisions_with(self, explain: impl Fn(Reason) -> (Option<String>, Option<&'static str>)) -> Vec<Decision> {
+        let decision = |((outcome, reason), (nodes, points))| {
+            let (reason, withheld) = explain(reason);
+            Decision { outcome, reason, withheld, nodes, points }
+        };
         let mut decisions: Vec<_> = self.0.into_iter().map(decision).collect();
         decisions.sort_by_key(|decision| std::cmp::Reverse(decision.nodes));
         decisions
@@ -200,7 +230,7 @@ impl<Reason: Ord> Tally<Reason> {
 
 impl Tally {
     fn into_decisions(self) -> Vec<Decision> {
-        self.into_decisions_with(|reason| reason)
+        self.into_decisions_with(|reason| (reason, None))
     }
 }
 
@@ -209,14 +239,15 @@ impl Tally {
 pub struct RewardCache(Mutex<BTreeMap<RoundId, Vec<Decision>>>);
 
 impl RewardCache {
-    fn get(&self, store: &Store, round: RoundId) -> Result<Vec<Decision>, StoreError> {
+    fn get(&self, store: &Store, ownerless: &Ownerless, round: RoundId) -> Result<Vec<Decision>, StoreError> {
         if let Some(known) = self.0.lock().get(&round) {
             return Ok(known.clone());
         }
         // History may have deleted the round meanwhile.
         let Some(record) = store.round(round)? else { return Ok(Vec::new()) };
         let description = description_of(store, policy_of(&record, Slot::Reward))?;
-        let decisions = count_rewards(&record.points, &record.reasons, &description);
+        let causes = withheld::causes(&record, ownerless);
+        let decisions = count_rewards(&record.points, &record.reasons, &causes, &description);
         let mut rounds = self.0.lock();
         if rounds.len() >= CACHED_ROUNDS {
             rounds.clear();
@@ -227,17 +258,22 @@ impl RewardCache {
 }
 
 /// `reasons` is empty if the policy made no decision.
-fn count_rewards(points: &[i64], reasons: &[u16], description: &Description) -> Vec<Decision> {
+fn count_rewards(
+    points: &[i64],
+    reasons: &[u16],
+    causes: &[Option<&'static str>],
+    description: &Description,
+) -> Vec<Decision> {
     let mut tally = Tally::default();
-    for (&points, &reason) in points.iter().zip(reasons) {
+    for ((&points, &reason), &cause) in points.iter().zip(reasons).zip(causes) {
         let outcome = match points {
             1.. => "paid",
             0 => "unpaid",
             _ => "charged",
         };
-        tally.add(outcome, reason, Some(points));
+        tally.add(outcome, (reason, cause.filter(|_| points == 0)), Some(points));
     }
-    tally.into_decisions_with(|code| non_empty(description.reason_text(code)))
+    tally.into_decisions_with(|(code, cause)| (non_empty(description.reason_text(code)), cause))
 }
 
 #[cfg(test)]
@@ -247,7 +283,7 @@ mod tests {
     #[test]
     fn rewards_are_counted_by_outcome_and_reason() {
         let description = Description { reasons: vec!["was up".into(), "was slow".into()], ..Description::default() };
-        let counted = count_rewards(&[10, 0, 12, -3, 5], &[1, 0, 1, 2, 2], &description);
+        let counted = count_rewards(&[10, 0, 12, -3, 5], &[1, 0, 1, 2, 2], &[None; 5], &description);
         let rows: Vec<_> =
             counted.iter().map(|one| (one.outcome, one.reason.as_deref(), one.nodes, one.points)).collect();
         let expected = [
@@ -257,6 +293,15 @@ mod tests {
             ("unpaid", None, 1, Some(0)),
         ];
         assert_eq!(rows, expected);
-        assert_eq!(count_rewards(&[0, 0], &[], &description), []);
+        assert_eq!(count_rewards(&[0, 0], &[], &[None; 2], &description), []);
+    }
+
+    #[test]
+    fn only_unpaid_members_are_counted_by_the_cause_that_withheld_their_points() {
+        let causes = [Some("no_owner"), Some("no_owner"), Some("points_limited"), None];
+        let counted = count_rewards(&[0, 0, 4, 0], &[0; 4], &causes, &Description::default());
+
+        let rows: Vec<_> = counted.iter().map(|one| (one.outcome, one.withheld, one.nodes)).collect();
+        assert_eq!(rows, [("unpaid", Some("no_owner"), 2), ("paid", None, 1), ("unpaid", None, 1)]);
     }
 }

@@ -1,7 +1,7 @@
 //! The policies and the points on the first page. Every visitor reads this, so it is made once in a round.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::problem::Problem;
@@ -9,18 +9,19 @@ use api::view::{MoveView, name_of, non_empty, points_of};
 use axum::extract::State;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
-use kernel::{Move, MoveCause, NodeId, State as Cluster};
+use kernel::{Move, NodeId, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;
 use store::{Store, StoreError};
 use utoipa::ToSchema;
 
-use super::decisions::{Decision, RewardCache, of_round};
+use super::decisions::{Decision, RewardCache, of_round, read_moves};
+use super::withheld::Ownerless;
 use crate::App;
 use crate::response::{ReadResponse, Rendered};
 
 const TOP_EARNERS: usize = 3;
-/// Number of the latest changes of standing that are searched.
+/// The rounds of this number of the latest changes of standing are searched.
 const LATEST_MOVES: usize = 200;
 
 /// What the policies decided last.
@@ -43,6 +44,8 @@ pub struct PagePolicy {
     pub decisions: Vec<Decision>,
     /// For `ban`, the latest change to each standing, newest first. Changes by operators are left out.
     pub moves: Vec<MoveView>,
+    /// By the standing of each of `moves`, the number of members that got it in the same round, up to about 20,000.
+    pub move_counts: BTreeMap<String, u64>,
 }
 
 /// The points of the network.
@@ -52,6 +55,10 @@ pub struct PagePoints {
     pub issued: i64,
     /// The points that the present members have claimed or were paid out.
     pub claimed: i64,
+    /// The part of `claimed` that went to wallets, without payouts.
+    pub claimed_to_wallets: i64,
+    /// The points of all payouts, as in `/v1/payouts`.
+    pub paid_out: i64,
     /// The three members with the most points.
     pub top: Vec<Earner>,
 }
@@ -78,7 +85,8 @@ pub async fn page_decisions(
     let read = async {
         let points =
             app.fold_members(freshness, PointSums::default(), PointSums::add, PointSums::into_view).await?.body;
-        let read_store = move |store: &Store| Latest::read(store, &caches.rewards);
+        let ownerless = Ownerless::read(&app, freshness).await?;
+        let read_store = move |store: &Store| Latest::read(store, &caches.rewards, &ownerless);
         app.history(freshness, read_store, |latest, state| latest.into_view(points, state)).await
     };
     app.caches.latest_decisions.get(&app, freshness, read).await
@@ -87,12 +95,15 @@ pub async fn page_decisions(
 #[derive(Debug, Default)]
 struct PointSums {
     claimed: i64,
+    paid_out: i64,
     top: BTreeSet<(Reverse<i64>, NodeId)>,
 }
 
 impl PointSums {
     fn add(&mut self, node: &NodeId, member: &Member, _: &Cluster) {
         self.claimed = self.claimed.saturating_add(member.hot.claimed.0);
+        self.paid_out = self.paid_out.saturating_add(member.paid_out().0);
+
         let points = points_of(member);
         if points > 0 && self.top.insert((Reverse(points), *node)) && self.top.len() > TOP_EARNERS {
             self.top.pop_last();
@@ -105,8 +116,15 @@ impl PointSums {
             name: name_of(state, &node),
             points,
         };
-        let (issued, claimed) = (state.meta.issued.0, self.claimed);
-        (issued > 0).then(|| PagePoints { issued, claimed, top: self.top.into_iter().map(earner).collect() })
+
+        let issued = state.meta.issued.0;
+        (issued > 0).then(|| PagePoints {
+            issued,
+            claimed: self.claimed,
+            claimed_to_wallets: self.claimed.saturating_sub(self.paid_out),
+            paid_out: state.paid_points().0,
+            top: self.top.into_iter().map(earner).collect(),
+        })
     }
 }
 
@@ -115,33 +133,42 @@ impl PointSums {
 struct Latest {
     rewards: Vec<Decision>,
     checks: Vec<Decision>,
-    moves: Vec<Move>,
+    /// Each with the number of changes to the same standing in its round.
+    moves: Vec<(Move, u64)>,
 }
 
 impl Latest {
-    fn read(store: &Store, rewards: &RewardCache) -> Result<Self, StoreError> {
+    fn read(store: &Store, rewards: &RewardCache, ownerless: &Ownerless) -> Result<Self, StoreError> {
         let Some(head) = store.rounds(None, 1)?.items.pop() else { return Ok(Self::default()) };
-        let mut moves: Vec<Move> = Vec::new();
-        for moved in store.moves(None, None, LATEST_MOVES)?.items.into_iter().rev() {
-            if !matches!(moved.by, MoveCause::Operator(_)) && moves.iter().all(|later| later.to != moved.to) {
-                moves.push(moved);
-            }
+
+        let mut moves: Vec<(Move, u64)> = Vec::new();
+        if let Some(oldest) = store.moves(None, None, LATEST_MOVES)?.items.first() {
+            read_moves(store, oldest.round, |moved| match moves.iter_mut().find(|(later, _)| later.to == moved.to) {
+                Some((later, count)) => *count += u64::from(later.round == moved.round),
+                None => moves.push((moved.clone(), 1)),
+            })?;
         }
-        let of = |slot| of_round(store, rewards, slot, &head);
+
+        let of = |slot| of_round(store, rewards, ownerless, slot, &head);
         Ok(Self { rewards: of(Slot::Reward)?, checks: of(Slot::Check)?, moves })
     }
 
     fn into_view(self, points: Option<PagePoints>, state: &Cluster) -> PageDecisions {
-        let moves = self.moves.iter().map(|moved| MoveView::of(moved, state)).collect();
         let slots = [
             (Slot::Check, state.running_check().is_some(), self.checks, Vec::new()),
             (Slot::Reward, points.is_some(), self.rewards, Vec::new()),
-            (Slot::Ban, true, Vec::new(), moves),
+            (Slot::Ban, true, Vec::new(), self.moves),
             (Slot::Signing, true, Vec::new(), Vec::new()),
         ];
-        let policy = |(slot, is_used, decisions, moves): (Slot, bool, _, _)| {
+        let policy = |(slot, is_used, decisions, moves): (Slot, bool, _, Vec<(Move, u64)>)| {
             let (_, row) = state.active(slot).filter(|_| is_used)?;
-            Some(PagePolicy { slot: slot.name(), name: non_empty(&row.description.name), decisions, moves })
+            Some(PagePolicy {
+                slot: slot.name(),
+                name: non_empty(&row.description.name),
+                decisions,
+                moves: moves.iter().map(|(moved, _)| MoveView::of(moved, state)).collect(),
+                move_counts: moves.iter().map(|(moved, count)| (moved.to.name().to_owned(), *count)).collect(),
+            })
         };
         PageDecisions { policies: slots.into_iter().filter_map(policy).collect(), points }
     }

@@ -13,10 +13,23 @@ const COLORS = ["info", "good", "warn", "bad", "doubt"];
 
 const nodes = (value) => count(value, "node");
 const because = (reason) => reason && html`: <q>${reason}</q>`;
+/** Why the answer of the reward policy did not apply. */
+const WITHHELD_WORDS = {
+  no_owner: "listed without an owner",
+  suspect_round: "not up in a suspect round",
+  outdated: "outdated",
+  retired: "retired",
+  away: "stopped by the owner",
+  outage: "not seen since an outage of the supers",
+  points_withheld: "suspended or banned",
+  points_limited: "at a limit of points",
+};
+/** Our own words for a decision that the policy's reason does not explain. */
+const ownReason = ({ outcome, reason, withheld }) => WITHHELD_WORDS[withheld] ?? (outcome === "unpaid" && !reason && "no reason was recorded");
 const ROUND_WORDS = {
-  paid: (one) => `Paid ${count(one.points, "point")} to ${nodes(one.nodes)}`,
-  unpaid: (one) => `Paid nothing to ${nodes(one.nodes)}`,
-  charged: (one) => `Took ${count(-one.points, "point")} from ${nodes(one.nodes)}`,
+  paid: (one) => `${nodes(one.nodes)} earned ${count(one.points, "point")}`,
+  unpaid: (one) => `${nodes(one.nodes)} earned nothing`,
+  charged: (one) => `${nodes(one.nodes)} lost ${count(-one.points, "point")}`,
   passed: (one) => `${count(one.nodes, "service")} passed`,
   failed: (one) => `${count(one.nodes, "service")} failed`,
   unknown: (one) => `No result for ${count(one.nodes, "service")}`,
@@ -31,12 +44,15 @@ const MOVE_WORDS = {
 
 function roundLines(decisions) {
   const others = decisions.slice(SHOWN_DECISIONS).reduce((sum, one) => sum + one.nodes, 0);
-  const line = (one) => html`${ROUND_WORDS[one.outcome](one)}${because(one.reason)}`;
+  const line = (one) => html`${ROUND_WORDS[one.outcome](one)}${ownReason(one) ? `: ${ownReason(one)}` : because(one.reason)}`;
   return [...decisions.slice(0, SHOWN_DECISIONS).map(line), ...(others ? [`Other decisions for ${nodes(others)}`] : [])];
 }
 
-const moveLine = (move) =>
-  html`${nodeLink(move)} ${MOVE_WORDS[move.to]} at ${time(move.time_ms)}${["banned", "suspended", "warned"].includes(move.to) && because(move.reason)}`;
+function moveLine(move, total) {
+  const reason = ["banned", "suspended", "warned"].includes(move.to) && because(move.reason);
+  const others = total > 1 && `, along with ${count(total - 1, "other node")}`;
+  return html`${nodeLink(move)} ${MOVE_WORDS[move.to]} at ${time(move.time_ms)}${others}${reason}`;
+}
 
 const recordLines = (records) => [
   ...(records?.signed ? [`Admitted ${count(records.signed, "record")}, which validators signed`] : []),
@@ -46,7 +62,7 @@ const recordLines = (records) => [
 const SLOT_PARTS = {
   check: { job: "Checks services", when: "In the last round", lines: (policy) => roundLines(policy.decisions) },
   reward: { job: "Pays nodes", when: "In the last round", lines: (policy) => roundLines(policy.decisions) },
-  ban: { job: "Bans nodes", when: "Lately", lines: (policy) => policy.moves.map(moveLine) },
+  ban: { job: "Bans nodes", when: "Lately", lines: (policy) => policy.moves.map((move) => moveLine(move, policy.move_counts[move.to])) },
   signing: { job: "Admits users' data", when: "So far", lines: (_, records) => recordLines(records) },
 };
 
@@ -65,13 +81,14 @@ function Totals({ points, records, status }) {
   return html`<div class="stats totals">
     ${
       points &&
-      html`<${Stat} label=${html`<a href="#/nodes?sort=-points">Points paid</a>`} value=${number(points.issued)} note=${top} />
-      <${Stat} label="Points claimed" value=${number(points.claimed)} note="by the owners of nodes, or paid out to them" />`
+      html`<${Stat} label=${html`<a href="#/nodes?sort=-points">Points earned</a>`} value=${number(points.issued)} note=${top} />
+      <${Stat} label="Points claimed" value=${number(points.claimed_to_wallets)} note="into wallets" />
+      ${points.paid_out > 0 && html`<${Stat} label=${html`<a href="#/payouts">Points paid out</a>`} value=${number(points.paid_out)} note="by payouts" />`}`
     }
     ${
       records &&
       html`<${Stat} label=${html`<a href="#/records">Records sealed</a>`} value=${number(records.signed)}
-      note="users' data, signed by ${number(status.quorum)} of ${count(status.validators, "validator")}" />`
+      note="signed by ${number(status.quorum)} of ${count(status.validators, "validator")}" />`
     }
   </div>`;
 }
@@ -83,16 +100,11 @@ export function LatestDecisions({ status }) {
   const records = useResource(hasRecords ? "v1/validators" : null).data;
   function content({ policies, points }) {
     const used = policies.filter(({ slot }) => slot !== "signing" || hasRecords);
-    const supers =
-      status.voters > 1
-        ? `${number(status.voters)} supers ping the nodes, and agree on every decision through Raft.`
-        : "One super pings the nodes; several would agree on every decision through Raft.";
     const isPlain = !points && !hasRecords;
     return html`${!isPlain && html`<${Totals} points=${points} records=${records} status=${status} />`}
       ${
         used.length > 0 &&
         html`<${Card} title="Policies and their latest decisions">
-        ${!isPlain && html`<p>${supers} Each policy is a WebAssembly component, which can be swapped while the network runs.</p>`}
         <div class="columns">${used.map((policy) => html`<${PolicyTile} key=${policy.slot} policy=${policy} records=${records} />`)}</div>
       <//>`
       }`;

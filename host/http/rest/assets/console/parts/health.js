@@ -49,7 +49,7 @@ export function Figures({ status, summary, hidesPoints }) {
     ${
       summary?.pays &&
       !hidesPoints &&
-      html`<${Stat} label="Points issued" value=${number(issued)}
+      html`<${Stat} label="Points earned" value=${number(issued)}
       note=${round && `${number(round.issued)} in the last round`} />`
     }
   </div>`;

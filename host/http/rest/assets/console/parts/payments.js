@@ -18,4 +18,4 @@ const COLUMNS = {
 /** `payouts` is that field of earnings. */
 export const Payments = ({ payouts }) => html`
   <${Table} rows=${payouts.toReversed()} columns=${COLUMNS} numbers=${["Nodes", "Points", "Amount"]} />
-  ${payouts.some((row) => row.returned) && html`<p class="muted">Returned points were not paid, and went back to the nodes.</p>`}`;
+  ${payouts.some((row) => row.returned) && html`<p class="muted">Returned points were not paid out, and went back to the nodes.</p>`}`;

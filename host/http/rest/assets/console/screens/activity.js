@@ -42,7 +42,7 @@ export default function Activity({ status, query }) {
     <${Attention} status=${status} />
     <${Figures} status=${status} summary=${summary.data} />
     <${Card} title="Nodes per round" actions=${[legend, period]}>${chart(PRESENCE, 200)}<//>
-    ${hasPoints && html`<${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>`}
+    ${hasPoints && html`<${Card} title="Points earned per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>`}
     <${Card} title="Bans"><${Bans} status=${status} /><//>
   <//>`;
 }

@@ -75,7 +75,7 @@ export default function Group({ status }) {
     "Connected nodes": number(status.connected),
     Storage: status.storage === "memory" ? "memory: no data survives a restart" : status.storage,
   };
-  return html`<${Page} title="Supers" about="The group that watches the nodes and settles the rounds.">
+  return html`<${Page} title="Supers">
     ${status.alerts.filter(({ code }) => GROUP_ALERTS.includes(code)).map(alertNotice)}
     ${
       versions.length > 1 &&

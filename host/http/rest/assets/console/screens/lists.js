@@ -16,7 +16,7 @@ const COLUMNS = {
 const NONE_YET = "This network has no list. An admin adds one with `pingward nodes sync FILE`.";
 
 export default function Lists() {
-  return html`<${Page} title="Lists" about="The nodes of a list are checked at their URLs. Their owners need not run pingward.">
+  return html`<${Page} title="Lists">
     <div class="card">
       <${Loaded} from=${useResource("v1/lists", { gapMs: 5_000 })}>
         ${({ lists }) => html`<${Table} rows=${lists} columns=${COLUMNS} numbers=${Object.keys(COLUMNS).slice(1)} none=${NONE_YET} />`}

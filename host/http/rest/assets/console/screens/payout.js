@@ -30,8 +30,8 @@ function Rows({ payout }) {
     <${Search} label="Name, key or address" value=${q} onInput=${(event) => setQuery({ q: event.target.value, rows: "" })} />
     <${Download} path="${path}?format=csv" name="payout-${payout.name}.csv">Download as CSV<//>`;
   const table = ({ total }) => html`
-    <${RowTable} rows=${page.rows} showNode=${nodeLink} none=${search ? "No row matches." : "Nobody was paid."}
-      total=${{ Node: `Paid to ${count(total.members, "node")}`, Points: number(total.points), Amount: total.amount }} />`;
+    <${RowTable} rows=${page.rows} showNode=${nodeLink} none=${search ? "No row matches." : "Nothing was paid out."}
+      total=${{ Node: `Paid out to ${count(total.members, "node")}`, Points: number(total.points), Amount: total.amount }} />`;
   return html`<${Card} title="Rows" actions=${actions}><${Loaded} from=${page}>${table}<//>${page.pager}<//>`;
 }
 

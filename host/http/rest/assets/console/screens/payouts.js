@@ -25,9 +25,9 @@ const FOR_OWNERS = {
 
 export default function Payouts() {
   const total = useResource("v1/payouts?limit=1").data?.total_points;
-  const about = "A payout moves earned points out, and stores who gets them. pingward sends no money.";
+  const about = "A payout stores who gets the points. It sends no money.";
   return html`<${Page} title="Payouts" about=${about} actions=${actionButton(closePayout, "primary")}>
-    <${Card} title="Closed payouts" actions=${total > 0 && html`<span class="muted">${number(total)} points paid in all</span>`}>
+    <${Card} title="Closed payouts" actions=${total > 0 && html`<span class="muted">${number(total)} points paid out in all</span>`}>
       <${History} path="v1/payouts" field="payouts" limit=${24} columns=${COLUMNS} numbers=${["Nodes", "Points", "Returned"]}
         rowKey=${(payout) => payout.number} none="No payout has been closed yet." />
     <//>

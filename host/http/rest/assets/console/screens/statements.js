@@ -34,7 +34,7 @@ function Content({ latest, next_round: next, off_reason: offReason, quorum, roun
 }
 
 export default function Statements() {
-  return html`<${Page} title="Statements" about="Validators repeat the rounds, and sign all balances and standings.">
+  return html`<${Page} title="Statements">
     <${Loaded} from=${useResource("v1/statements")}>${(data) => html`<${Content} ...${data} />`}<//>
   <//>`;
 }
