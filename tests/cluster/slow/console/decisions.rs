@@ -45,6 +45,11 @@ fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
     tab.open(&api, &format!("nodes/{}", claimant["node"].as_str().unwrap()));
     tab.see(".card h2", "Claims and penalties");
 
+    tab.open(&api, "policies/ban?step=6");
+    for (outcome, color) in [("Warned", "warn"), ("Banned", "bad"), ("Probation", "info")] {
+        tab.see(&format!(".stacked .u-series:has([style*='--{color}-fill'])"), outcome);
+    }
+
     demo.type_line(r#"swap reward builtin:reward-table {"rules":[{"points":25}]}"#);
     tab.open(&api, "policies/reward");
     tab.see(".card:first-of-type", "Points in a round");

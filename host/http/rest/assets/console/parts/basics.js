@@ -7,9 +7,9 @@ import { STATE_TONES, stateWord } from "../lib/states.js";
 
 /** For words other than the states of nodes. */
 const TONES = {
-  good: ["good", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted"],
+  good: ["good", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted", "paid"],
   warn: ["warned", "waiting", "ordered", "suspect", "not checked", "open"],
-  bad: ["failed", "refused", "disconnected"],
+  bad: ["failed", "refused", "disconnected", "charged"],
   info: ["probation", "scheduled", "shadow", "staged", "planned"],
 };
 export const STANDINGS = ["good", "probation", "warned", "suspended", "banned"];

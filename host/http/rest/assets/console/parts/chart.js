@@ -1,4 +1,4 @@
-// Plots: lines over the time of rounds, and bars for days or months.
+// Plots: lines over the time of rounds, and stacked bars for rounds, days or months.
 
 import { html, useEffect, useRef } from "../vendor/preact.js";
 import uPlot from "../vendor/uplot.js";
@@ -10,33 +10,61 @@ import { theme } from "./shell.js";
 
 /** Lines differ in their dashes as well as in their colours. */
 const DASHES = [[], [7, 4], [2, 3], [12, 3], [1, 6]];
-export const MAX_LINES = DASHES.length;
+/** The parts of a bar that share a colour differ in their shades. */
+const SHADES = ["white 0%", "black 40%", "white 50%", "black 65%"];
+export const MAX_SHADES = SHADES.length;
+const MAX_BAR_PIXELS = 64;
+/** The first bars of a new network stay narrow. */
+const MIN_ROUND_BARS = 30;
 /** With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
 const PERIOD_ROUNDS = [120, 360, 2_160, 8_640];
 const WHOLE_STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
 
 /** A canvas cannot read CSS variables, so an element resolves them. */
-function resolveColor(element, name) {
-  element.style.outlineColor = `var(--${name})`;
+function resolveColor(element, color) {
+  element.style.outlineColor = color;
   return getComputedStyle(element).outlineColor;
 }
 
-/** The two kinds of x axis. `describe` names a row in the legend. */
+const fillOf = ({ color, shade = 0 }) => `color-mix(in srgb, var(--${color}-fill), ${SHADES[shade]})`;
+
+/** Where the part of a bar ends. Positive parts are stacked upwards from zero, and negative ones downwards. */
+function stackedValue(lines, at, row) {
+  const values = lines.slice(0, at + 1).map((line) => line.value(row));
+  return values.filter((value) => Math.sign(value) === Math.sign(values[at])).reduce((sum, value) => sum + value, 0);
+}
+
+function barPaths(plot, ends, values) {
+  const x = (at) => plot.valToPos(at, "x", true);
+  const y = (value) => Math.round(plot.valToPos(value, "y", true));
+  const width = Math.max(1, Math.floor(Math.min(0.8 * (x(1) - x(0)), MAX_BAR_PIXELS * devicePixelRatio)));
+
+  const fill = new Path2D();
+  values.forEach((value, at) => {
+    if (!value) return;
+    // One failing node among thousands must stay visible.
+    const height = Math.max(Math.abs(y(ends[at] - value) - y(ends[at])), 2 * devicePixelRatio);
+    fill.rect(Math.round(x(at) - width / 2), y(ends[at]), width, Math.sign(value) * height);
+  });
+  return { fill };
+}
+
+const bars = (least) => ({
+  hasBars: true,
+  x: (_, at) => at,
+  scale: { time: false, range: (plot) => [-0.5, Math.max(plot.data[0]?.length ?? 0, least) - 0.5] },
+  axis: { incrs: WHOLE_STEPS },
+});
+
+/** The kinds of x axis. `describe` names a row in the legend. */
 const ROUNDS = {
   label: "Round",
   x: (row) => row.time_ms,
   describe: (row) => `${row.round}, ${time(row.time_ms)}${row.suspect_rounds ? ", suspect" : ""}`,
   tick: (ms) => (ms % 1000 ? "" : clock(ms)),
 };
-const PERIODS = {
-  label: "Period",
-  x: (_, at) => at,
-  describe: (row) => row.period,
-  tick: (at, rows) => rows[at]?.period ?? "",
-  scale: { time: false, range: (plot) => [-0.5, (plot.data[0]?.length ?? 1) - 0.5] },
-  axis: { incrs: WHOLE_STEPS },
-  series: (color) => ({ paths: uPlot.paths.bars({ size: [0.7, 64] }), width: 0, fill: color }),
-};
+const ROUND_BARS = { ...ROUNDS, ...bars(MIN_ROUND_BARS), tick: (at, rows) => (rows[at] ? clock(rows[at].time_ms) : "") };
+const PERIODS = { ...bars(1), label: "Period", describe: (row) => row.period, tick: (at, rows) => rows[at]?.period ?? "" };
 
 /** Whether the cluster settled no rounds for a while after a row. A line across that time would invent values. */
 function isBeforePause(rows, at) {
@@ -70,8 +98,7 @@ function drawMarks(plot, marks, color) {
   ctx.save();
   Object.assign(ctx, { fillStyle: color, font: `${12 * devicePixelRatio}px system-ui`, textAlign: "left", textBaseline: "top" });
   for (const mark of marks) {
-    const [x, { width }] = [pixelOf(plot, mark), ctx.measureText(mark.label)];
-    if (x < bbox.left) continue;
+    const [x, { width }] = [plot.valToPos(mark.before - 0.5, "x", true), ctx.measureText(mark.label)];
     ctx.fillRect(x, 0, devicePixelRatio, bbox.top + bbox.height);
     const left = x + gap + width > ctx.canvas.width ? x - gap - width : x + gap;
     if (left > freeFrom) ctx.fillText(mark.label, left, 0);
@@ -81,21 +108,34 @@ function drawMarks(plot, marks, color) {
 }
 
 function createPlot(element, kind, lines, height, rows, marks) {
-  const color = (name) => () => resolveColor(element, name);
+  const color = (name) => () => resolveColor(element, `var(--${name})`);
   const axis = { stroke: color("muted"), font: "12px system-ui", ticks: { show: false } };
   // Without a cursor, the legend shows the latest row.
   const legend = (format) => (_plot, _value, _series, at) => format(rows.current[at] ?? rows.current.at(-1));
+  const lineStyle = (line, at) => ({
+    stroke: color(line.color),
+    fill: at === 0 ? color(`${line.color}-soft`) : undefined,
+    width: 2,
+    dash: DASHES[at].map((length) => length * devicePixelRatio),
+    gaps: (plot) => pauses(plot, rows.current),
+  });
+  const barStyle = (line) => ({
+    fill: () => resolveColor(element, fillOf(line)),
+    width: 0,
+    paths: (plot, series) => barPaths(plot, plot.data[series], rows.current.map(line.value)),
+  });
+
   const options = {
     width: element.clientWidth,
     height,
     ms: 1,
     padding: [14, 28, 0, 0],
-    cursor: { y: false, drag: { x: false } },
+    cursor: { y: false, drag: { x: false }, ...(kind.hasBars && { points: { show: false } }) },
     legend: {
       markers: {
         dash: (_, series) => ["solid", "dashed", "dotted", "dashed", "dotted"][series - 1],
         stroke: (_, series) => `var(--${lines[series - 1].color})`,
-        fill: () => null,
+        fill: (_, series) => (kind.hasBars ? fillOf(lines[series - 1]) : null),
       },
     },
     scales: { x: { ...kind.scale }, y: { range: (_, min, max) => [Math.min(0, min), Math.max(1, max * 1.1)] } },
@@ -120,20 +160,15 @@ function createPlot(element, kind, lines, height, rows, marks) {
       { label: kind.label, value: legend(kind.describe) },
       ...lines.map((line, at) => ({
         label: line.label,
-        stroke: color(line.color),
-        fill: at === 0 ? color(`${line.color}-soft`) : undefined,
-        width: 2,
-        dash: DASHES[at].map((length) => length * devicePixelRatio),
         points: { show: false },
-        gaps: (plot) => pauses(plot, rows.current),
         value: legend((row) => number(line.value(row))),
-        ...kind.series?.(color(line.color)),
+        ...(kind.hasBars ? barStyle(line) : lineStyle(line, at)),
       })),
     ],
     hooks: {
       draw: [
-        (plot) => shadeSuspect(plot, rows.current, resolveColor(element, "shade")),
-        (plot) => drawMarks(plot, marks.current, resolveColor(element, "text")),
+        (plot) => shadeSuspect(plot, rows.current, resolveColor(element, "var(--shade)")),
+        (plot) => drawMarks(plot, marks.current, resolveColor(element, "var(--text)")),
       ],
     },
   };
@@ -160,20 +195,24 @@ function Plot({ kind, rows, lines, marks = [], height = 180 }) {
     };
   }, []);
   useEffect(() => {
-    plot.current.setData([rows.map(kind.x), ...lines.map((line) => rows.map(line.value))]);
+    const column = (line, at) => rows.map((row) => (kind.hasBars ? stackedValue(lines, at, row) : line.value(row)));
+    plot.current.setData([rows.map(kind.x), ...lines.map(column)]);
   }, [rows]);
   const describe = ({ label, value }) => {
     const values = rows.map(value);
     return `${label}: ${number(Math.min(...values))} to ${number(Math.max(...values))}, latest ${number(values.at(-1))}.`;
   };
-  return html`<div class="chart" ref=${element} role="img" aria-label=${lines.map(describe).join(" ")}></div>`;
+  return html`<div class="chart ${kind.hasBars ? "stacked" : ""}" ref=${element} role="img" aria-label=${lines.map(describe).join(" ")}></div>`;
 }
 
-/** `rows` have `round` and `time_ms`, `lines` have `label`, `color` and `value(row)`, and `marks` have `time_ms` and `label`. */
+/** `rows` have `round` and `time_ms`, and `lines` have `label`, `color` and `value(row)`. */
 export const Chart = (props) =>
   props.rows.length < 2
     ? empty("There are too few rounds for a plot yet.")
     : html`<${Plot} kind=${ROUNDS} ...${props} />`;
+
+/** Like `Chart`, with a bar for each row. `lines` may have a `shade`. `marks` have a `label`, and stand `before` the row with that index. */
+export const StackedChart = (props) => html`<${Plot} kind=${ROUND_BARS} ...${props} />`;
 
 /** One bar for each of the `rows`, which have a `period`. `lines` has one item. */
 export const BarChart = (props) => html`<${Plot} kind=${PERIODS} ...${props} />`;

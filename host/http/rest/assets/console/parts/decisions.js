@@ -3,13 +3,12 @@
 import { html } from "../vendor/preact.js";
 import { capitalize, count, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { Card, Loaded, Stat, empty, nodeLink } from "./basics.js";
-import { Chart, MAX_LINES, usePeriod } from "./chart.js";
+import { Card, Loaded, Stat, empty, nodeLink, toneOf } from "./basics.js";
+import { MAX_SHADES, StackedChart, usePeriod } from "./chart.js";
 import { Table } from "./table.js";
 
 const SHOWN_DECISIONS = 4;
 const BUCKETS = 60;
-const COLORS = ["info", "good", "warn", "bad", "doubt"];
 
 const nodes = (value) => count(value, "node");
 const because = (reason) => reason && html`: <q>${reason}</q>`;
@@ -112,20 +111,48 @@ export function LatestDecisions({ status }) {
   return html`<${Loaded} from=${latest}>${content}<//>`;
 }
 
-const labelOf = ({ outcome, reason }) => capitalize(!reason ? outcome : reason.startsWith(outcome) ? reason : `${outcome}: ${reason}`);
+/** The parts of a bar, from its base. */
+const OUTCOME_LABELS = {
+  paid: "earned",
+  passed: "passed",
+  good: "good",
+  probation: "probation",
+  unpaid: "earned nothing",
+  unknown: "unknown",
+  warned: "warned",
+  suspended: "suspended",
+  banned: "banned",
+  failed: "failed",
+  charged: "lost points",
+};
+
+function labelOf(decision) {
+  const outcome = OUTCOME_LABELS[decision.outcome];
+  const reason = ownReason(decision) || decision.reason || outcome;
+  return capitalize(reason.startsWith(outcome) ? reason : `${outcome}: ${reason}`);
+}
+
 const sumOf = (decisions, field) => decisions.reduce((sum, one) => sum + one[field], 0);
 
-/** One line for each of the most frequent decisions. The last line has all others. */
-function linesOf(buckets, field) {
-  const groups = [...Map.groupBy(buckets.flatMap((bucket) => bucket.decisions), labelOf)];
+/** An outcome has one colour, with a shade for each of its most frequent reasons. The last shade has all others. */
+function partsOf(outcome, buckets, field) {
+  const decisionsIn = (bucket) => bucket.decisions.filter((one) => one.outcome === outcome);
+  const groups = [...Map.groupBy(buckets.flatMap(decisionsIn), labelOf)];
   const weight = ([, decisions]) => Math.abs(sumOf(decisions, field));
   const ranked = groups.filter(weight).sort((a, b) => weight(b) - weight(a)).map(([label]) => label);
-  // The alphabet keeps a line's colour when another one overtakes it.
-  const named = ranked.slice(0, ranked.length > MAX_LINES ? MAX_LINES - 1 : MAX_LINES).sort();
+  const frequent = ranked.slice(0, ranked.length > MAX_SHADES ? MAX_SHADES - 1 : MAX_SHADES);
+
+  // In the order of their appearance, reasons keep their shades when one overtakes another.
+  const named = groups.map(([label]) => label).filter((label) => frequent.includes(label));
   const selections = named.map((label) => [label, (one) => labelOf(one) === label]);
-  if (named.length < ranked.length) selections.push(["Others", (one) => !named.includes(labelOf(one))]);
-  const line = ([label, selects], at) => ({ label, color: COLORS[at], value: (row) => sumOf(row.decisions.filter(selects), field) });
-  return selections.map(line);
+  if (named.length < ranked.length) selections.push([labelOf({ outcome, reason: "other reasons" }), (one) => !named.includes(labelOf(one))]);
+
+  return selections.map(([label, selects], shade) => ({
+    label,
+    color: toneOf(outcome),
+    shade,
+    value: (bucket) => sumOf(decisionsIn(bucket).filter(selects), field),
+  }));
 }
 
 const SWAP_COLUMNS = {
@@ -144,12 +171,14 @@ export function DecisionsOverTime({ slot, query }) {
   const series = useResource(`v1/policies/${slot}/decisions?step=${step}&limit=${BUCKETS}`, { gapMs: step * 1_000 });
   function content({ buckets, swaps }) {
     const rows = within(buckets);
-    const marks = swaps.map((swap) => ({ time_ms: swap.time_ms, label: swap.name ?? "" }));
+    const marks = swaps
+      .map((swap) => ({ before: rows.findIndex((row) => row.round >= swap.round), label: swap.name ?? "" }))
+      .filter((mark) => mark.before > 0);
     const plots = Object.entries(PLOTS[slot]).flatMap(([title, field]) => {
-      const lines = linesOf(rows, field);
+      const lines = Object.keys(OUTCOME_LABELS).flatMap((outcome) => partsOf(outcome, rows, field));
       // A plot keeps the lines with which it was created.
       const key = `${title}${lines.map((line) => line.label)}`;
-      return lines.length > 0 ? [html`<h3>${title}</h3><${Chart} key=${key} rows=${rows} lines=${lines} marks=${marks} height=${160} />`] : [];
+      return lines.length > 0 ? [html`<h3>${title}</h3><${StackedChart} key=${key} rows=${rows} lines=${lines} marks=${marks} height=${160} />`] : [];
     });
     return html`${plots.length > 0 ? plots : empty("It decided nothing in this period.")}
       <${Table} rows=${swaps.toReversed()} columns=${SWAP_COLUMNS} />`;

@@ -24,7 +24,7 @@ import { History } from "./table.js";
 const ROUNDS = 100;
 /** History has other names for two states. */
 const CONDITION_STATES = { unobserved: "unknown", out: "absent" };
-const POINTS = [{ label: "Points", color: "info", value: (round) => round.points ?? 0 }];
+const POINTS = [{ label: "Points", color: "good", value: (round) => round.points ?? 0 }];
 
 const MOVE_COLUMNS = {
   Time: (move) => time(move.time_ms),

@@ -5,19 +5,13 @@ import { capitalize, count } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Attention } from "../parts/attention.js";
 import { Bans } from "../parts/bans.js";
-import { Card, Loaded, Page } from "../parts/basics.js";
+import { Card, Loaded, Page, toneOf } from "../parts/basics.js";
 import { Chart, meanLine, usePeriod } from "../parts/chart.js";
 import { Figures, Health } from "../parts/health.js";
 
 const BUCKETS = 120;
-const stateLine = (state, color) => ({ label: capitalize(state), color, value: ({ nodes, rounds }) => nodes[state] / rounds });
-const PRESENCE = [
-  stateLine("up", "good"),
-  stateLine("down", "bad"),
-  stateLine("doubtful", "doubt"),
-  stateLine("maintenance", "info"),
-  stateLine("unknown", "muted"),
-];
+const stateLine = (state) => ({ label: capitalize(state), color: toneOf(state), value: ({ nodes, rounds }) => nodes[state] / rounds });
+const PRESENCE = ["up", "down", "doubtful", "maintenance", "unknown"].map(stateLine);
 
 export default function Activity({ status, query }) {
   const { step, select: period, within } = usePeriod(query, BUCKETS);
@@ -42,7 +36,7 @@ export default function Activity({ status, query }) {
     <${Attention} status=${status} />
     <${Figures} status=${status} summary=${summary.data} />
     <${Card} title="Nodes per round" actions=${[legend, period]}>${chart(PRESENCE, 200)}<//>
-    ${hasPoints && html`<${Card} title="Points earned per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>`}
+    ${hasPoints && html`<${Card} title="Points earned per round">${chart([meanLine("Points", "good", "issued")], 150)}<//>`}
     <${Card} title="Bans"><${Bans} status=${status} /><//>
   <//>`;
 }

@@ -16,8 +16,8 @@ import { Strip } from "../parts/strip.js";
 
 const ROUNDS = 100;
 const POINTS = [
-  { label: "Balance", color: "info", value: (round) => round.earned },
-  { label: "Wallet", color: "good", value: (round) => round.wallet },
+  { label: "Balance", color: "good", value: (round) => round.earned },
+  { label: "Wallet", color: "plain", value: (round) => round.wallet },
 ];
 const STANDING_TEXTS = {
   warned: ["Your node has been warned", "Check its connection and its load."],

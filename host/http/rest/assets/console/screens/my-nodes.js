@@ -17,7 +17,7 @@ import { NodePicker } from "../parts/node-picker.js";
 import { Payments } from "../parts/payments.js";
 import { Table } from "../parts/table.js";
 
-const POINTS = [{ label: "Points", color: "info", value: (period) => period.total.points }];
+const POINTS = [{ label: "Points", color: "good", value: (period) => period.total.points }];
 const KINDS = { Rewards: "rewards", Deductions: "deductions", Penalties: "penalties", Compensations: "compensations" };
 const STATUS_TEXTS = { open: "not over yet", approximate: "approximate", incomplete: "incomplete" };
 const BY = [

@@ -77,7 +77,7 @@ function Cost({ slot, members }) {
   const limit = settings && settings["policy_limits.fuel_base"] + members * settings["policy_limits.fuel_member"];
   return html`<${Card} title="Cost per round">
     <${Loaded} from=${series}>
-      ${({ buckets }) => html`<${Chart} rows=${buckets} lines=${[meanLine("Fuel", "info", `${slot}_fuel`)]} height=${140} />`}
+      ${({ buckets }) => html`<${Chart} rows=${buckets} lines=${[meanLine("Fuel", "plain", `${slot}_fuel`)]} height=${140} />`}
     <//>
     <p class="muted">Fuel counts WebAssembly instructions. The limit is ${compact(limit)}.</p>
   <//>`;
