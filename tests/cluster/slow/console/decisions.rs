@@ -54,4 +54,11 @@ fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
     tab.open(&api, "policies/reward");
     tab.see(".card:first-of-type", "Points in a round");
     tab.see(".card:first-of-type td", "reward-table");
+
+    tab.use_phone();
+    tab.see("header nav > a", "Policies");
+    tab.click("header nav > a", "Records");
+    tab.click("td a.mono", "");
+    tab.see(".notice", "The proof is valid");
+    tab.wait_for("document.documentElement.scrollWidth <= innerWidth");
 }

@@ -12,9 +12,12 @@ import { Shell } from "./parts/shell.js";
 
 // `screen` and `detail` are files in `screens`. `detail` shows one item, as in `#/nodes/KEY`.
 // A section with `isOffered` is in the navigation only if that function accepts the session.
+// A section with `isUsed` is always in the bar if that function accepts the network.
 // `parts/navigation.js` describes `group` and `bar`.
 const RECORDS = { path: "records", title: "Records", screen: "records", detail: "record" };
 const isSignedIn = (who) => who?.role;
+/** The visitors of a network that only checks services come for those. */
+const showsPolicies = (network) => network.pays || network.hasRecords;
 const group = (name, sections) => sections.map((section) => ({ ...section, group: name }));
 const SECTIONS = {
   super: [
@@ -25,7 +28,7 @@ const SECTIONS = {
       { path: "activity", title: "Activity", screen: "activity", bar: "wide" },
       { path: "lists", title: "Lists", screen: "lists" },
       { path: "supers", title: "Supers", screen: "group" },
-      RECORDS,
+      { ...RECORDS, isUsed: (network) => network.hasRecords },
     ]),
     ...group("Owners", [
       { path: "my-nodes", title: "My nodes", screen: "my-nodes", bar: "wide" },
@@ -35,9 +38,9 @@ const SECTIONS = {
       { path: "statements", title: "Statements", screen: "statements" },
     ]),
     ...group("Rules", [
-      { path: "policies", title: "Policies", screen: "policies", detail: "policies", bar: "operators" },
+      { path: "policies", title: "Policies", screen: "policies", detail: "policies", bar: "operators", isUsed: showsPolicies },
       { path: "settings", title: "Settings", screen: "settings", bar: "operators" },
-      { path: "changes", title: "Changes", screen: "changes", bar: "operators" },
+      { path: "changes", title: "Changes", screen: "changes" },
     ]),
     ...group("Access", [
       { path: "invitations", title: "Invitations", screen: "invitations", isOffered: isSignedIn },
@@ -74,8 +77,13 @@ function App({ role, name }) {
   const who = useStore(session);
   const hasPage = role === "super" && who && !isLocked(who) && !isOwnOnly(who);
   const page = useResource(hasPage ? "v1/page" : null, { gapMs: 5_000 });
+
+  const summary = useResource(hasPage ? "v1/followers/summary" : null, { gapMs: (data) => (data?.pays ? Infinity : 15_000) });
+  const network = { pays: summary.data?.pays, hasRecords: node.data?.validators > 0 };
+  const sections = SECTIONS[role].map((section) => (section.isUsed?.(network) ? { ...section, bar: "always" } : section));
+
   const start = isOwnOnly(who) ? "my-nodes" : "";
-  const section = SECTIONS[role].find((section) => section.path === (path || start));
+  const section = sections.find((section) => section.path === (path || start));
   const file = item ? section?.detail : section?.screen;
   // Visitors of a network need not know which of its supers answers them.
   const shownName = role === "super" && !who?.role ? "" : name || role;
@@ -93,7 +101,7 @@ function App({ role, name }) {
     // The key discards a screen's data when the cluster is restored or created again.
     return html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} page=${page} />`;
   }
-  return html`<${Shell} role=${role} name=${shownName} page=${page.data} sections=${SECTIONS[role]} current=${section}>${content()}<//>`;
+  return html`<${Shell} role=${role} name=${shownName} page=${page.data} sections=${sections} current=${section}>${content()}<//>`;
 }
 
 const root = document.getElementById("app");
