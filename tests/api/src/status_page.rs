@@ -91,6 +91,42 @@ async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
 }
 
 #[tokio::test]
+async fn a_small_network_has_a_strip_for_each_node() {
+    let mut rig = Rig::new().await.with_followers(3).await;
+    rig.decide(Operation::Ban { node: key(2).id(), rounds: 100 }).await;
+    for _ in 0..52 {
+        rig.settle(&[]).await;
+    }
+    rig.join(4, None).await.unwrap();
+    rig.settle(&[1]).await;
+    rig.settle(&[]).await;
+
+    let nodes = rig.read("/v1/page/nodes").await;
+    assert_eq!(column(&nodes["others"], "name"), json!(["follower-1", "follower-3", "follower-4"]));
+
+    let page = rig.read("/v1/page/rounds").await;
+    let strip = |node: u8| page["nodes"][id(node)].clone();
+    assert_eq!(page["rounds"].as_array().unwrap().len(), 50);
+    assert_eq!(json!(strip(1)["conditions"].as_array().unwrap()[47..]), json!(["up", "down", "up"]));
+    assert_eq!(strip(2)["conditions"], json!(vec!["out"; 50]));
+    assert_eq!(column(&strip(2)["moves"], "to"), json!(["banned"]), "the ban began before the first round");
+    assert_eq!(strip(4)["conditions"], json!(["unobserved", "up"]));
+}
+
+#[tokio::test]
+async fn a_large_network_has_strips_only_for_troubled_nodes() {
+    let mut rig = Rig::new().await.with_followers(21).await;
+    rig.settle(&[]).await;
+    assert_eq!(rig.read("/v1/page/nodes").await["others"], Value::Null);
+    assert_eq!(rig.read("/v1/page/rounds").await, json!({ "rounds": [], "nodes": {} }));
+
+    rig.settle(&[7]).await;
+    let page = rig.read("/v1/page/rounds").await;
+    let nodes: Vec<_> = page["nodes"].as_object().unwrap().keys().collect();
+    assert_eq!(json!(nodes), json!([id(7)]));
+}
+
+#[tokio::test]
 async fn a_suspect_round_is_doubtful_for_the_network_the_node_and_its_badge() {
     let mut rig = Rig::new().await.with_followers(12).await;
     rig.settle(&[]).await;

@@ -14,6 +14,8 @@ use crate::followers::{ATTACH_TIMEOUT, FollowerProcess};
 use crate::process::SuperProcess;
 
 const PAGE_LOADS: usize = 5;
+/// In a large network, the first page reads strips only for troubled nodes.
+const BANNED_NODES: u64 = 5;
 const FIRST_PAINT: &str = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
 /// Screens with their address, and a text that they show once all their data has arrived.
 const SCREENS: [(&str, &str, &str); 2] =
@@ -63,10 +65,22 @@ fn with_network<T>(count: u64, options: &Options, measure: impl FnOnce(&SuperPro
     let node = group.first().context("no super")?;
     let _followers = FollowerProcess::start(count, &group)?;
     try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(node.members()? >= count))?;
+    ban_some(node, BANNED_NODES.min(count / 2))?;
     let ready = node.settled()? + 3;
     try_until(ATTACH_TIMEOUT, "all members to be pinged", || Ok(node.settled()? >= ready))?;
     println!("\n{count} followers, rounds of {} ms", options.round_ms);
     measure(node)
+}
+
+fn ban_some(node: &SuperProcess, count: u64) -> Result<()> {
+    let page = node.json("/v1/nodes?role=follower")?;
+    let members = page.get("nodes").and_then(Value::as_array).context("no `nodes` in /v1/nodes")?;
+
+    for member in members.iter().take(usize::try_from(count)?) {
+        let ban = json!({ "node": member.get("node"), "rounds": 1_000, "reason": "benchmark" });
+        node.send("/v1/bans", &ban.to_string())?;
+    }
+    Ok(())
 }
 
 /// `small` has the times of the [`SCREENS`] with a tenth of the followers.

@@ -109,7 +109,6 @@ fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
     tab.call("Input.insertText", &json!({ "text": "follower-2" }));
     tab.see(".page-head", "1 of 3 nodes");
     tab.click(&format!("{ROW} a"), "follower-2");
-    tab.unfold("Latest rounds");
     tab.wait_for("(document.querySelector('.strip button + button').focus(), true)");
     tab.press("ArrowLeft", "");
     tab.press("Enter", "\r");
@@ -273,7 +272,7 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.see(".notice", MARKUP);
     tab.assert_no_problems(&["net::ERR_"]);
     tab.open(&site.api, "");
-    tab.see("tr", "follower-1banned");
+    tab.see(".node-rows li", "follower-1banned");
     tab.open(&site.api, "activity");
     tab.see("td", MARKUP);
     tab.click("header button", "Sign in");

@@ -31,6 +31,7 @@ type HistoryRead = Box<dyn FnOnce(&Store) -> Result<StateRead, StoreError> + Sen
 pub struct Caches {
     pub pool: PoolCache,
     pub recent_outages: RoundCache,
+    pub strips: RoundCache,
     pub uptimes: RoundCache,
     pub latest_decisions: RoundCache,
     pub rewards: RewardCache,

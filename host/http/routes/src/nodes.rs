@@ -15,6 +15,7 @@ pub mod pool;
 pub(crate) mod queue;
 pub(crate) mod queue_order;
 pub(crate) mod removal;
+pub(crate) mod strips;
 pub(crate) mod summary;
 
 use api::problem::{Code, Problem};

@@ -21,6 +21,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Operator: nodes::bans::lift),
     route!(Read: nodes::summary::member_summary),
     route!(Read: nodes::overview::page_nodes),
+    route!(Read: nodes::strips::page_rounds),
     route!(Read: outages::page_outages),
     route!(Read: policies::overview::page_decisions),
     route!(Read: cluster::page::uptimes::page_uptimes),

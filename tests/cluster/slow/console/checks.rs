@@ -87,7 +87,7 @@ pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut
     tab.see("[aria-rowindex='2']", STALE);
     tab.see("[aria-rowindex='2'] .badge", "down");
     tab.click(&format!("{ROW} a"), "follower-3");
-    tab.unfold("Latest rounds");
+    tab.unfold("Explanation");
     tab.unfold("Service");
     let reason_and_round_are_shown = |tab: &mut Tab| {
         tab.see(".notice", STALE);

@@ -49,7 +49,7 @@ fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, proces
     tab.see(".notice", "f-1 was not connected");
     tab.see(".advice", "Start the node.");
     tab.see(".advice code", "pingward doctor --config node.toml");
-    tab.unfold("Latest rounds");
+    tab.unfold("Explanation");
     tab.click("#explanation summary", "Evidence");
     tab.see("#explanation .recent [data-is=down]", "");
     tab.wait_for(r"!/`|\+x|\dZ/.test(document.querySelector('main').textContent)");
@@ -270,11 +270,13 @@ fn status_page_shows_two_bans(tab: &mut Tab, api: &str) {
     tab.open(api, "");
     tab.see(".health .warn", "degraded: 2 of 4 nodes are up.");
     tab.see("h2", "2 nodes are not up");
+    tab.see(".node-rows li:has([data-is=absent]):has([data-standing=banned])", "f-3");
     tab.see(".outages [data-label=Nodes] a", "");
     tab.open(api, "activity");
     tab.see(".u-legend", "Up2Down2Doubtful0Maintenance0Unknown0");
     tab.open(api, "nodes/f-3");
-    tab.see(".days-text", "absent");
+    tab.see(".first-day, .days-text", "absent");
+    tab.see(".page-head + .card .strip [data-standing=banned]", "");
     tab.unfold("Embed a badge");
     tab.see(".embed code", "/badge.svg)](http://");
     tab.wait_for("document.querySelector('.embed img').naturalWidth > 100");

@@ -25,6 +25,7 @@ fn console_shows_a_list_to_visitors() {
 
     an_operator_writes_the_page(&mut tab, &site);
     the_first_page_is_plain(&mut tab, &site.api);
+    a_band_covers_only_the_rounds_of_its_standing(&mut tab);
     a_nodes_page_is_short(&mut tab);
     nodes_are_filtered(&mut tab, &site.api);
     a_good_node_is_found_on_a_phone(&mut tab, &site.api);
@@ -68,11 +69,10 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
     tab.see("[aria-label=Notice]", &format!("`Slow` {MARKUP}"));
     tab.see(".health", "3 of 3 nodes are up");
     tab.see("h2", "1 node is not up");
-    tab.see("tr", "bonnDEdown Failed its check: the body lacks");
+    tab.see(".health + .node-strips li:has([data-is=down])", "bonnDEdown");
+    tab.see(".node-rows li", "Failed its check: the body lacks");
+    tab.wait_for("document.querySelectorAll('.node-strips .strip:has([data-is=up])').length === 3");
     tab.see(".groups .warn", "DE2 of 3 up");
-    tab.wait_for(
-        "/Nodes by country.*Outages in the last 24 hours.*not up/s.test(document.querySelector('main').innerText)",
-    );
     tab.see(".groups .good", "CH1 of 1 up");
     tab.see(".groups .good", MARKUP);
     tab.wait_for("!document.querySelector('main :is(img, b, code, button)')");
@@ -85,17 +85,26 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
         toneOfDay({ up: 9, down: 0, suspect: 0, out: 0, maintenance: 0, unknown: 0, longest_pause_ms }, [90, 50])))";
     assert_eq!(tab.0.evaluate(tones).unwrap(), json!(["good", "doubt"]), "a day that the supers missed is not green");
     tab.use_phone();
-    tab.see_without_overflow(api, "", "td", "bonn");
+    tab.see_without_overflow(api, "", ".node-rows a", "bonn");
+    tab.wait_for("document.querySelector('.node-rows li').getBoundingClientRect().bottom + scrollY <= innerHeight");
+}
+
+fn a_band_covers_only_the_rounds_of_its_standing(tab: &mut Tab) {
+    let standings = "import('./console/parts/strip.js').then(({ withStandings }) => withStandings(
+        [1, 2, 3, 4, 5, 6].map(round => ({ round })),
+        [{ round: 2, from: 'good', to: 'warned' }, { round: 3, to: 'banned', until_round: 4 }, { round: 6, to: 'probation' }],
+    ).map(round => round.standing))";
+    assert_eq!(tab.0.evaluate(standings).unwrap(), json!(["good", "warned", "banned", "banned", null, "probation"]));
 }
 
 fn a_nodes_page_is_short(tab: &mut Tab) {
-    tab.click("td a", "bonn");
+    tab.click(".node-rows a", "bonn");
     tab.see(".notice", "bonn failed its check");
     tab.see(".advice", "");
     tab.see(".page-head", "on the list maincountry=DE");
     tab.see(".outages", "so far");
     tab.wait_for("!/points|earn/i.test(document.querySelector('main').innerText)");
-    tab.see(".days", "");
+    tab.see(".page-head + .card .strip [data-is=down]", "");
     tab.wait_for("document.documentElement.scrollHeight <= 2 * innerHeight");
     tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
 

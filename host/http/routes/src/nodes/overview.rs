@@ -35,6 +35,8 @@ pub struct PageNodes {
     pub idle: Vec<IdleNode>,
     /// Number of all such members.
     pub idle_total: u64,
+    /// The members that are in neither list, by name; null in a network of more than 20 members.
+    pub others: Option<Vec<UntroubledNode>>,
     /// The key of the label by which the page groups members; null if it has none.
     pub group_by: Option<String>,
     /// Up to 300 values of that label, in alphabetical order. A member whose label is a list counts
@@ -80,6 +82,18 @@ pub struct IdleNode {
     pub until_ms: Option<u64>,
 }
 
+/// A member that is up, or has no result.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct UntroubledNode {
+    /// Its public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The state for people.
+    #[serde(flatten)]
+    pub state: StateView,
+}
+
 /// The members with one value of a label.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct NodeGroup {
@@ -108,7 +122,10 @@ pub async fn page_nodes(
 
 /// The members that were counted so far.
 #[derive(Debug, Default)]
-struct Tally {
+pub(super) struct Tally {
+    total: usize,
+    /// All members by name; empty once there are too many for the page.
+    all: BTreeSet<(String, NodeId)>,
     /// The first members that are not up, by the time when they last served and by name.
     not_up: BTreeSet<(Reverse<Option<u64>>, String, NodeId)>,
     not_up_total: u64,
@@ -145,10 +162,46 @@ fn group_key(state: &Cluster) -> Option<&str> {
 }
 
 impl Tally {
-    fn add(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
+    /// The members that the page names, each once.
+    pub(super) fn named_nodes(&self) -> BTreeSet<NodeId> {
+        self.troubled_nodes().chain(self.all.iter().map(|(_, node)| *node)).collect()
+    }
+
+    fn troubled_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.not_up.iter().map(|(_, _, node)| *node).chain(self.idle.iter().map(|(_, node)| *node))
+    }
+
+    fn describe_others(&self, observations: &Observations, state: &Cluster) -> Option<Vec<UntroubledNode>> {
+        if self.total > MAX_NODES {
+            return None;
+        }
+
+        let troubled: BTreeSet<NodeId> = self.troubled_nodes().collect();
+        let describe = |node: &NodeId| {
+            let member = state.members.get(node)?;
+            let checks = observations.with_service(node, state).checks;
+            Some(UntroubledNode {
+                node: node.to_string(),
+                name: non_empty(&member.profile.name),
+                state: StateView::of(node, member, checks.as_ref(), state),
+            })
+        };
+        let others = self.all.iter().filter(|(_, node)| !troubled.contains(node));
+        Some(others.filter_map(|(_, node)| describe(node)).collect())
+    }
+
+    pub(super) fn add(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
         if !state.may_return(node, member) {
             return;
         }
+
+        self.total += 1;
+        if self.total <= MAX_NODES {
+            self.all.insert((member.profile.name.clone(), *node));
+        } else {
+            self.all.clear();
+        }
+
         let condition = state.facts_of(member).condition;
         if !matches!(condition, Condition::Up | Condition::Unobserved) {
             self.not_up_total += 1;
@@ -207,6 +260,7 @@ impl Tally {
                 until_ms: until.map(|round| state.round_end_ms(round)),
             })
         };
+        let others = self.describe_others(observations, state);
         let mut groups: Vec<_> = self.groups.into_values().collect();
         groups.sort_by_key(|group| group.value.is_none());
         let groups_total = groups.len() as u64;
@@ -215,6 +269,7 @@ impl Tally {
             not_up_total: self.not_up_total,
             idle: self.idle.iter().filter_map(|(_, node)| describe_idle(node)).collect(),
             idle_total: self.idle_total,
+            others,
             group_by: group_key(state).map(str::to_owned),
             groups: groups.into_iter().take(MAX_GROUPS).map(|group| group.into_view(state)).collect(),
             groups_total,

@@ -142,8 +142,13 @@ export function NetworkDays() {
   <//>`;
 }
 
-export const NodeDays = ({ days }) =>
-  html`<${Card} title="Day by day"><${Days} resource=${days} trim=${nodeDays} limits=${NODE_LIMITS} /><//>`;
+export function NodeDays({ days }) {
+  // One bar as wide as the page would say less than the strip of rounds above it.
+  const known = days.data ? nodeDays(days.data.days) : [];
+  if (known.length === 1 && !days.error) return html`<p class="first-day muted">${describe(known[0])}</p>`;
+
+  return html`<${Card} title="Day by day"><${Days} resource=${days} trim=${nodeDays} limits=${NODE_LIMITS} /><//>`;
+}
 
 export function Embed({ node }) {
   const publicUrl = useStore(status).data?.public_url;

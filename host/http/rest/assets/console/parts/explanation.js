@@ -111,7 +111,7 @@ export function Explanation({ from, round }) {
   const asOf = from.data && html`<span class="muted">as of round ${from.data.now.round}</span>`;
   return html`<div id="explanation" class="stack" tabindex="-1">
     <div class="card-head">
-      <h3>${round ? `Explanation of round ${round}` : "Explanation"}</h3><div class="actions">${asOf}${reset}</div>
+      <h3>${round ? `Explanation of round ${round}` : "Current standing"}</h3><div class="actions">${asOf}${reset}</div>
     </div>
     <${Loaded} from=${from}>${(data) => html`<${Sections} key=${round} ...${data} isOpen=${Boolean(round)} />`}<//>
   </div>`;

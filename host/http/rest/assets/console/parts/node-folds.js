@@ -13,17 +13,13 @@ import { CheckTable } from "./checks.js";
 import { Embed } from "./days.js";
 import { actionButton } from "./dialog.js";
 import { Download } from "./download.js";
-import { Explanation, explain, explainButton } from "./explanation.js";
+import { Explanation, explainButton } from "./explanation.js";
 import { causeOf } from "./node-state.js";
 import { approveEndpoint, withdrawEndpoint } from "./node-actions.js";
 import { objectionList } from "./objection.js";
 import { Payments } from "./payments.js";
-import { Strip } from "./strip.js";
 import { History } from "./table.js";
 
-const ROUNDS = 100;
-/** History has other names for two states. */
-const CONDITION_STATES = { unobserved: "unknown", out: "absent" };
 const POINTS = [{ label: "Points", color: "good", value: (round) => round.points ?? 0 }];
 
 const MOVE_COLUMNS = {
@@ -33,30 +29,6 @@ const MOVE_COLUMNS = {
   By: (move) => actor(move.by),
   Explanation: ({ round }) => round && explainButton(round),
 };
-
-/** Reads only the rounds that are new, and adds the standing after each round. */
-async function readRounds(path, known = []) {
-  const newer = known.length > 0 && (await get(`${path}/rounds?after=${known.at(-1).round}`));
-  const rounds = newer && !newer.next ? [...known, ...newer.rounds] : (await get(`${path}/rounds`)).rounds;
-  const { moves } = await get(`${path}/moves?limit=${2 * ROUNDS}`);
-  const standingAfter = (round) => moves.findLast((move) => move.round <= round)?.to ?? moves[0]?.from;
-  return rounds.slice(-ROUNDS).map((round) => ({
-    ...round,
-    state: CONDITION_STATES[round.condition] ?? round.condition,
-    standing: standingAfter(round.round),
-  }));
-}
-
-function useRounds(node) {
-  const { data, error } = useResource(`v1/nodes/${node.node}`, { load: readRounds, gapMs: 1_000 });
-  const rounds = data?.filter(({ round }) => round > node.joined_round);
-  return { data: rounds?.map((round) => ({ ...round, standing: round.standing ?? node.standing })), error };
-}
-
-const Rounds = ({ node, round, explanation }) => html`
-  <p class="muted">Select a round to explain it.</p>
-  <${Loaded} from=${useRounds(node)}>${(rounds) => html`<${Strip} rounds=${rounds} selected=${round} onSelect=${explain} />`}<//>
-  <${Explanation} from=${explanation} round=${round} />`;
 
 function noChecks(node, status) {
   // An owner's token in a private network cannot read whether checks are on.
@@ -89,7 +61,7 @@ function Service({ node, status }) {
 /** A listed node gets no points unless an owner claims it. */
 export const hasAccount = (node) => Boolean(!node.list || node.owner || node.earned || node.paid_out);
 
-function Earnings({ node }) {
+function Earnings({ node, rounds }) {
   // A payout or a return changes this figure, and so reloads the list.
   const load = () => get(`v1/earnings?keys=${node.node}&by=month`);
   const payouts = useResource(`${node.node}/${node.paid_out}`, { load, gapMs: 60_000 }).data?.payouts;
@@ -102,7 +74,7 @@ function Earnings({ node }) {
     <${Facts} of=${facts} />
     ${payouts?.length > 0 && html`<h3>Payouts of the last 12 months</h3><${Payments} payouts=${payouts} />`}
     <h3>Points per round</h3>
-    <${Loaded} from=${useRounds(node)}>${(rounds) => html`<${Chart} rows=${rounds} lines=${POINTS} height=${140} />`}<//>
+    <${Loaded} from=${rounds}>${(rows) => html`<${Chart} rows=${rows} lines=${POINTS} height=${140} />`}<//>
     <div class="actions">
       <a href="#/my-nodes?keys=${node.node}">By day and month</a>
       <${Download} path="v1/accounts/${node.node}/entries?format=csv" name="entries-${short(node.node)}.csv">All entries as CSV<//>
@@ -139,20 +111,20 @@ export function Details({ node }) {
   return html`<${Facts} of=${facts} />`;
 }
 
-export function Folds({ node, round, explanation, status }) {
+export function Folds({ node, round, rounds, explanation, status }) {
   const { query } = useStore(route);
   // An address that names a round leads to its explanation.
-  useEffect(() => void (round && (document.getElementById("rounds").open = true)), [query]);
+  useEffect(() => void (round && (document.getElementById("why").open = true)), [query]);
   const objections = [...(node.earlier_objections ?? []), node.objection].filter(Boolean);
   return html`<div class="card folds">
-    <${Fold} id="rounds" title="Latest rounds and explanation"><${Rounds} node=${node} round=${round} explanation=${explanation} /><//>
+    <${Fold} id="why" title="Explanation"><${Explanation} from=${explanation} round=${round} /><//>
     <${Fold} title="Service"><${Service} node=${node} status=${status} /><//>
     ${objections.length > 0 && html`<${Fold} title=${count(objections.length, "objection")}>${objectionList(objections)}<//>`}
     <${Fold} title="Changes of standing">
       <${History} path="v1/nodes/${node.node}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />
       ${!isOwnOnly(session.get()) && html`<p><a href="#/changes?node=${node.node}">In the change log</a></p>`}
     <//>
-    ${hasAccount(node) && html`<${Fold} title="Earnings and payouts"><${Earnings} node=${node} /><//>`}
+    ${hasAccount(node) && html`<${Fold} title="Earnings and payouts"><${Earnings} node=${node} rounds=${rounds} /><//>`}
     <${Fold} title="Embed a badge"><${Embed} node=${node} /><//>
     <${Fold} title="Keys and details"><${Details} node=${node} /><//>
   </div>`;

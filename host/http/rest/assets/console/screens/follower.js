@@ -140,6 +140,10 @@ export default function Follower({ status }) {
   ];
   return html`<${Page} title=${nodeName(status)} about=${code(status.node)} actions=${links}>
     <${Problems} status=${status} />
+    <${Card} title="Latest rounds">
+      <${Loaded} from=${rounds}>${() => html`<${Strip} rounds=${all} />`}<//>
+      <p class="muted">Rounds without a connection are unknown here. The console of a super shows how they counted.</p>
+    <//>
     ${maintenanceNotice(status.maintenance)}
     <div class="stats">
       <${StateStat} node=${status} notes=${[notableStanding(status), status.round > 0 && `after round ${status.round}`]} />
@@ -147,10 +151,6 @@ export default function Follower({ status }) {
       <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
     </div>
     <${LatestOutages} outages=${status.outages ?? []} evidence=${evidence} all=${superLink(status, `outages?node=${status.node}`, "All outages")} />
-    <${Card} title="Latest rounds">
-      <${Loaded} from=${rounds}>${() => html`<${Strip} rounds=${all} />`}<//>
-      <p class="muted">Rounds without a connection are unknown here. The console of a super shows how they counted.</p>
-    <//>
     ${status.checks && html`<${Service} status=${status} />`}
     <${Card} title="Points">
       <${Loaded} from=${rounds}>${() => html`<${Chart} rows=${all.filter((round) => round.time_ms)} lines=${POINTS} />`}<//>

@@ -1,4 +1,4 @@
-// One node, as a super sees it: its state, the cause and the cure, its uptime, its outages and its pay. The rest is folded.
+// One node, as a super sees it: its latest rounds, the cause and the cure, its uptime, its outages and its pay. The rest is folded.
 
 import { html, useEffect } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
@@ -16,6 +16,7 @@ import { actionButton } from "../parts/dialog.js";
 import { Advice, explainButton, useExplanation } from "../parts/explanation.js";
 import { ban, expel, liftBan } from "../parts/node-actions.js";
 import { Details, Folds, hasAccount } from "../parts/node-folds.js";
+import { LatestRounds, useRounds } from "../parts/node-rounds.js";
 import { StateStat, maintenanceNotice, standingReason, stateTitle } from "../parts/node-state.js";
 import { LatestOutages } from "../parts/outages.js";
 import { Table } from "../parts/table.js";
@@ -99,6 +100,7 @@ function Claims({ claimed, penalties, latest }) {
 
 function Member({ node, round, status }) {
   const days = useDays(node);
+  const rounds = useRounds(node);
   const explanation = useExplanation(node, round);
   const { advice = [], outages = [], claims, now } = explanation.data ?? {};
   const needsAction = node.state !== "up" || node.standing !== "good";
@@ -109,6 +111,7 @@ function Member({ node, round, status }) {
   const isShown = (step) => !step.round && !(needsAction && PAY_ADVICE.includes(step.cause));
   const adviceCard = html`<${Advice} advice=${advice.filter(isShown)} />`;
   return html`
+    <${LatestRounds} rounds=${rounds} selected=${round} />
     <${Notices} node=${node} />
     ${needsAction && adviceCard}
     <div class="stats">
@@ -121,7 +124,7 @@ function Member({ node, round, status }) {
       all=${html`<a href="#/outages?node=${node.node}">All outages</a>`} />
     ${claims && html`<${Claims} ...${claims} />`}
     ${!needsAction && adviceCard}
-    <${Folds} node=${node} round=${round} explanation=${explanation} status=${status} />`;
+    <${Folds} node=${node} round=${round} rounds=${rounds} explanation=${explanation} status=${status} />`;
 }
 
 /** What tells this node from others: its URL, its key, its list and its labels. */

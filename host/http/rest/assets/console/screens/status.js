@@ -1,52 +1,20 @@
 // The first page. It is for visitors, so its texts need no knowledge of pingward.
 
 import { html } from "../vendor/preact.js";
-import { NONE, capitalize, count, number, time } from "../lib/format.js";
+import { get } from "../lib/api.js";
+import { count, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
 import { HEALTH_TONES } from "../lib/states.js";
 import { Attention } from "../parts/attention.js";
-import { Card, Loaded, Notice, Page, badge, labelLink, nodeLink, siteLink } from "../parts/basics.js";
+import { Card, Loaded, Notice, Page, labelLink, siteLink } from "../parts/basics.js";
 import { NetworkDays } from "../parts/days.js";
 import { LatestDecisions } from "../parts/decisions.js";
 import { actionButton } from "../parts/dialog.js";
 import { Figures, Health } from "../parts/health.js";
+import { NodeStrips } from "../parts/node-strips.js";
 import { RecentOutages } from "../parts/outages.js";
 import { editPage } from "../parts/page-actions.js";
-import { Table } from "../parts/table.js";
-
-/** A link leads to the other nodes that are not up. */
-const SHOWN_NODES = 10;
-
-function NotUp({ not_up: notUp, not_up_total: total, group_by: label }) {
-  const nodes = notUp.slice(0, SHOWN_NODES);
-  // A label can have the name of another column.
-  const heading = ["node", "cause", "since"].includes(label) ? `Label ${label}` : capitalize(label ?? "");
-  const columns = {
-    Node: nodeLink,
-    ...(label && { [heading]: (node) => node.group ?? NONE }),
-    Cause: (node) => html`${badge(node.state)} ${capitalize(node.state_cause ?? "")}`,
-    Since: (node) => html`<span class="nowrap">${time(node.state_since_ms)}</span>`,
-  };
-  return html`<${Card} title="${count(total, "node is", "nodes are")} not up">
-    <div class="outages"><${Table} rows=${nodes} columns=${columns} essential=${["Node", "Cause"]} rowKey=${(node) => node.node} /></div>
-    ${total > nodes.length && html`<p><a href="#/nodes?state=not-up">Show all ${number(total)}</a></p>`}
-  <//>`;
-}
-
-const IDLE_COLUMNS = {
-  Node: nodeLink,
-  Cause: (node) => html`${badge(node.state)} ${capitalize(node.state_cause ?? "")}`,
-  Until: (node) => (node.until_ms ? html`<span class="nowrap">about ${time(node.until_ms)}</span>` : NONE),
-};
-
-function Idle({ idle, idle_total: total }) {
-  const nodes = idle.slice(0, SHOWN_NODES);
-  return html`<${Card} title="${count(total, "node works but gets", "nodes work but get")} no traffic">
-    <div class="outages"><${Table} rows=${nodes} columns=${IDLE_COLUMNS} stacks rowKey=${(node) => node.node} /></div>
-    ${total > nodes.length && html`<p><a href="#/nodes?state=idle">Show all ${number(total)}</a></p>`}
-  <//>`;
-}
 
 const sum = (conditions) => Object.values(conditions).reduce((all, nodes) => all + nodes);
 
@@ -61,10 +29,16 @@ function Groups({ groups, groups_total: total, group_by: label }) {
   <//>`;
 }
 
+/** The banner and the list below it are read together, so that their numbers change together. */
+function useHealthAndNodes() {
+  const load = (path) => Promise.all([get("v1/followers/summary"), get(path)]);
+  const { data: [summary, nodes] = [], error } = useResource("v1/page/nodes", { load });
+  return { summary: { data: summary, error }, nodes: { data: nodes, error } };
+}
+
 export default function Status({ status, page }) {
   const isSignedIn = useRole("auditor");
-  const summary = useResource("v1/followers/summary");
-  const nodes = useResource("v1/page/nodes");
+  const { summary, nodes } = useHealthAndNodes();
   const { title, text, notice, notice_ms: noticeMs } = page.data ?? {};
   const fallback = status.cluster ? `Status of ${status.cluster.split("#")[0]}` : "Status";
   // The fallback must not show for a moment before the network's own title.
@@ -74,7 +48,6 @@ export default function Status({ status, page }) {
   const isWholeSystem = summary.data?.pays || status.validators > 0;
   const decisions = html`<${LatestDecisions} status=${status} />`;
   return html`<${Page} title=${title ?? fallback} actions=${actions}>
-    ${text && html`<p class="own-text">${text}</p>`}
     ${
       notice &&
       html`<section aria-label="Notice">
@@ -82,13 +55,15 @@ export default function Status({ status, page }) {
       </section>`
     }
     <${Health} summary=${summary} isPlain=${!isSignedIn} />
-    ${isSignedIn && html`<${Attention} status=${status} /><${Figures} status=${status} summary=${summary.data} hidesPoints />`}
+    <${NodeStrips} nodes=${nodes} isUnknown=${summary.data?.health.state === "unknown"}>
+      ${isSignedIn && html`<${Attention} status=${status} />`}
+    <//>
+    ${text && html`<p class="own-text">${text}</p>`}
+    ${isSignedIn && html`<${Figures} status=${status} summary=${summary.data} hidesPoints />`}
     ${isWholeSystem && decisions}
-    <${Loaded} from=${nodes}>${(data) => data.groups.length > 0 && html`<${Groups} ...${data} />`}<//>
+    ${nodes.data?.groups.length > 0 && html`<${Groups} ...${nodes.data} />`}
     <${NetworkDays} />
     <${RecentOutages} nowMs=${status.settled_ms} />
-    ${nodes.data?.not_up_total > 0 && html`<${NotUp} ...${nodes.data} />`}
-    ${nodes.data?.idle_total > 0 && html`<${Idle} ...${nodes.data} />`}
     ${isSignedIn && summary.data && !isWholeSystem && decisions}
   <//>`;
 }

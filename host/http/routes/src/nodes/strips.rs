@@ -1,0 +1,136 @@
+//! The latest rounds of the nodes on the first page, which draws a strip for each.
+
+use std::collections::BTreeMap;
+
+use api::problem::Problem;
+use axum::extract::State;
+use kernel::round::facts::Condition;
+use kernel::{MemberNumber, NodeId, RoundId, Standing, State as Cluster};
+use rest::input::{QueryParams, ReadQuery};
+use serde::Serialize;
+use store::{Store, StoreError};
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::nodes::overview::Tally;
+use crate::response::{Freshness, ReadResponse, Rendered};
+
+const ROUNDS: usize = 50;
+/// A member can return and be judged in the same round.
+const MAX_MOVES: usize = 2 * ROUNDS;
+
+/// The latest rounds of the members that `/v1/page/nodes` names.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct PageRounds {
+    /// Up to 50 settled rounds, oldest first; empty if the page names no member.
+    pub rounds: Vec<PageRound>,
+    /// The members by their public keys. One that the page began to name after the last round can be missing.
+    pub nodes: BTreeMap<String, NodeStrip>,
+}
+
+/// A settled round.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PageRound {
+    /// Round number.
+    pub round: u64,
+    /// Time of the settlement, ms since 1970.
+    pub time_ms: u64,
+}
+
+/// One member in the latest rounds.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeStrip {
+    /// Its `condition` in each round, as in `/v1/nodes`. The list ends with the last round, and is shorter for a new member.
+    pub conditions: Vec<&'static str>,
+    /// Its current standing. A ban that is served as a suspension counts as `banned`.
+    pub standing: &'static str,
+    /// Its changes of standing in these rounds and the last one before, oldest first; at most 100.
+    pub moves: Vec<StripMove>,
+}
+
+/// A change of standing. `/v1/nodes/{node}/moves` has its reason.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct StripMove {
+    /// The round that caused it, or the last one before it.
+    pub round: u64,
+    /// Standing before.
+    pub from: &'static str,
+    /// Standing after.
+    pub to: &'static str,
+    /// Last round of a ban, or earliest return from a suspension; null if there is neither.
+    pub until_round: Option<u64>,
+}
+
+/// What the state knows about a member of the page.
+struct ShownMember {
+    node: NodeId,
+    number: MemberNumber,
+    joined: RoundId,
+    standing: Standing,
+}
+
+/// Returns the latest 50 rounds of each member that `/v1/page/nodes` names.
+#[utoipa::path(get, path = "/v1/page/rounds", tag = "read", params(ReadQuery), responses((status = 200, body = PageRounds)))]
+pub async fn page_rounds(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<Rendered>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    app.caches.strips.get(&app, freshness, read(&app, freshness)).await
+}
+
+async fn read(app: &App, freshness: Freshness) -> Result<ReadResponse<PageRounds>, Problem> {
+    let members = app.fold_members(freshness, Tally::default(), Tally::add, shown_members).await?.body;
+    app.history(freshness, move |store| read_strips(store, &members), |strips, _| strips).await
+}
+
+fn shown_members(tally: Tally, state: &Cluster) -> Vec<ShownMember> {
+    let describe = |node: NodeId| {
+        let member = state.members.get(&node)?;
+        let profile = &member.profile;
+        Some(ShownMember { node, number: profile.number, joined: profile.joined, standing: member.imposed_standing() })
+    };
+    tally.named_nodes().into_iter().filter_map(describe).collect()
+}
+
+fn read_strips(store: &Store, members: &[ShownMember]) -> Result<PageRounds, StoreError> {
+    let mut page = PageRounds::default();
+    if members.is_empty() {
+        return Ok(page);
+    }
+
+    // A round has the columns of all members, so it is decoded once for all strips.
+    let mut conditions: Vec<Vec<&'static str>> = vec![Vec::new(); members.len()];
+    for head in store.rounds(None, ROUNDS)?.items {
+        // History may have deleted the round meanwhile.
+        let Some(record) = store.round(head.round)? else { continue };
+        page.rounds.push(PageRound { round: record.round.0, time_ms: record.now_ms });
+
+        for (member, strip) in members.iter().zip(&mut conditions) {
+            if record.round > member.joined {
+                strip.push(record.facts_of(member.number).map_or(Condition::Out, |facts| facts.condition).name());
+            }
+        }
+    }
+
+    let Some(first) = page.rounds.first().map(|first| RoundId(first.round)) else { return Ok(page) };
+    for (member, conditions) in members.iter().zip(conditions) {
+        let moves = read_moves(store, member.node, first)?;
+        page.nodes.insert(member.node.to_string(), NodeStrip { conditions, standing: member.standing.name(), moves });
+    }
+    Ok(page)
+}
+
+/// The moves that decide a member's standing from the round `first` on.
+fn read_moves(store: &Store, node: NodeId, first: RoundId) -> Result<Vec<StripMove>, StoreError> {
+    let moves = store.moves(Some(node), None, MAX_MOVES)?.items;
+    let earlier = moves.partition_point(|moved| moved.round < first);
+
+    let views = moves.iter().skip(earlier.saturating_sub(1)).map(|moved| StripMove {
+        round: moved.round.0,
+        from: moved.from.name(),
+        to: moved.to.name(),
+        until_round: moved.until.map(|until| until.0),
+    });
+    Ok(views.collect())
+}
