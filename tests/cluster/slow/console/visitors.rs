@@ -135,6 +135,9 @@ fn nodes_are_filtered(tab: &mut Tab, api: &str) {
 fn a_good_node_is_found_on_a_phone(tab: &mut Tab, api: &str) {
     tab.use_phone();
     tab.see_without_overflow(api, "nodes", ROW, "bonn");
+    tab.wait_for(&format!("{NAMES}[0] === 'bonn'"));
+    tab.wait_for("getComputedStyle(document.querySelector('.node-table')).maxHeight === 'none'");
+    tab.open(api, "nodes?label=country");
     tab.wait_for(&format!("{NAMES}[3] === 'bonn'"));
     for (cell, text) in [("url] a[href^=http", "/bonn"), ("state", "down"), ("uptime", "0 %"), ("check", "lacks")] {
         tab.see(&format!("[aria-rowindex='5'] [data-column={cell}]"), text);

@@ -4,13 +4,16 @@ import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/prea
 import { NONE, compareTexts, nodeName, number, percent, roundTrip, short } from "../lib/format.js";
 import { useFreshRows } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
-import { STATES } from "../lib/states.js";
+import { STATES, STATE_TONES, hasLeft } from "../lib/states.js";
 import { badge, connection, nodeLink, urlLink } from "./basics.js";
 
 /** The least height of a row, px. */
 const MIN_ROW_HEIGHT = 40;
 /** Rows above and below the view. They also let the Tab key move through the whole table. */
 const SPARE_ROWS = 6;
+/** Up to this number of rows, the table scrolls with the page. */
+const SHORT_ROWS = 50;
+const SEVERITY = ["good", "plain", "info", "warn", "doubt", "severe", "bad"];
 const OUTCOMES = ["failed", "unknown", "passed"];
 
 const labelsText = ({ labels }) => Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" ");
@@ -24,6 +27,12 @@ function checkCell({ check, state_cause: cause }) {
   return titled([check?.text ?? check?.outcome, cause].filter(Boolean).join("; "));
 }
 
+/** From the best state to the worst. A node that has left has no rank, so it comes last in both directions. */
+function stateRank(node) {
+  if (!node.state || hasLeft(node)) return null;
+  return SEVERITY.indexOf(STATE_TONES[node.state]) * STATES.length + STATES.indexOf(node.state);
+}
+
 const field = (title, name, format, style) => ({
   title,
   style,
@@ -34,7 +43,7 @@ const COLUMNS = {
   name: { title: "Node", style: "grows", value: nodeName, cell: nodeLink },
   url: field("URL", "url", urlLink, "grows"),
   key: field("Key", "node", short, "optional mono"),
-  state: { title: "State", value: ({ state }) => state && STATES.indexOf(state), cell: ({ state }) => badge(state) },
+  state: { title: "State", value: stateRank, cell: ({ state }) => badge(state) },
   connection: field("Connection", "connected", connection),
   uptime: field("Uptime", "uptime", percent, "number"),
   points: field("Points", "points", number, "number"),
@@ -45,7 +54,7 @@ const COLUMNS = {
     tieBreaker: (a, b) => b.check.value - a.check.value,
     cell: checkCell,
   },
-  cause: field("Cause", "state_cause", titled, "optional grows"),
+  cause: field("Cause", "state_cause", titled, "grows"),
   labels: {
     title: "Labels",
     style: "optional grows",
@@ -60,7 +69,7 @@ const SERVICE_COLUMNS = ["name", "url", "state", "uptime", "points", "check", "l
 const FOLLOWER_COLUMNS = ["name", "key", "state", "uptime", "points", "cause", "labels", "risk", "rtt", "version"];
 const OTHER_COLUMNS = ["name", "key", "connection", "version"];
 /** These stay without values, so that the table does not jump when the first node fails. */
-const STEADY_COLUMNS = ["check", "cause"];
+const STEADY_COLUMNS = ["state", "check", "cause"];
 
 /** The columns for nodes of one role. It leaves out those in which no node has a value, such as the version of listed nodes. */
 export function columnsOf(nodes, hasChecks) {
@@ -126,13 +135,15 @@ export function NodeTable({ rows, columns, total, sort, query }) {
     addEventListener("resize", findTopRow);
     return () => removeEventListener("resize", findTopRow);
   }, []);
-  const first = Math.max(0, topRow - SPARE_ROWS);
-  const shown = rows.slice(first, topRow + Math.ceil(innerHeight / MIN_ROW_HEIGHT) + SPARE_ROWS);
+  const isShort = rows.length <= SHORT_ROWS;
+  const first = isShort ? 0 : Math.max(0, topRow - SPARE_ROWS);
+  const shown = isShort ? rows : rows.slice(first, topRow + Math.ceil(innerHeight / MIN_ROW_HEIGHT) + SPARE_ROWS);
   useFreshRows(shown, total);
   const firstKey = useFirstKey(first, shown.length);
   const row = (node, at) => html`<${Row} key=${firstKey + at} node=${node} index=${first + at} columns=${columns} />`;
   return html`
-    <div class="node-table ${columns.includes("check") ? "has-checks" : ""} ${columns.includes("points") ? "has-points" : ""}" ref=${scroller} role="table" aria-label="Nodes"
+    <div class="node-table ${isShort ? "short" : ""} ${columns.includes("cause") ? "has-causes" : ""}
+      ${columns.includes("check") ? "has-checks" : ""} ${columns.includes("points") ? "has-points" : ""}" ref=${scroller} role="table" aria-label="Nodes"
       aria-rowcount=${rows.length + 1} tabindex="0" onScroll=${findTopRow}>
       <div role="row" aria-rowindex="1">
         ${columns.map((name) => html`<${Heading} name=${name} sort=${sort} />`)}

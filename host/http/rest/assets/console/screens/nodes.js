@@ -1,4 +1,4 @@
-// All nodes, the best ones first, with filters and the mirror list of the selection.
+// All nodes, the troubled ones first, with filters and the mirror list of the selection.
 
 import { html, useMemo } from "../vendor/preact.js";
 import { compareTexts, count, number, splitList, time } from "../lib/format.js";
@@ -82,7 +82,8 @@ function ClassFilter({ pool, value }) {
 }
 
 export default function Nodes({ status, query }) {
-  const { q = "", owner = "", sort = "state" } = query;
+  // A visitor who selects a label, such as a country, looks for a node that works.
+  const { q = "", owner = "", sort = query.label ? "state" : "-state" } = query;
   const role = query.role === "follower" ? "" : (query.role ?? "");
   // Only members have a state. Older links name this filter `condition`.
   const state = role ? "" : (query.state ?? query.condition ?? "");
