@@ -19,7 +19,7 @@ const BANNED_NODES: u64 = 5;
 const FIRST_PAINT: &str = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
 /// Screens with their address, and a text that they show once all their data has arrived.
 const SCREENS: [(&str, &str, &str); 2] =
-    [("first page", "", "Paid "), ("screen of the reward policy", "policies/reward", "Points in a round")];
+    [("first page", "", "nodes earned"), ("screen of the reward policy", "policies/reward", "Points in a round")];
 /// Scrolls the table by some pixels in each frame, and returns the times between the frames.
 const SCROLL: &str = "async (pixels) => {
     const [table, times] = [document.querySelector('.node-table'), []];
