@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cluster::kit::{
     Process, Site, free_address, get, run, run_err, run_ok, start_super, try_get, until, wait_for_rounds,
-    wait_until_paid,
+    wait_until_paid, wait_until_paid_again,
 };
 
 fn address() -> String {
@@ -149,4 +149,30 @@ fn a_public_token_replaces_a_revoked_invitation_but_no_valid_one() {
     site.run_ok(&["token", "revoke", &invitation, "--yes"]);
     let _follower = join(folder, "anna", &public, &[]);
     wait_until_paid(&site.api, "anna");
+}
+
+#[test]
+fn a_new_token_finds_a_super_that_has_moved_and_doctor_advises_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let (site, supernode) = start_super(folder, "");
+    let old_token = site.run_ok(&["token", "create", "follower"]);
+    let follower = join(folder, "anna", &old_token, &[]);
+    wait_until_paid(&site.api, "anna");
+    follower.stop();
+
+    supernode.stop();
+    let moved = address();
+    site.edit_config(&site.grpc, &moved);
+    let _super = site.start();
+    until("the new address", || try_get(&site.api, "/v1/validators/keys")?.to_string().find(&moved));
+    let doctor = || String::from_utf8(run(&folder.join("anna"), &["doctor"]).stdout).unwrap();
+    assert!(doctor().contains("pingward join NEW_TOKEN --no-run"));
+
+    let new_token = site.run_ok(&["token", "create", "follower"]);
+    run_ok(folder, &["join", &new_token, "--dir", "anna", "--no-run"]);
+    // A container starts with its first token.
+    let _follower = join(folder, "anna", &old_token, &[]);
+    wait_until_paid_again(&site.api, "anna");
+    until("a report without that advice", || doctor().find("answers only at another address"));
 }

@@ -11,6 +11,7 @@ use follower::role::messages::explain_admission;
 use kernel::ProtocolVersion;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
+use net::dial::host_port;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::joining::token::{JoinToken, TOKEN_BYTES, read_invitation};
@@ -39,7 +40,7 @@ const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward 
 /// supers can reach it. A follower's token may contain an invitation, which a closed network requires.
 ///
 /// If the folder has a config already, that node runs with its config. It needs the token only the first time. So a
-/// container can use this command at each start.
+/// container can use this command at each start. A new token leads the node to supers that have moved.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward join TOKEN --dir my-node
@@ -74,7 +75,7 @@ impl Join {
             Ok(token) => {
                 program.require_role(token.role)?;
                 if file.exists() {
-                    block_on(continue_node(&file, &token))?
+                    block_on(continue_node(&file, &token, !self.no_run))?
                 } else {
                     block_on(create_node(self.node, &token))?
                 }
@@ -225,7 +226,7 @@ async fn check_permit(
 }
 
 /// Gives the token to a node that exists. This also succeeds while the supers are down, so that the node starts.
-async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
+async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result<Config, Failure> {
     let config = config::load(file, &config::environment())?;
     let mismatch = |message: String| {
         Err(Failure::new(message, "name another folder with --dir DIR").at(file.display().to_string()))
@@ -241,19 +242,35 @@ async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure
     let has_joined =
         keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
     let has_moved = change_cluster(&config, token).await?;
+    // A container stores its token at each start, and must answer pings with a full disk too.
+    let unless_dispensable = |stored: anyhow::Result<()>| match stored {
+        Err(error) if has_joined && will_run => {
+            note(&format!("warning: starting without the token, which cannot be stored: {error:#}"));
+            Ok(())
+        }
+        stored => stored,
+    };
+
+    let known = KnownPeers::read_only(&config.data_dir);
+    let is_own_cluster = config.role != Role::Super && known.cluster().as_ref() == Some(&token.cluster);
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
     let mut keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
     if config.role != Role::Super {
-        keys.extend(KnownPeers::read_only(&config.data_dir).listed_keys().into_iter().map(Some));
+        keys.extend(known.listed_keys().into_iter().map(Some));
     }
-    if keys.contains(&None) || !token.supers.iter().any(|address| keys.contains(&address.key)) {
-        if has_moved && token.secret.is_empty() {
-            return Ok(config);
+    let knows_supers = is_own_cluster || token.supers.iter().any(|address| keys.contains(&address.key));
+    if keys.contains(&None) || !knows_supers {
+        if is_own_cluster {
+            unless_dispensable(store_supers(&config, token))?;
+            if token.secret.is_empty() {
+                return Ok(config);
+            }
         }
         if has_joined && !has_moved {
-            note(
-                "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
-            );
+            let ignored = if is_own_cluster { "the token's secret" } else { "the token" };
+            note(&format!(
+                "note: ignoring {ignored}: this node has run before, and its config names other supers or lacks their keys"
+            ));
             return Ok(config);
         }
         let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
@@ -262,10 +279,10 @@ async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure
             .at(file.display().to_string()));
     }
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
+    unless_dispensable(store_token(&config, token).and_then(|()| store_supers(&config, token)))?;
     if token.secret.is_empty() {
         remove_refused_invitation(&config).await?;
     }
-    store_token(&config, token)?;
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
     if has_joined && token.role == Role::Follower && !token.secret.is_empty() {
         note(
@@ -354,6 +371,22 @@ fn store_token(config: &Config, token: &JoinToken) -> anyhow::Result<()> {
     }
     if !token.secret.is_empty() {
         files::replace_file(&token_file(&config.data_dir), format!("{token}\n").as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Lets a node of the token's incarnation dial the token's supers. A super has their addresses in its state.
+fn store_supers(config: &Config, token: &JoinToken) -> anyhow::Result<()> {
+    let known = KnownPeers::open(&config.data_dir)?;
+    if config.role == Role::Super || known.cluster().as_ref() != Some(&token.cluster) {
+        return Ok(());
+    }
+
+    known.set_configured(&config.supers);
+    let added: Vec<String> = known.add_token_supers(&token.supers)?.iter().map(host_port).collect();
+    if !added.is_empty() {
+        let addresses = printable(&added.join(", "));
+        note(&format!("this node will also look for its supers at {addresses}; if it is running, restart it"));
     }
     Ok(())
 }

@@ -61,6 +61,9 @@ struct KnownData {
     keys: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     supers: Option<StoredSupers>,
+    /// The supers that tokens have added since the last list, as `KEY@HOST:PORT`, the latest last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    token_supers: Vec<String>,
     /// The public URL of each super, by its key.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     urls: BTreeMap<String, String>,
@@ -132,6 +135,7 @@ impl KnownData {
         if data.cluster.is_none() {
             (data.earlier, data.knows_ancestors) = (Vec::new(), false);
             data.supers = None;
+            data.token_supers.clear();
             data.urls.clear();
         }
         Ok(data)

@@ -36,7 +36,11 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     let listener = bind(config.grpc, "listen.grpc").await?;
     let grpc_address = listener.local_addr()?;
     let is_persistent = config.storage == Storage::Disk;
-    let known = if is_persistent { KnownPeers::open(&config.data_dir)? } else { KnownPeers::in_memory() };
+    let known = if is_persistent {
+        KnownPeers::open(&config.data_dir)?
+    } else {
+        KnownPeers::in_memory_with_token_supers(&config.data_dir)
+    };
     known.set_configured(&config.supers);
     let dialer = Dialer { key: base.key.clone(), known, network_faults: base.options.network_faults.clone() };
     let announcing_dialer = dialer.clone();

@@ -51,7 +51,11 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     }
     let is_persistent = !base.options.has_own_disks && config.storage == Storage::Disk;
     let folder = (is_persistent && base.has_folder).then_some(config.data_dir.as_path());
-    let known = if is_persistent { KnownPeers::open(&config.data_dir)? } else { KnownPeers::in_memory() };
+    let known = if is_persistent {
+        KnownPeers::open(&config.data_dir)?
+    } else {
+        KnownPeers::in_memory_with_token_supers(&config.data_dir)
+    };
     let known = known.with_restart(base.options.restart.clone());
     let (node, rest_address) = (base.key.id(), base.rest_address);
     let rest = rest_address.to_string();

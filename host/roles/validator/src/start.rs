@@ -105,7 +105,10 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
 }
 
 fn open_dialer(base: &Base, folder: Option<&Path>) -> anyhow::Result<Dialer> {
-    let known = folder.map_or_else(|| Ok(KnownPeers::in_memory()), KnownPeers::open)?;
+    let known = match folder {
+        Some(folder) => KnownPeers::open(folder)?,
+        None => KnownPeers::in_memory_with_token_supers(&base.config.data_dir),
+    };
     let known = known.with_restart(base.options.restart.clone());
     known.set_configured(&base.config.supers);
     Ok(Dialer { key: base.key.clone(), known, network_faults: base.options.network_faults.clone() })

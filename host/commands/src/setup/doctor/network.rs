@@ -36,6 +36,8 @@ const CLOCK_TOLERANCE_MS: u64 = 2_000;
 /// Time for the node on this machine to answer. It is shorter than the client's time to connect, which also runs out if
 /// the node hangs.
 const NODE_TIMEOUT: Duration = Duration::from_secs(4);
+const NEW_TOKEN_HINT: &str = "check this machine's network. If the supers have moved, ask the operator for a new token, \
+                              run `pingward join NEW_TOKEN --no-run` in the node's folder, and restart the node";
 
 pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     let own_key = NodeKey::load(&config.key_file).ok();
@@ -223,6 +225,9 @@ async fn check_supers(
     };
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
     let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
+    let reached = supers.iter().zip(&answers).filter(|(_, answer)| answer.is_ok());
+    let reached_keys: Vec<NodeId> = reached.filter_map(|(to, _)| known.expected_key(to)).collect();
+
     let (mut findings, mut clock, mut answering) = (Vec::new(), None, Vec::new());
     let (mut not_admitted, mut urls) = (None, Vec::new());
     let advertised = match config.advertise.as_ref().filter(|_| call_back.is_some()) {
@@ -247,7 +252,17 @@ async fn check_supers(
                 let verdict = if has_contact { Verdict::Warning } else { Verdict::Problem };
                 let detail =
                     if error == SetupError::Unsupported { format!("{to}: {error}") } else { error.to_string() };
-                findings.push(Finding { verdict, ..Finding::ok("super", detail) });
+                let finding = if config.role == Role::Super {
+                    Finding::ok("super", detail)
+                } else if !has_contact {
+                    Finding::problem("super", detail, NEW_TOKEN_HINT)
+                } else if known.expected_key(peer).is_some_and(|key| reached_keys.contains(&key)) {
+                    let detail = format!("the super of {to} answers only at another address");
+                    Finding::warning("super", detail, "the node uses that one; you can correct cluster.supers")
+                } else {
+                    Finding::ok("super", detail)
+                };
+                findings.push(Finding { verdict, ..finding });
             }
         }
     }

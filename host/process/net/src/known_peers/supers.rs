@@ -2,19 +2,22 @@
 //!
 //! The config names the supers of the day on which it was written. The cluster's own list is newer, so it overrides the
 //! config: see `protocol.md#identity`. An entry that the owner adds to the config afterwards applies until the list
-//! changes again. That is how a node finds supers that have all moved, or a restored super with a new key.
+//! changes again, and so do the addresses of a new token. That is how a node finds supers that have all moved.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use config::{PeerAddress, parse_address};
 use kernel::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{KnownData, KnownPeers};
+use super::{KnownData, KnownPeers, KnownPeersError};
 use crate::dial::host_port;
 
 /// Maximum number of removed keys that a node stores. It forgets the oldest one first.
 const MAX_REMOVED: usize = 64;
+/// Maximum number of addresses from tokens that a node stores. It forgets the oldest one first.
+const MAX_TOKEN_SUPERS: usize = 32;
 
 /// The supers of a cluster, as a welcome or a directory lists them.
 #[derive(Clone, Debug)]
@@ -64,6 +67,15 @@ impl KnownData {
         self.supers.as_ref().is_some_and(|stored| stored.removed.contains(&key.to_string()))
     }
 
+    /// Whether `to` can be dialled, and none of `supers` leads to the same key at the same address.
+    fn adds_to(&self, supers: &[PeerAddress], to: &PeerAddress) -> bool {
+        let covers = |other: &PeerAddress| {
+            (&other.host, other.port) == (&to.host, to.port)
+                && self.pinned_key(other).is_none_or(|key| Some(key) == self.pinned_key(to))
+        };
+        !is_listen_only(to) && !supers.iter().any(covers)
+    }
+
     /// Takes over a list unless it is outdated. Returns whether anything but the index has changed.
     pub(super) fn learn(&mut self, list: &SuperList) -> bool {
         if list.supers.is_empty() || self.cluster.as_ref().is_some_and(|ours| *ours != list.cluster) {
@@ -93,11 +105,45 @@ impl KnownData {
             (next.cluster, next.listed) = (list.cluster.clone(), listed);
         }
         self.supers = Some(next);
+
+        // An unchanged directory may come from a bootstrap node that has lost the supers too.
+        if (has_changed || list.is_live) && !self.token_supers.is_empty() {
+            self.token_supers.clear();
+            return true;
+        }
         has_changed
     }
 }
 
 impl KnownPeers {
+    /// For a node that stores nothing: of the file in its data folder, it uses only the supers that tokens have added.
+    pub fn in_memory_with_token_supers(data_dir: &Path) -> Self {
+        let stored = Self::read_only(data_dir);
+        let known = Self::in_memory();
+        known.lock().token_supers.clone_from(&stored.lock().token_supers);
+        known
+    }
+
+    /// Stores the supers of a token that this node would not dial yet, and returns them. A token only adds addresses,
+    /// so an old one neither hides a current super nor brings back a removed one.
+    pub fn add_token_supers(&self, supers: &[PeerAddress]) -> Result<Vec<PeerAddress>, KnownPeersError> {
+        let dialled = self.supers();
+        let mut added = supers.to_vec();
+        {
+            let data = self.lock();
+            added.retain(|to| to.key.is_some_and(|key| !data.is_removed(key)) && data.adds_to(&dialled, to));
+        }
+        if added.is_empty() {
+            return Ok(added);
+        }
+
+        self.change(|data| {
+            data.token_supers.extend(added.iter().map(ToString::to_string));
+            data.token_supers.drain(..data.token_supers.len().saturating_sub(MAX_TOKEN_SUPERS));
+        })?;
+        Ok(added)
+    }
+
     /// Sets the supers of the config.
     pub fn set_configured(&self, supers: &[PeerAddress]) {
         self.lock().configured = supers.to_vec();
@@ -115,18 +161,16 @@ impl KnownPeers {
         self.remember(|data| data.learn(list));
     }
 
-    /// The addresses to dial: those of the config that belong to no removed super, then those of the newest list. A
-    /// super can have several, because an address of the config may be the only one that works from this machine.
+    /// The addresses to dial: those of the config and of tokens that belong to no removed super, then those of the
+    /// newest list. A super can have several, because the config's may be the only one that works from this machine.
     pub fn supers(&self) -> Vec<PeerAddress> {
         let data = self.lock();
         let is_current = |to: &&PeerAddress| !data.pinned_key(to).is_some_and(|key| data.is_removed(key));
+        let of_tokens: Vec<PeerAddress> = data.token_supers.iter().filter_map(|to| parse_address(to).ok()).collect();
+
         let mut supers: Vec<PeerAddress> = Vec::new();
-        for to in data.configured.iter().filter(is_current).chain(&data.listed()) {
-            let covers = |other: &PeerAddress| {
-                (&other.host, other.port) == (&to.host, to.port)
-                    && data.pinned_key(other).is_none_or(|key| Some(key) == data.pinned_key(to))
-            };
-            if !is_listen_only(to) && !supers.iter().any(covers) {
+        for to in data.configured.iter().chain(&of_tokens).filter(is_current).chain(&data.listed()) {
+            if data.adds_to(&supers, to) {
                 supers.push(to.clone());
             }
         }
@@ -169,8 +213,6 @@ fn is_listen_only(to: &PeerAddress) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use kernel::{ClusterId, Genesis};
 
     use super::*;
@@ -311,5 +353,26 @@ mod tests {
         std::fs::remove_dir(&file).unwrap();
         known.learn_supers(&list(6, &[1]));
         assert_eq!(start(dir.path(), &[]).supers(), [at(1)]);
+    }
+
+    #[test]
+    fn a_token_adds_supers_until_the_next_list_but_no_removed_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let known = start(dir.path(), &[at(1)]);
+        known.learn_supers(&list(5, &[1, 2]));
+        known.learn_supers(&list(6, &[1]));
+        let moved = PeerAddress { port: 7011, ..at(1) };
+
+        assert_eq!(known.add_token_supers(&[moved.clone(), at(3)]).unwrap(), [moved.clone(), at(3)]);
+        assert_eq!(known.add_token_supers(&[at(1), at(2)]).unwrap(), [], "a container repeats its first token");
+        assert_eq!(KnownPeers::in_memory_with_token_supers(dir.path()).supers(), [moved.clone(), at(3)]);
+
+        let known = start(dir.path(), &[at(1)]);
+        known.learn_supers(&SuperList { is_live: false, ..list(7, &[1]) });
+        assert_eq!(known.supers(), [at(1), moved, at(3)]);
+        assert_eq!(known.restore_signers(), [id(1)].into());
+
+        known.learn_supers(&list(9, &[3, 4]));
+        assert_eq!(start(dir.path(), &[at(1)]).supers(), [3, 4].map(at));
     }
 }
