@@ -176,3 +176,21 @@ fn a_new_token_finds_a_super_that_has_moved_and_doctor_advises_one() {
     wait_until_paid_again(&site.api, "anna");
     until("a report without that advice", || doctor().find("answers only at another address"));
 }
+
+#[test]
+fn nodes_that_do_not_run_yet_get_different_ports_and_health_knows_who_answers() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let (site, _super) = start_super(folder, "");
+    let token = site.run_ok(&["token", "create", "follower"]);
+
+    let [first, second] = ["anna", "bert"].map(|name| {
+        run_ok(folder, &["join", &token, "--dir", name, "--no-run"]);
+        config::load(&folder.join(name).join("node.toml"), &[]).unwrap().rest
+    });
+    assert_ne!(first, second);
+
+    run_ok(folder, &["join", &token, "--dir", "carl", "--no-run", "--rest", site.api.trim_start_matches("http://")]);
+    let (_, error) = run_err(&folder.join("carl"), &["health", "live"]);
+    assert!(error.contains("another node, super-1,"), "{error}");
+}

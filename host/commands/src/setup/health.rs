@@ -1,13 +1,18 @@
 //! `health`: a probe for containers, which have no curl.
 
+use api::view::Status;
 use clap::{Args, ValueEnum};
 use config::Config;
+use net::files::SOCKET_FILE;
+use net::keys::NodeKey;
 use serde_json::json;
+use tokio::net::UnixStream;
 
 use crate::block_on;
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::connection::{ConnectionOptions, admin_socket, own_port};
+use crate::text::name_or_key;
 
 /// Ask a node whether it is healthy
 ///
@@ -41,8 +46,12 @@ impl Health {
 
     async fn execute(self) -> Result<(), Failure> {
         let api = match self.connection.selected_config()? {
-            // The admin socket does not exist during a start.
-            Some(config) => own_port(&config)?,
+            Some(config) => {
+                // The admin socket does not exist during a start.
+                let api = own_port(&config)?;
+                Box::pin(refuse_other_node(&config, &api)).await?;
+                api
+            }
             None => self.connection.node_api()?,
         };
         let (word, route) = match self.probe {
@@ -53,6 +62,30 @@ impl Health {
         api.download(route, &mut |_| Ok(())).await?;
         self.connection.output.print(&json!({ word: true }), |_| format!("{word}\n"))
     }
+}
+
+/// Fails if another node has the port of this config, because the probes do not say who answers.
+async fn refuse_other_node(config: &Config, api: &ApiClient) -> Result<(), Failure> {
+    if UnixStream::connect(config.data_dir.join(SOCKET_FILE)).await.is_ok() {
+        return Ok(());
+    }
+
+    // A node that is stopped, starting or private has no status. The probe then decides.
+    let Ok(status) = api.read::<Status>("/v1/status").await else { return Ok(()) };
+    let is_own = match NodeKey::load(&config.key_file) {
+        Ok(key) => status.node == key.id().to_string(),
+        // Other users cannot read the key.
+        Err(_) => status.name.as_ref().is_none_or(|name| *name == config.name),
+    };
+    if is_own {
+        return Ok(());
+    }
+
+    let other = name_or_key(status.name.as_ref(), &status.node);
+    Err(Failure::new(
+        format!("the node is not running: another node, {other}, answers at {}", api.address()),
+        format!("change listen.rest in {}, and start the node", config.file.display()),
+    ))
 }
 
 /// The API of the node that runs on this machine with a config, for reads.

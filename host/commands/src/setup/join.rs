@@ -139,12 +139,15 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
     };
     let own_name = folder_name(&options.dir).filter(|name| name != token.role.name());
     options.name = options.name.or(own_name).or_else(machine::host_name);
-    options.rest.get_or_insert_with(|| machine::free_address(Ipv4Addr::LOCALHOST.into(), rest_port).to_string());
+    let reserved = machine::ports_of_neighbours(&options.dir);
+    options
+        .rest
+        .get_or_insert_with(|| machine::free_address(Ipv4Addr::LOCALHOST.into(), rest_port, &reserved).to_string());
     if token.role == Role::Follower {
         options.connect_port.get_or_insert(port);
     } else {
         let (ip, advertised) = (machine::listen_ip(seen), options.advertise.as_ref().map(|address| address.port));
-        let grpc = advertised.map_or_else(|| machine::free_address(ip, port), |port| (ip, port).into());
+        let grpc = advertised.map_or_else(|| machine::free_address(ip, port, &reserved), |port| (ip, port).into());
         options.grpc.get_or_insert(grpc.to_string());
     }
     let supers = description.supers.iter().map(ToString::to_string).collect();

@@ -1,6 +1,8 @@
 //! What `init` and `join` find out about this machine, so that they need not ask.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::path::Path;
 use std::time::Duration;
 
 use config::{Config, PeerAddress, Role};
@@ -25,9 +27,31 @@ pub fn host_name() -> Option<String> {
     name.split('.').next().filter(|name| is_name(name) && *name != "localhost").map(Into::into)
 }
 
-/// The first of a hundred ports from `first` on that no program listens on; `first` if there is none.
-pub fn free_address(ip: IpAddr, first: u16) -> SocketAddr {
-    let port = (first..first.saturating_add(100)).find(|port| TcpListener::bind((ip, *port)).is_ok());
+/// The ports of the nodes in the folders beside `dir` and in their parent, which may not run yet. A config that cannot
+/// be read is left out: it may be another user's, and a start reports a taken port.
+pub(super) fn ports_of_neighbours(dir: &Path) -> BTreeSet<u16> {
+    const MAX_FOLDERS: usize = 1_000;
+    let mut ports = BTreeSet::new();
+    let Ok(mut parent) = std::path::absolute(dir) else { return ports };
+    parent.pop();
+
+    let entries = std::fs::read_dir(&parent).into_iter().flatten().flatten().take(MAX_FOLDERS);
+    for folder in entries.map(|entry| entry.path()).chain([parent]) {
+        let file = folder.join("node.toml");
+        if file.is_file()
+            && let Ok(config) = config::load(&file, &[])
+        {
+            ports.insert(config.rest.port());
+            ports.insert(if config.role == Role::Follower { config.connect_port } else { config.grpc.port() });
+        }
+    }
+    ports
+}
+
+/// The first of a hundred ports from `first` on that is neither `reserved` nor in use; `first` if there is none.
+pub fn free_address(ip: IpAddr, first: u16, reserved: &BTreeSet<u16>) -> SocketAddr {
+    let is_free = |port: &u16| !reserved.contains(port) && TcpListener::bind((ip, *port)).is_ok();
+    let port = (first..first.saturating_add(100)).find(is_free);
     SocketAddr::new(ip, port.unwrap_or(first))
 }
 
