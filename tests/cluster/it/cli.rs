@@ -40,6 +40,7 @@ fn unreachable_node_is_an_error_with_its_address() {
             let text = String::from_utf8_lossy(&done.stderr);
             assert_eq!(done.status.code(), Some(1), "{command}: {text}");
             assert!(done.stdout.is_empty() && text.contains(&api) && text.contains("hint"), "{command}: {text}");
+            assert!(!text.contains("demo"), "{command}: {text}");
         }
     }
 }

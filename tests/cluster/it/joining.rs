@@ -194,3 +194,30 @@ fn nodes_that_do_not_run_yet_get_different_ports_and_health_knows_who_answers() 
     let (_, error) = run_err(&folder.join("carl"), &["health", "live"]);
     assert!(error.contains("another node, super-1,"), "{error}");
 }
+
+#[test]
+fn a_follower_moves_with_its_key_and_returns_without_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let (site, _super) = start_super(folder, "");
+    let token = site.run_ok(&["token", "create", "follower"]);
+    let follower = join(folder, "anna", &token, &[]);
+    follower.wait_for_line("the advice", |line| line.contains("back up") && line.contains("node.key"));
+    let before = wait_until_paid(&site.api, "anna");
+    run_ok(folder, &["key", "new", "owner.key"]);
+    // The config beside the key leads to the super.
+    run_ok(folder, &["owner", "set", "--key", "anna/node.key", "--owner-key", "owner.key"]);
+    follower.stop();
+
+    std::fs::create_dir(folder.join("moved")).unwrap();
+    std::fs::copy(folder.join("anna/node.key"), folder.join("moved/node.key")).unwrap();
+    let follower = join(folder, "moved", &token, &[]);
+    assert_eq!(wait_until_paid_again(&site.api, "moved")["node"], before["node"]);
+    follower.stop();
+
+    run_ok(folder, &["join", &token, "--dir", "new", "--rest", &address(), "--no-run"]);
+    let replace = ["owner", "replace-key", "moved", "--owner-key", "../owner.key", "--new-key", "node.key"];
+    assert!(run_ok(&folder.join("new"), &replace).contains("start the node at once"));
+    let _follower = Process::start("new", &folder.join("new"), &["run"]);
+    assert_eq!(wait_until_paid_again(&site.api, "new")["joined_round"], before["joined_round"]);
+}

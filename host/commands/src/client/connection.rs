@@ -181,9 +181,12 @@ impl ApiClient {
         }
 
         let hint = match &self.target {
+            Target::Tcp { .. } if self.address() == super::DEFAULT_URL => {
+                "name your node with --config FILE, or a super with --api URL; or start a node there \
+                 (`pingward run --config FILE`, or `pingward demo`)"
+            }
             Target::Tcp { .. } => {
-                "start a node there (`pingward run --config FILE`, or `pingward demo`), or name another with --api URL \
-                 or --config FILE"
+                "check this machine's network, and that a node runs there; or name another with --api URL or --config FILE"
             }
             Target::Unix(_) => {
                 "is the node of this config running, and may you read its data_dir? Over TCP, use --api URL with --token-file FILE"

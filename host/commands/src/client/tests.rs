@@ -161,12 +161,12 @@ fn only_a_connection_to_another_machine_exposes_the_token() {
 }
 
 #[tokio::test]
-async fn an_unreachable_node_gives_a_hint_how_to_start_one() {
+async fn an_unreachable_node_gives_a_hint_what_to_check() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = listener.local_addr().unwrap().to_string();
     drop(listener);
     let failure = ApiClient::url(&url).unwrap().get("/v1/status").await.unwrap_err();
-    assert!(failure.to_string().contains("pingward demo"), "{failure}");
+    assert!(failure.to_string().contains("that a node runs there"), "{failure}");
     let failure = ApiClient::socket(Path::new("/nowhere/admin.sock")).get("/v1/status").await.unwrap_err();
     assert!(failure.to_string().contains("/nowhere/admin.sock"), "{failure}");
 }

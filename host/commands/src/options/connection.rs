@@ -2,7 +2,7 @@
 //!
 //! | | first choice | then | at last |
 //! |---|---|---|---|
-//! | address | `--api` | `--config`, then `PINGWARD_API` | `./node.toml`, then `http://127.0.0.1:8080` |
+//! | address | `--api` | `--config`, then `PINGWARD_API` | `./node.toml`, the one beside a key file, then `http://127.0.0.1:8080` |
 //! | rights | `--token-file` | `PINGWARD_TOKEN` | the admin socket or `admin.token` of that config |
 
 mod choice;
@@ -57,6 +57,19 @@ impl ConnectionOptions {
     /// A super, for reads and signed requests. It gets a token if there is one, or else that of the config's follower.
     pub fn api(&self) -> Result<ApiClient, Failure> {
         self.connect(Peer::Super, Rights::Optional).map(|api| self.or_own_folder().with_own_key(api))
+    }
+
+    /// A super for a command that names a key file. If nothing else names one, the follower in the key's folder does.
+    pub(crate) fn api_for_key(&self, key_file: &Path) -> Result<ApiClient, Failure> {
+        let mut env = Environment::of_process();
+        let beside = key_file.with_file_name(DEFAULT_CONFIG);
+        let is_in_followers_folder = load(&beside).is_ok_and(|config| config.role == Role::Follower);
+        if !is_in_followers_folder || !self.api.is_empty() || self.config.is_some() || env.default_config.exists() {
+            return self.api();
+        }
+
+        env.default_config = beside;
+        self.choose(None, Peer::Super, Rights::Optional, &env)
     }
 
     /// Lets the follower of the config sign reads. A key that cannot be read must not make a public read fail.

@@ -83,7 +83,7 @@ impl OwnerOptions {
             }
             Some(owner_key) => {
                 let signer = sign.signer(owner_key)?;
-                let api = self.request.api()?.reading_as(&signer);
+                let api = self.request.api(self.key.as_ref().unwrap_or(owner_key))?.reading_as(&signer);
                 let node = match (&self.node, &self.key) {
                     (Some(node), _) => Some(sign.resolve(&api, node).await?),
                     (None, Some(key)) => Some(Signer::load(key)?.id()),
@@ -107,21 +107,21 @@ impl OwnerOptions {
 }
 
 impl RequestOptions {
-    /// The super for the request.
-    pub(crate) fn api(&self) -> Result<ApiClient, Failure> {
-        self.api_of(&self.source)
+    /// The super for a request that names this key file.
+    fn api(&self, key_file: &Path) -> Result<ApiClient, Failure> {
+        self.unless_offline(|| self.source.api_for_key(key_file))
     }
 
-    fn api_of(&self, source: &ConnectionOptions) -> Result<ApiClient, Failure> {
+    fn unless_offline(&self, connect: impl FnOnce() -> Result<ApiClient, Failure>) -> Result<ApiClient, Failure> {
         // Offline the client is never used, so a follower need not know its super.
-        if self.sign.is_offline() { ApiClient::url(DEFAULT_URL) } else { source.api() }
+        if self.sign.is_offline() { ApiClient::url(DEFAULT_URL) } else { connect() }
     }
 
     /// The super for the request, and the key in `key_file`, or else that of the follower of the config.
     pub(crate) fn signer(&self, key_file: Option<&Path>) -> Result<(ApiClient, Signer), Failure> {
         if let Some(file) = key_file {
             let signer = self.sign.signer(file)?;
-            return Ok((self.api()?.reading_as(&signer), signer));
+            return Ok((self.api(file)?.reading_as(&signer), signer));
         }
         let source = self.source.with_default_config();
         let file = source.own_key_file()?.ok_or_else(|| {
@@ -130,7 +130,7 @@ impl RequestOptions {
             Failure::usage("no key is named", hint)
         })?;
         let signer = self.sign.signer(&file)?;
-        Ok((self.api_of(&source)?, signer))
+        Ok((self.unless_offline(|| source.api())?, signer))
     }
 
     pub(crate) async fn connect(&self, api: ApiClient, signer: Signer, node: NodeId) -> Result<Owner<'_>, Failure> {

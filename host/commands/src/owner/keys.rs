@@ -200,12 +200,30 @@ impl ReplaceKey {
             node: node.to_string(),
             new_key: new_key.to_string(),
         };
-        let Some(answer) = owner.send(Some(new_signer), payload).await? else { return Ok(()) };
+        let own_node = self.request.source.with_default_config().own_node();
+        let is_in_place = own_node.is_ok_and(|own| own == Some(new_key));
+
+        let Some(answer) = owner.send(Some(new_signer), payload).await.map_err(with_second_node_hint)? else {
+            return Ok(());
+        };
+        if is_in_place {
+            return owner.output().show(&answer, in_place_text);
+        }
         if owner.detail.as_ref().is_some_and(|detail| detail.node.list.is_some()) {
             return owner.output().show(&answer, |answer| takeover_text(answer, &self.new_key));
         }
         owner.output().show(&answer, |answer| replacement_text(answer, Some(&self.new_key)))
     }
+}
+
+/// An owner who has lost a disk often joins again before replacing the key.
+fn with_second_node_hint(failure: Failure) -> Failure {
+    if !failure.has_code(Code::KeyInUse) {
+        return failure;
+    }
+    let hint = "name a file that does not exist yet in --new-key. If this key has joined as a second node by mistake, \
+                first run `pingward retire` in its folder";
+    Failure { hint: Some(hint.into()), ..failure }
 }
 
 /// Creates a key file, unless `path` exists or is a public key.
@@ -223,6 +241,12 @@ fn new_key_text(answer: &Ownership) -> String {
         Some(key) => format!("gets the key {} at the next settlement, within one round", field(key)),
         None => format!("has the key {}", field(&answer.node)),
     }
+}
+
+/// The last step for a follower whose config names the new key already.
+fn in_place_text(answer: &Ownership) -> String {
+    let step = renaming::hint("start the node at once, with `pingward run` or its service");
+    format!("{} {}\n{step}\n", name(answer), new_key_text(answer))
 }
 
 /// The steps for a node from a list, which has no follower yet. `file` has the new key.

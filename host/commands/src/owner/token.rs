@@ -44,7 +44,7 @@ impl PrintToken {
             Failure::usage("no key is named", "name a key file, or add your follower's config with --config FILE")
         })?;
         let key = load_key(&file)?;
-        let SigningContext { cluster, now_ms } = SigningContext::fetch(&source.api()?).await?;
+        let SigningContext { cluster, now_ms } = SigningContext::fetch(&source.api_for_key(&file)?).await?;
         let expires_ms = now_ms.saturating_add(self.valid_for);
         let token = key_token(&key, &cluster.to_string(), Scope::Everything, expires_ms);
         let facts = json!({ "token": token, "key": key.id().to_string(), "expires_ms": expires_ms });

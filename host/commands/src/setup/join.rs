@@ -174,6 +174,7 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
     if let Some(warning) = machine::judge_link(&config, &key, &mut client, &description).await {
         note(&format!("warning: {warning}"));
     }
+    note(&format!("back up {}: the cluster knows this node only by that key", config.key_file.display()));
     if not_admitted.is_some() {
         let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
         note(&format!(
