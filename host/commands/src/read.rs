@@ -3,7 +3,8 @@
 mod checks;
 pub mod events;
 pub mod explain;
-pub mod figures;
+mod figures;
+pub mod forecast;
 pub mod nodes;
 mod state;
 pub mod status;

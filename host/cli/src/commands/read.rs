@@ -2,7 +2,6 @@
 
 pub mod changes;
 pub mod explain;
-pub mod forecast;
 pub mod outages;
 pub mod queue;
 mod reproduce;

@@ -2,16 +2,18 @@
 
 use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, Nodes, ScoredConstants};
 use clap::{Args, Subcommand};
-use commands::client::decode;
-use commands::failure::Failure;
-use commands::options::connection::ConnectionOptions;
-use commands::options::duration::whole_units;
-use commands::options::resolve;
-use commands::options::source::ReadOptions;
-use commands::read::figures::known_figures;
-use commands::text::{Columns, field, pluralize, short};
 use kernel::members::reliability::NoForecast;
 use serde_json::Value;
+
+use crate::block_on;
+use crate::client::decode;
+use crate::failure::Failure;
+use crate::options::connection::ConnectionOptions;
+use crate::options::duration::whole_units;
+use crate::options::resolve;
+use crate::options::source::ReadOptions;
+use crate::read::figures::known_figures;
+use crate::text::{Columns, field, pluralize, short};
 
 /// Show which nodes are likely to go down
 ///
@@ -57,7 +59,11 @@ enum ForecastCommand {
 }
 
 impl Forecast {
-    pub async fn run(mut self) -> Result<(), Failure> {
+    pub fn run(self) -> Result<(), Failure> {
+        block_on(self.execute())
+    }
+
+    async fn execute(mut self) -> Result<(), Failure> {
         if let Some(ForecastCommand::Learn(connection)) = self.command {
             return connection.output.show(&connection.operator_api()?.get("/v1/forecast/fit").await?, fit_text);
         }
