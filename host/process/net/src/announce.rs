@@ -12,7 +12,7 @@ use config::{PeerAddress, Role};
 use futures_util::future::{BoxFuture, join_all};
 use kernel::{NodeId, ProtocolVersion};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use wire::pb::intake_client::IntakeClient;
 use wire::records::{self, NodeInfo};
@@ -75,6 +75,25 @@ pub fn own_info(role: Role, name: &str, rest: std::net::SocketAddr) -> NodeInfo 
     }
 }
 
+/// When each super has last answered. Each answer carries the directory, so a dead super must not cause more calls
+/// to the others.
+#[derive(Default)]
+struct Schedule {
+    answered: BTreeMap<String, Instant>,
+}
+
+impl Schedule {
+    fn due(&mut self, mut supers: Vec<PeerAddress>) -> Vec<PeerAddress> {
+        self.answered.retain(|_, at| at.elapsed() < INTERVAL);
+        supers.retain(|to| !self.answered.contains_key(&to.to_string()));
+        supers
+    }
+
+    fn add_answer(&mut self, from: &PeerAddress) {
+        self.answered.insert(from.to_string(), Instant::now());
+    }
+}
+
 /// Announces this node to the supers that `supers` returns, until `stop` is cancelled.
 pub fn run(
     dialer: Dialer,
@@ -85,21 +104,17 @@ pub fn run(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let announcing = async {
+            let mut schedule = Schedule::default();
             loop {
-                let (targets, mut all_answered) = (supers(), true);
+                let targets = schedule.due(supers());
                 let answers = join_all(targets.iter().map(|to| announce(&dialer, &cluster_id, to, &info))).await;
                 for (to, answer) in targets.iter().zip(answers) {
-                    if let Err(why) = answer {
-                        tracing::debug!(%to, why = why.to_string(), "cannot announce this node");
-                        all_answered = false;
+                    match answer {
+                        Ok(()) => schedule.add_answer(to),
+                        Err(why) => tracing::debug!(%to, why = why.to_string(), "cannot announce this node"),
                     }
                 }
-                let supers_changed = async {
-                    while supers() == targets {
-                        sleep(RETRY_INTERVAL).await;
-                    }
-                };
-                let _is_early = timeout(if all_answered { INTERVAL } else { RETRY_INTERVAL }, supers_changed).await;
+                sleep(RETRY_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -146,5 +161,18 @@ mod tests {
         }
         let current = nodes.current();
         assert_eq!((current.len(), current.contains_key(&NodeId([0; 32]))), (MAX_NODES, false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_super_that_has_not_answered_is_called_again_early() {
+        let supers = ["alive:1", "dead:1"].map(|address| config::parse_address(address).unwrap());
+        let mut schedule = Schedule::default();
+        schedule.add_answer(&supers[0]);
+
+        tokio::time::advance(RETRY_INTERVAL).await;
+        assert_eq!(schedule.due(supers.to_vec()), supers[1..]);
+
+        tokio::time::advance(INTERVAL).await;
+        assert_eq!(schedule.due(supers.to_vec()), supers);
     }
 }

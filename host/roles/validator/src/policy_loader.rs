@@ -19,7 +19,8 @@ use wire::records::{FromValidator, write_validator_message};
 use crate::signer::Signer;
 
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// Long, because each attempt can carry most of a component. A new stream begins with the first delay again.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// The largest component, and the message around it.
 const ANSWER_BYTES: usize = COMPONENT_BYTES + (1 << 10);
 

@@ -37,8 +37,9 @@ pub const CHECKPOINT_FILE: &str = "statements.checkpoint";
 /// Timeout of a call. A large keyframe needs minutes on a slow connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Waits after a failed call.
-const CALL_RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(250), Duration::from_secs(10));
+/// Waits after a failed call, which may have carried most of a keyframe or a component. They begin again with each
+/// new stream to a leader.
+const CALL_RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(250), Duration::from_secs(600));
 
 /// Waits after a problem. They are long, because each attempt downloads and replays a keyframe.
 const PROBLEM_RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(5), Duration::from_secs(300));
@@ -158,11 +159,12 @@ impl Session {
                 continue;
             };
             let page = call(client.rounds(position)).await?;
-            retry.reset();
             if let Some(digest) = self.work(|work| work.check(page)).await? {
                 let answer = call(client.component(pb::AuditComponentRequest { digest: digest.0.to_vec() })).await?;
                 self.work(move |work| work.add_component(digest, answer.component)).await?;
             }
+            // A page alone is no progress: the same one arrives again after each failed download of its component.
+            retry.reset();
         }
     }
 

@@ -18,7 +18,7 @@ use records::sync::RecordSync;
 use store::StoreError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -38,6 +38,8 @@ use crate::signer::Signer;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The longest wait between two attempts.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A stream that ends sooner counts as a failure, because each new one carries the policies and open batches again.
+const STABLE_AFTER: Duration = Duration::from_secs(3);
 /// Maximum number of messages that wait for one super.
 const OUTBOUND_CAPACITY: usize = 256;
 /// After this time without a message, the validator sends a heartbeat. If no answer arrives within the same time, it
@@ -189,6 +191,7 @@ impl SuperStreams {
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut last_error = None;
         loop {
+            let began = Instant::now();
             let result = match self.dialer.connect(&to).await {
                 Ok((_, key)) if self.dialer.known.is_removed(key) => Err(StreamError::Removed),
                 Ok((channel, key)) => match locks.of(key).try_lock_owned() {
@@ -202,7 +205,8 @@ impl SuperStreams {
                 Err(error) => Err(error.into()),
             };
             match result {
-                Ok(()) => retry.reset(),
+                Ok(()) if began.elapsed() >= STABLE_AFTER => retry.reset(),
+                Ok(()) => {}
                 Err(error) => {
                     let why = error.to_string();
                     if last_error.as_ref() != Some(&why) {

@@ -3,6 +3,7 @@
 //! An event only causes a read, and reads are linearizable. So a missed event or a super that is behind cannot bring
 //! back an old list.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,13 +37,15 @@ pub struct Source {
     selection: Selection,
     /// The last answer of the super in use, with its `ETag`.
     known: Option<(Arc<PoolView>, String)>,
+    /// The `ETag` of a stale pool, by its super's address, so that retries do not download that pool again.
+    stale: BTreeMap<String, String>,
     /// Whether all supers have refused the token in the last reading, and no other one can be read.
     needs_new_token: bool,
 }
 
 impl Source {
     pub const fn new(apis: Vec<ApiClient>, selection: Selection) -> Self {
-        Self { apis, selection, known: None, needs_new_token: false }
+        Self { apis, selection, known: None, stale: BTreeMap::new(), needs_new_token: false }
     }
 
     /// Asks the supers in turn, beginning with the one that answered last.
@@ -63,15 +66,24 @@ impl Source {
     }
 
     async fn read_from(&mut self, api: &ApiClient) -> Reading {
-        let etag = self.known.as_ref().map(|(_, etag)| etag.as_str());
+        let stale = || Failure::new(STALE, STALE_HINT).at(api.address());
+        let stale_etag = self.stale.get(&api.address());
+        let etag = stale_etag.or(self.known.as_ref().map(|(_, etag)| etag)).map(String::as_str);
+
         let answer = api.get_if_changed(&self.selection.route(), etag).await.map_err(with_upgrade_hint);
         let Some((answer, etag)) = answer? else {
+            if stale_etag.is_some() {
+                return Err(stale());
+            }
             let unasked = || Failure::new("the answer is 304 without a condition", "check the proxy").at(api.address());
             return self.known.as_ref().map(|(pool, _)| pool.clone()).ok_or_else(unasked);
         };
+
+        self.stale.remove(&api.address());
         let pool = Arc::new(decode::<PoolView>(&answer)?);
         if pool.state == PoolState::Stale && !pool.old.as_ref().is_some_and(|old| old.reason.is_shared()) {
-            return Err(Failure::new(STALE, STALE_HINT).at(api.address()));
+            self.stale.extend(etag.map(|etag| (api.address(), etag)));
+            return Err(stale());
         }
         self.known = etag.map(|etag| (pool.clone(), etag));
         Ok(pool)
