@@ -82,7 +82,7 @@ pub trait Connector: fmt::Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The round trip to the super with this key, as measured by the latest connection.
+    /// The round trip to the super with this key, as measured by the latest connections.
     fn round_trip(&self, _key: &NodeId) -> Option<Duration> {
         None
     }

@@ -21,6 +21,8 @@ use tokio_rustls::TlsConnector;
 
 /// Wait between two attempts to learn a key.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest of this many round trips is the distance of a super, because a busy machine delays single ones.
+const ROUND_TRIP_SAMPLES: usize = 3;
 
 /// Opens connections to other supers, and stores the supers that the config names. Clones share that list.
 #[derive(Clone)]
@@ -30,7 +32,8 @@ pub struct SuperConnector {
     network_faults: NetworkFaults,
     /// The supers of the config, each with its expected addresses.
     configured: Arc<RwLock<BTreeMap<NodeId, BTreeSet<String>>>>,
-    round_trips: Arc<RwLock<BTreeMap<NodeId, Duration>>>,
+    /// The round trips of the latest connections to each super.
+    round_trips: Arc<RwLock<BTreeMap<NodeId, Vec<Duration>>>>,
 }
 
 impl fmt::Debug for SuperConnector {
@@ -121,7 +124,11 @@ impl Connector for SuperConnector {
                 Some(_) | None => error,
             })?;
             // Each step takes one round trip. A lookup can delay the first one, and a busy super the second.
-            round_trips.write().insert(to.key, connecting.min(start.elapsed().saturating_sub(connecting)));
+            let round_trip = connecting.min(start.elapsed().saturating_sub(connecting));
+            let mut round_trips = round_trips.write();
+            let samples = round_trips.entry(to.key).or_default();
+            samples.insert(0, round_trip);
+            samples.truncate(ROUND_TRIP_SAMPLES);
             Ok(Box::new(stream) as Box<dyn Io>)
         })
     }
@@ -132,7 +139,7 @@ impl Connector for SuperConnector {
     }
 
     fn round_trip(&self, key: &NodeId) -> Option<Duration> {
-        self.round_trips.read().get(key).copied()
+        self.round_trips.read().get(key)?.iter().min().copied()
     }
 }
 

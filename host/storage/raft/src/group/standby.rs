@@ -6,9 +6,11 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, sleep};
+use store::Replica;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Inner;
+use crate::network::Lane;
 
 /// Time between two calls on each connection, in election timeouts.
 const CALL_TIMEOUTS: u32 = 2;
@@ -29,10 +31,21 @@ impl Inner {
                     let other_calls = inner.calls.read_clock(core.introducer.route(id), replica, deadline);
                     async move { tokio::join!(core.network.keep_open(id, replica, deadline), other_calls) }
                 });
-                join_all(calls).await;
+                let measurements = members.nodes().map(|(_, replica)| inner.measure_if_distant(replica, deadline));
+                tokio::join!(join_all(calls), join_all(measurements));
                 sleep(interval).await;
             }
         };
         inner.until_stopping(run).await;
+    }
+
+    /// Only a new connection measures the round trip, and connections last for months. One slow handshake would
+    /// otherwise keep a super [distant](crate::Group::distant_member) for that long.
+    async fn measure_if_distant(&self, replica: &Replica, deadline: Instant) {
+        let dialer = self.calls.dialer();
+        let Some(round_trip) = dialer.round_trip(&replica.key) else { return };
+        if self.timing.heartbeat_needed_for(round_trip).is_some() {
+            let _may_be_down = timeout_at(deadline, dialer.dial(replica, Lane::Calls)).await;
+        }
     }
 }

@@ -46,3 +46,14 @@ async fn supers_on_different_continents_elect_a_leader_and_keep_it() {
     }
     assert_eq!(leadership.borrow().term, term);
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_slow_handshake_does_not_keep_a_super_distant() {
+    let (network, nodes) = group(3).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    network.round_trips.lock().unwrap().insert((nodes[0].key(), nodes[1].key()), Duration::from_millis(858));
+    assert!(nodes[0].group.distant_member().is_some());
+
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(nodes[0].group.distant_member(), None);
+}

@@ -56,6 +56,8 @@ pub(crate) struct TestNetwork {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     connections: Mutex<Vec<(NodeId, NodeId, Lane, CancellationToken)>>,
     delay: Mutex<Option<(NodeId, Duration)>>,
+    /// What the latest connection from one replica to another has measured. The next one deletes it.
+    pub(crate) round_trips: Mutex<BTreeMap<(NodeId, NodeId), Duration>>,
     /// Replaces the short timeouts of these tests.
     timing: Option<Timing>,
     /// Addresses that the config files of all supers name.
@@ -146,6 +148,7 @@ impl Connector for TestConnector {
             let Some((_, sender)) = listener.filter(|(key, _)| *key == to.key) else {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             };
+            network.round_trips.lock().unwrap().remove(&(me, to.key));
             let ((ours, a), (b, theirs)) = (duplex(64 << 10), duplex(64 << 10));
             let closed = CancellationToken::new();
             network.connections.lock().unwrap().push((me, to.key, lane, closed.clone()));
@@ -162,6 +165,10 @@ impl Connector for TestConnector {
 
     fn addresses(&self, key: &NodeId) -> Vec<String> {
         self.network.configured.lock().unwrap().get(key).cloned().into_iter().collect()
+    }
+
+    fn round_trip(&self, key: &NodeId) -> Option<Duration> {
+        self.network.round_trips.lock().unwrap().get(&(self.me, *key)).copied()
     }
 }
 
