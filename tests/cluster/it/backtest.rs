@@ -115,6 +115,11 @@ fn thresholds_of_a_policy_are_compared_on_the_stored_results_of_checks() {
     let points = [0, 1].map(|at| result["candidates"][at]["with_guard"]["points"].as_i64());
     assert_eq!(points, [Some(300), Some(200)], "{result}");
 
+    for (from, is_before_history) in [("7d", true), (round.as_str(), false)] {
+        let notes = run(&site.folder, &["policy", "backtest", &mild, "--from", from]).stderr;
+        assert_eq!(String::from_utf8_lossy(&notes).contains("does not reach back"), is_before_history, "{from}");
+    }
+
     // Both commands fail if a decision differs from the recorded one.
     site.run_ok(&["policy", "capture", "--slot", "reward", "--round", &round, "--component", &file]);
     let text =

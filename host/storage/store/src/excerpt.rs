@@ -65,6 +65,9 @@ pub struct Excerpt {
     /// `None` if the replay starts with the creation of the cluster.
     #[n(4)]
     keyframe: Option<ByteVec>,
+    /// Whether the selected period begins before `first_round`; `None` from releases before 0.11.0.
+    #[n(5)]
+    pub lacks_start: Option<bool>,
 }
 
 impl Excerpt {
@@ -126,7 +129,14 @@ impl Store {
             keyframes.range(..first.index.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)?;
         // Without an end, the excerpt also has the records that were sealed after the last round.
         let has_end = filter.last_round.is_some() || filter.to_ms.is_some();
+        let previous = first.round.0.saturating_sub(1);
+        let previous_ms = match head(previous)? {
+            Some(record) => time_of(&record),
+            None => time_of(&first).saturating_sub(meta.settings.interval_ms),
+        };
+
         let excerpt = Excerpt {
+            lacks_start: Some(!filter.is_too_early(previous, previous_ms, time_of(&last))),
             first_round: first.round,
             last_round: last.round,
             last_index: if has_end { last.index } else { meta.applied },

@@ -4,6 +4,7 @@ use api::problem::Code;
 use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
+use commands::text::note;
 use kernel::replay::backtest::Step;
 use kernel::{Command, LogIndex, Settings, State};
 use store::{Excerpt, ExcerptPage, RoundFilter, StoreError};
@@ -53,6 +54,14 @@ impl History {
         };
         let excerpt = Excerpt::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
         super::period::check_end(filter, excerpt.last_round.0)?;
+
+        let has_start = filter.first_round.is_some() || filter.from_ms.is_some() || filter.span_ms.is_some();
+        if has_start && excerpt.lacks_start == Some(true) {
+            let first = excerpt.first_round.0;
+            note(&format!(
+                "note: the super's history does not reach back to --from; the period begins with round {first}"
+            ));
+        }
         Ok(Some(Self { api: api.clone(), excerpt, page: ExcerptPage::default(), position: LogIndex(0) }))
     }
 
