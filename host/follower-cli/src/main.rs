@@ -167,4 +167,19 @@ mod tests {
             assert!(!help.contains("pingward "), "{help}");
         }
     }
+
+    #[test]
+    fn each_command_on_the_page_for_owners_exists_with_its_options() {
+        let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/owners.md")).unwrap();
+        let lines: Vec<&str> = page.split(['\n', '`', '#']).filter(|part| part.starts_with("pingward ")).collect();
+        assert!(lines.len() > 20, "{lines:?}");
+
+        for line in lines {
+            let unquoted = line.split('"').step_by(2).collect::<Vec<_>>().join("TEXT");
+            if let Err(error) = Cli::try_parse_from(unquoted.split_whitespace()) {
+                // A sentence may name a command without its arguments.
+                assert_eq!(error.kind(), clap::error::ErrorKind::MissingRequiredArgument, "{line}: {error}");
+            }
+        }
+    }
 }

@@ -1,8 +1,8 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
 use cluster::kit::{
-    Site, find_member, free_address, free_port, get, last_round, run_err, start_super, until, wait_for_round,
-    wait_for_rounds, wait_for_standing, wait_until_paid_again,
+    Site, find_member, free_address, free_port, get, last_round, repository, run_err, start_super, until,
+    wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
 };
 use rustix::process::Signal;
 
@@ -155,4 +155,26 @@ fn paused_follower_logs_the_pause_and_recovers() {
     let line = process.wait_for_line("that it slept", |line| line.contains("this machine slept"));
     assert!(line.contains("slept=\""), "{line}");
     wait_until_paid_again(&site.api, "sleeper");
+}
+
+#[test]
+fn with_the_ban_config_for_home_machines_a_power_cut_costs_only_its_own_time() {
+    let page = std::fs::read_to_string(repository().join("host/docs/production.md")).unwrap();
+    let command = page.lines().find(|line| line.starts_with("pingward policy stage ban")).unwrap();
+    let config = command.split('\'').nth(1).unwrap().replace(':', "=");
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) =
+        start_super(folder.path(), &format!("[policy.ban]\ncomponent = 'builtin:ban-strikes'\nconfig = {config}\n"));
+    let [home, other] = ["home", "other"].map(|name| Site::of_follower(folder.path(), name, &site));
+    let _other = other.start();
+    let process = home.start();
+    wait_until_paid_again(&site.api, "home");
+
+    // A minute has six rounds of the default length.
+    process.kill();
+    let before = until("six misses", || find_member(&site.api, "home").filter(|it| it["strikes"].as_u64() >= Some(6)));
+    let _process = home.start();
+
+    let after = until("an answer", || find_member(&site.api, "home").filter(|it| it["strikes"] == 0));
+    assert!(after["standing"] == "good" && after["earned"].as_i64() > before["earned"].as_i64(), "{after}");
 }

@@ -131,6 +131,9 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             rewards["rewards"].as_array().unwrap().iter().filter(|row| earned(row)).nth(nodes - 1).map(|_| ())
         });
     }
+    if line.starts_with("pingward object ") {
+        shell.run_ok("pingward bans add follower-1 --for 2m --reason 'floods the supers' --config super-1/node.toml");
+    }
     if line.starts_with("SEQUENCE=") {
         until("points to claim", || {
             (shell.json("pingward nodes follower-1")["earned"].as_i64() >= Some(10)).then_some(())
