@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cluster::kit::{repository, repository_file, run, run_err, run_ok};
+use test_support::seeds;
 
 const PROJECTS: [(&str, &str); 4] =
     [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
@@ -21,6 +22,12 @@ fn is_installed(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok_and(|done| done.status.success())
 }
 
+/// Each component in JavaScript contains an interpreter, which takes a minute to compile. So a plain run builds all
+/// templates, but runs only that of a ban policy.
+fn runs_all_javascript() -> bool {
+    seeds(false, true, true)
+}
+
 /// Creates and builds a project for each slot, and runs its cases. Returns the components.
 fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Path)) -> Vec<Vec<u8>> {
     let built = PROJECTS.map(|(slot, name)| {
@@ -28,8 +35,10 @@ fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Pat
         prepare(&folder.join(name));
         run_ok(folder, &["policy", "build", name]);
         let component = format!("{name}/{name}.wasm");
-        let output = run_ok(folder, &["policy", "test", &component]);
-        assert!(output.contains("all as expected"), "{output}");
+        if language != "js" || slot == "ban" || runs_all_javascript() {
+            let output = run_ok(folder, &["policy", "test", &component]);
+            assert!(output.contains("all as expected"), "{output}");
+        }
         if language == "js" {
             // Skip the remaining commands, because each one would compile the interpreter again.
             return fs::read(folder.join(component)).unwrap();
@@ -209,10 +218,13 @@ fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
     let prepare = |project: &Path| symlink(&tools, project.join("node_modules")).unwrap();
     let built = project_passes_its_cases(folder.path(), "js", &prepare);
     assert!(built.iter().all(|component| component.len() < 2 << 20));
-    sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
-    sdk_carries_every_column(folder.path(), "rule.js", include_str!("languages/columns.js"));
-    let quota = ("rule.js", include_str!("languages/quota.js"));
-    sdk_carries_every_fact_of_an_author(folder.path(), quota, ("package.json", r#", "authors": true"#));
+
+    if runs_all_javascript() {
+        sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
+        sdk_carries_every_column(folder.path(), "rule.js", include_str!("languages/columns.js"));
+        let quota = ("rule.js", include_str!("languages/quota.js"));
+        sdk_carries_every_fact_of_an_author(folder.path(), quota, ("package.json", r#", "authors": true"#));
+    }
 
     let rule = folder.path().join("my-ban-rule/rule.js");
     let text = fs::read_to_string(&rule).unwrap();

@@ -18,8 +18,8 @@ pub fn skip(reason: &str) {
     let _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
 }
 
-/// Chooses how many cases a test tries: `few` in a plain `cargo test`, `more` with `SEEDS=more`, which `.ci/run` sets,
-/// and `all` with `SEEDS=all`.
+/// Chooses how many cases a test tries: `few` in a plain `cargo test`, `more` with `SEEDS=more`, which
+/// `.ci/run --release` sets, and `all` with `SEEDS=all`.
 ///
 /// # Panics
 /// The variable has another value.
