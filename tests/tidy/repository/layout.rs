@@ -15,7 +15,7 @@ fn visible_entries(folder: &Path) -> BTreeSet<String> {
 
 #[test]
 fn the_root_folder_has_only_known_entries() {
-    let allowed = [FOLDERS.as_slice(), &["Cargo.toml", "Cargo.lock", "README.md", "target"]].concat();
+    let allowed = [FOLDERS.as_slice(), &["Cargo.toml", "Cargo.lock", "LICENSE", "README.md", "target"]].concat();
     for name in visible_entries(&root()) {
         assert!(allowed.contains(&name.as_str()), "{name} does not belong in the root folder");
     }
