@@ -63,11 +63,19 @@ fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on()
         let first = last_round(&api);
         let notes = operate(&["policy", "stage", "signing", "large.wasm", "--wait"]);
         let last = last_round(&api);
+        assert!(notes.contains("ready on 4 of 4"), "{notes}");
 
-        assert!(notes.contains("the supers have stored") && notes.contains("ready on 4 of 4"), "{notes}");
-        last > first + 1 && get_round(&api, first)["term"] == get_round(&api, last)["term"]
+        // After an election, the notes may be those of a repeated command, which had nothing left to upload. Only a round
+        // that is settled afterwards has the new term.
+        wait_for_rounds(&api, 1);
+        if get_round(&api, first)["term"] != get_round(&api, last + 1)["term"] {
+            return false;
+        }
+
+        assert!(notes.contains("the supers have stored"), "{notes}");
+        last > first + 1
     });
-    assert!(kept_leader);
+    assert!(kept_leader, "each upload caused an election, or stopped the rounds");
     demo.type_and_expect("heal", &["the network is whole again"]);
 
     let before = backup_size("before");

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster::kit::{Process, Site, find_member, until, wait_for_rounds, wait_for_standing};
+use cluster::kit::{Process, Site, find_member, start_super, stretched, until, wait_for_rounds, wait_for_standing};
 use serde_json::Value;
 
-const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
+const CHECKS: &str = "mode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\n";
 const HOOK: &str = "[notify]\naudience = \"people\"\ncommand = [\"tee\", \"-a\", \"heard\"]\n";
 
@@ -37,11 +37,12 @@ fn heard(folder: &Path) -> Vec<String> {
 #[test]
 fn each_sender_tells_of_the_outage_the_ban_and_the_return_and_of_nothing_else() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, &format!("{CHECKS}{HOOK}"));
+    let config = format!("[checks]\ntimeout_ms = {}\n{CHECKS}{HOOK}", stretched(250));
+    let (site, _super) = start_super(folder.path(), &config);
     let (api, is_broken) = (site.api.as_str(), Arc::<AtomicBool>::default());
     let follower = Site::of_follower(folder.path(), "mine", &site);
     follower.add_config(&format!("[service]\nport = {}\n{HOOK}", start_service(Arc::clone(&is_broken))));
-    let _nodes = [site.start(), follower.start()];
+    let _follower = follower.start();
     // If the only service failed, the guard would distrust the rounds, and nobody would be banned.
     let _others = ["a", "b", "c"].map(|name| {
         let other = Site::of_follower(folder.path(), name, &site);

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use cluster::kit::{
     Process, Site, WebServer, assert_good_standing, find_program, get, program, run, run_ok, seal_record, start_super,
-    until, wait_for_round, wait_for_rounds,
+    stretched, until, wait_for_round, wait_for_rounds,
 };
 use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
@@ -22,6 +22,7 @@ fuel_base = 20000000
 
 [checks]
 mode = "enforce"
+timeout_ms = TIMEOUT
 allow_networks = ["127.0.0.1"]
 
 [policy.check]
@@ -80,7 +81,7 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
     }
 
     let folder = tempfile::tempdir().unwrap();
-    let (site, leader) = start_super(folder.path(), CONFIG);
+    let (site, leader) = start_super(folder.path(), &CONFIG.replace("TIMEOUT", &stretched(250).to_string()));
     let validator = Site::of_validator(folder.path(), "validator-1", &site);
     let signer = validator.start();
     site.add_validator(&validator);
@@ -97,7 +98,8 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
     wait_for_rounds(&site.api, 2);
 
     assert_eq!(stage(&site, Slot::Signing, "none", "--wait")["warnings"], json!([]));
-    assert!(stage(&site, Slot::Signing, "trap", "--dry-run")["notes"].to_string().contains("no currency"));
+    let dry_run = stage(&site, Slot::Signing, "trap", "--dry-run");
+    assert!(dry_run["notes"].to_string().contains("no currency"), "{dry_run}");
     expect_question_before_refusing_most(&site);
 
     for slot in Slot::ALL {
@@ -123,7 +125,12 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
             }
 
             site.run_ok(&["policy", "activate", good.as_str().unwrap()]);
-            until("the alert to end", || (view(&site, slot)["failures"] == json!([])).then_some(()));
+            // On a busy machine, the good policy can exceed the time limit, and then has a failure of its own.
+            until("the failures of the mistake to be cleared", || {
+                let failures = view(&site, slot)["failures"].take();
+                let is_from_load = |failure: &Value| failure["digest"] == good && failure["kind"] == "deadline";
+                failures.as_array()?.iter().all(is_from_load).then_some(())
+            });
             wait_until_active(&site, slot, &good);
         }
     }

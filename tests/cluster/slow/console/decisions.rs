@@ -1,6 +1,6 @@
 //! The demo's console shows what the policies decide.
 
-use cluster::kit::{get, start_demo, until};
+use cluster::kit::{get, start_demo, stretched, until};
 
 use super::tab::Tab;
 
@@ -8,7 +8,8 @@ use super::tab::Tab;
 fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start_demo(folder.path(), "");
+    // Beside a browser and another test, shorter rounds can overload the demo, which then bans nobody.
+    let (mut demo, api) = start_demo(folder.path(), &format!("--round-ms {}", stretched(2_000)));
     tab.open(&api, "");
     tab.see("main", "agree on every decision through Raft");
     for decision in [
