@@ -18,6 +18,7 @@ use std::time::SystemTime;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::Digest;
 use kernel::base::format::hex;
+use parking_lot::Mutex;
 use sha2::Sha256;
 
 use crate::compile::ARTEFACT_BYTES;
@@ -42,6 +43,8 @@ pub struct Cache {
     dir: PathBuf,
     key: [u8; 32],
     warn: Box<Warn>,
+    /// A large and a small component can be compiled at once, and a writer removes all drafts.
+    writing: Mutex<()>,
 }
 
 impl fmt::Debug for Cache {
@@ -54,7 +57,7 @@ impl Cache {
     /// A cache in `dir`, which is created at the first write. Only this node may know the key. `warn` is called with
     /// the path and the reason for every rejected file and every failed write.
     pub fn new(dir: PathBuf, key: [u8; 32], warn: impl Fn(&Path, &str) + Send + Sync + 'static) -> Self {
-        Self { dir, key, warn: Box::new(warn) }
+        Self { dir, key, warn: Box::new(warn), writing: Mutex::default() }
     }
 
     /// The code of a component for this engine, if it is cached and valid.
@@ -99,6 +102,7 @@ impl Cache {
 
     /// Stores code, and removes the least recently used files beyond the limits.
     pub(crate) fn put(&self, component: Digest, engine: &Fingerprint, code: &[u8]) {
+        let _writing = self.writing.lock();
         let path = self.path(component, engine);
         if let Err(error) = self.write(&path, component, engine, code) {
             (self.warn)(&path, &format!("cannot write the file: {error}; the next start compiles the component again"));
@@ -126,7 +130,7 @@ impl Cache {
         let mut files = Vec::new();
         for path in entries.flatten().map(|entry| entry.path()) {
             if path.extension().is_some_and(|ending| ending == DRAFT_EXTENSION) {
-                // No draft is in use: this runs after writing, and only one component is compiled at a time.
+                // No draft is in use: this runs after writing, and only one file is written at a time.
                 let _best_effort = fs::remove_file(&path);
             } else if path.extension().is_some_and(|ending| ending == EXTENSION)
                 && let Ok(metadata) = fs::symlink_metadata(&path)
@@ -214,6 +218,19 @@ mod tests {
         assert_eq!((mode(&cache.dir), mode(&cache.path(component, &ENGINE))), (0o700, 0o600));
         assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), 1, "a draft remains");
         assert!(rig.warned.lock().unwrap().is_empty(), "a missing file causes a warning");
+    }
+
+    #[test]
+    fn concurrent_writers_keep_all_files() {
+        let rig = Rig::new();
+        let cache = &rig.cache(1);
+        std::thread::scope(|scope| {
+            for number in 0..16 {
+                scope.spawn(move || cache.put(Digest::of(&[number]), &ENGINE, CODE));
+            }
+        });
+
+        assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), 16, "{:?}", rig.warned);
     }
 
     #[test]
