@@ -29,6 +29,7 @@ mod hints;
 mod lab;
 mod languages;
 mod large_components;
+mod lone_follower;
 mod manual;
 mod mirrors;
 mod outage_messages;

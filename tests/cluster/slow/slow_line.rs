@@ -4,20 +4,16 @@ use std::process::Command;
 
 use cluster::kit::strikes::STRICT;
 use cluster::kit::{
-    Process, Site, assert_good_standing, find_program, program, request, start_followers, try_get, until,
-    wait_for_rounds, wait_until_paid,
+    Process, Site, assert_good_standing, program, request, start_followers, try_get, until, wait_for_rounds,
+    wait_until_paid,
 };
 
-use crate::manual::in_network_namespace;
+use crate::manual::in_own_network;
 
-/// Environment variable of the test process that has its own namespaces.
-const ENTERED: &str = "SLOW_LINE_OWN_NETWORK";
 /// The follower's namespace `home` reaches the cluster at 10.1.0.1 through a router with 256 kbit/s and a queue of 4 s.
 /// The test reaches the follower's API at 10.1.2.2 over a link of its own. Reno fills every queue.
 const NETWORK: &str = "
-    PATH=$PATH:/usr/sbin
     echo reno >/proc/sys/net/ipv4/tcp_congestion_control
-    mount -t tmpfs tmpfs /run
     ip netns add router
     ip netns add home
     ip link add wan type veth peer name wan netns router
@@ -36,20 +32,7 @@ const OPEN_RECORDS: &str = "[records]\nraw = \"open\"\n";
 
 #[test]
 fn records_cost_a_follower_on_a_slow_line_no_strike() {
-    if std::env::var_os(ENTERED).is_some() {
-        return download_and_forward();
-    }
-    let shell = find_program(&["tc"]).and_then(|_| in_network_namespace(&["--mount"], "sh -e"));
-    let Some(mut shell) = shell else {
-        return test_support::skip("a slow line needs tc from iproute2, and the right to create namespaces");
-    };
-    let folder = tempfile::tempdir().unwrap();
-    let (script, name) = (folder.path().join("script"), std::thread::current().name().unwrap().to_string());
-    std::fs::write(&script, format!("{NETWORK}\nexec \"$TESTS\" --exact {name}\n")).unwrap();
-    shell.env(ENTERED, "1").env("TESTS", std::env::current_exe().unwrap()).stdin(std::fs::File::open(script).unwrap());
-    let output = shell.output().unwrap();
-    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(printed.contains("ok. 1 passed"), "{printed}");
+    in_own_network(NETWORK, download_and_forward);
 }
 
 fn download_and_forward() {

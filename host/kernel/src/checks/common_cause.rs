@@ -206,6 +206,11 @@ impl<'a> Evidence<'a> {
         if let Some(comparison) = self.deciding_failures(at, member).filter_map(at_seat).min() {
             return comparison;
         }
+        // No origin explains a silence, and the link to the only member has a test of its own.
+        let is_silent_alone = self.working == 1 && self.was_working(member) && !self.has_reply(at);
+        if is_silent_alone && member.is_listed() && self.state.is_only_working_member(at) {
+            return Comparison::Lone;
+        }
         let Some((_, result)) = self.deciding_failures(at, member).next() else { return Comparison::Lone };
         let mut all = Resemblance::default();
         for seat in self.views.keys() {

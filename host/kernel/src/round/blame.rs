@@ -6,7 +6,7 @@
 //! report is read ([`Report::excuse`]): the [guard](super::guard) doubts a whole round, and the ban policy decides what
 //! maintenance is worth.
 //!
-//! Invariant: no failure of a super makes a member down in a trusted round, unless no other member was working.
+//! Invariant: no failure of a super makes a member down in a trusted round, except the [only working one](super::lone).
 //!
 //! [`audit`](crate::replay::audit) repeats this for old rounds, so a change of its results needs a new feature level.
 //! Before you add an excuse, write the scenario of `tests/sim` that fails without it.
@@ -140,7 +140,8 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
         if allows(OtherSuper) && evidence.witnesses(at, member).next().is_none() {
             return excused(OtherSuper, Some(deadline));
         }
-        if allows(CutOff) && report.checks.as_deref().is_some_and(|checks| checks.is_doubted(at)) {
+        let is_doubted = report.checks.as_deref().is_some_and(|checks| checks.is_doubted(at));
+        if allows(CutOff) && (is_doubted || member.is_listed() && pings.is_link_doubted) {
             return excused(CutOff, None);
         }
         if allows(CommonCause) && failure.is_explained(report.round, evidence.has_reply(at)) {
@@ -193,7 +194,9 @@ impl ExcuseKind {
                 "the node had said goodbye, its version was no longer accepted, or an operator had banned it or taken it off its list"
             }
             Self::Reconnecting => "the node was new in the queue or had lost its super, and needs time to connect",
-            Self::CutOff => "the super had trouble reaching other nodes too, so its own link may be the cause",
+            Self::CutOff => {
+                "the super had no route, or had trouble reaching other nodes too, so its own link may be the cause"
+            }
             Self::Outage => "the node was not seen since an outage of the supers, which may have lost its goodbye",
             Self::OtherSuper => "the service failed only at other supers than those at which it passed last",
             Self::CommonCause => {

@@ -130,7 +130,7 @@ pub(crate) fn merge_at_each_level(
         earlier_state.meta.level = level;
         let mut earlier = merge::merge(&earlier_state, open, queue, partials);
         // These levels take one of one for a mass loss.
-        if guard::has_lone_follower(state) {
+        if lone::Lone::of(state).is_some() {
             earlier.guard_result.causes &= !cause::MISSING;
         }
         assert_eq!(earlier, Report { excuses: None, ..report.clone() }, "feature level {level}");

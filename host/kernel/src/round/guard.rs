@@ -5,8 +5,7 @@
 //! a part of a round, few members are missing, but the super reports their silence as unconfirmed. The guard marks all
 //! these rounds as suspect, and `settle` applies the consequences.
 //!
-//! One missing member is no mass loss. If no other member was working, nothing can tell its death from a lost network,
-//! and a doubt would never end. So that member is judged.
+//! One missing member is no mass loss. The [only working member](super::lone) is judged unless the link is in doubt.
 //!
 //! Invariant: the result depends only on the report and the previous state, so anyone can derive it again from history.
 //!
@@ -14,7 +13,7 @@
 //! third of the members only delays the judgement of others. After `suspect_rounds` suspect rounds in a row, an
 //! operator is asked whether the loss is real.
 
-use super::blame::RECENT_ANSWER_ROUNDS;
+use super::lone::Lone;
 use super::{GuardResult, Report, cause, fact};
 use crate::base::limits::SUSPECT_LAG_DIVISOR;
 use crate::members::Member;
@@ -44,7 +43,7 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
         result.disputed += u32::from(*answered != 0 && answered & pinged != *pinged);
     }
     result.causes = causes(&result, report.term, settings);
-    if works_alone(state, |_| true) {
+    if Lone::of(state).is_some_and(|lone| lone.is_only_member && !report.is_cut_off(lone.at)) {
         result.causes &= !cause::MISSING;
     }
     if is_cut_off {
@@ -59,24 +58,6 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
 /// Whether a member should answer: it was up in the last trusted round, and has no maintenance in the next `rounds`.
 pub(super) fn is_expected(state: &State, member: &Member, rounds: u64) -> bool {
     member.hot.trusted_up && !state.expects_maintenance(member, rounds)
-}
-
-/// Whether only one follower was working, so that no other can be a [witness](super::link) of its silence.
-pub(super) fn has_lone_follower(state: &State) -> bool {
-    works_alone(state, |member| !member.is_listed())
-}
-
-/// Whether exactly one of the selected members was working.
-fn works_alone(state: &State, selects: impl Fn(&Member) -> bool) -> bool {
-    let working = state.queued().filter(|(_, member)| selects(member) && was_working(state, member));
-    state.has(Feature::LoneBans) && working.take(2).count() == 1
-}
-
-/// Whether a member was up around the last trusted round. One lost ping must not leave its only peer without excuses.
-fn was_working(state: &State, member: &Member) -> bool {
-    let hot = &member.hot;
-    let was_up = hot.last_up > RoundId(0) && hot.last_up.0.abs_diff(state.meta.trusted.0) <= RECENT_ANSWER_ROUNDS;
-    is_expected(state, member, 1) || was_up && !hot.standing.is_excluded()
 }
 
 /// The positions of the members that [should answer](is_expected) in the next round.

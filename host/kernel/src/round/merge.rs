@@ -14,6 +14,7 @@ use core::fmt;
 
 use super::blame::{Circumstances, ExcuseKind, blame};
 use super::grace::{Grace, grace_rounds, seat_report};
+use super::lone::Lone;
 use super::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard};
 use crate::base::envelope::{PARTIAL_TYPE, verify};
 use crate::base::limits::{PONG_ADDRESS_CHARS, SEATS};
@@ -194,8 +195,9 @@ pub fn merge_without(
     let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, &partials, &positions);
     let can_confirm =
         if state.has(Feature::ConfirmationNeedsMembers) { seats_with_expected_members(state) } else { u8::MAX };
-    // Only the checks of listed members can show a lost link to the only follower.
-    let is_lone_link_doubted = guard::has_lone_follower(state) && doubts_most_listed_members(&report, state);
+    let doubted_lone = Lone::of(state).filter(|lone| {
+        lone.is_doubted(state, &report, doubting.get(lone.at).copied().unwrap_or_default(), grace_rounds)
+    });
     let mut all_pings = Vec::with_capacity(len);
     for (at, (_, member)) in state.queued().enumerate() {
         let mut pings = match positions.to_base(at) {
@@ -209,7 +211,7 @@ pub fn merge_without(
         if all_agree(&unconfirmed) {
             facts |= fact::UNCONFIRMED;
         } else if state.has(Feature::LinkDoubts) {
-            pings.is_link_doubted = all_agree(&doubting) || is_lone_link_doubted;
+            pings.is_link_doubted = all_agree(&doubting) || doubted_lone.is_some_and(|lone| lone.at == at);
         }
         report.facts.push(facts);
         report.pinged.push(pings.pinged);
@@ -247,21 +249,6 @@ pub fn merge_without(
     }
     report.guard_result = guard::evaluate(&report, state);
     report
-}
-
-/// Whether the supers doubt their links to most of the listed members that should pass.
-fn doubts_most_listed_members(report: &Report, state: &State) -> bool {
-    let Some(checks) = report.checks.as_deref() else { return false };
-
-    let mut expected = 0;
-    let mut doubted = 0;
-    for (at, (_, member)) in state.queued().enumerate() {
-        if member.is_listed() && guard::is_expected(state, member, 1) {
-            expected += 1;
-            doubted += usize::from(checks.is_doubted(at));
-        }
-    }
-    2 * doubted > expected
 }
 
 /// Marks the members whose failed check counts. Their silence at another super does not matter.

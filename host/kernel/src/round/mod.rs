@@ -14,6 +14,7 @@
 
 pub mod draw;
 pub mod link;
+pub mod lone;
 pub mod walk;
 
 pub mod facts;

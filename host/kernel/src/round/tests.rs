@@ -8,6 +8,7 @@ use test_support::seeds;
 
 use super::fixture::{node, row, sign};
 use super::leader::{LeaderRounds, LeaderStep, MergeInput};
+use super::lone::{LoneWatch, Surroundings};
 use super::opening::Availability;
 use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, contacts, holdings_digest_after};
 use super::*;
@@ -23,6 +24,8 @@ use crate::{
 const I: u64 = 1_000_000;
 /// Half the grace period: an honest follower reconnects within it.
 const BACKOFF_US: u64 = 3 * I / 2;
+/// The time between a validator's heartbeats, µs.
+const HEARTBEAT_US: u64 = 5_000_000;
 const BAN: &str = "streak:1,3,5,8";
 const REWARD: &str = "flat:10";
 
@@ -71,6 +74,7 @@ struct Observer {
     /// Until this time, the super is paused or stopped: it neither receives nor sends anything.
     asleep_us: u64,
     availability: Availability,
+    lone_watch: LoneWatch,
 }
 
 struct Sim {
@@ -87,6 +91,8 @@ struct Sim {
     /// When each round was first opened.
     opened: BTreeMap<RoundId, u64>,
     cut: Option<Cut>,
+    /// For each validator, when it falls silent.
+    validators_until_us: Vec<u64>,
 }
 
 impl Sim {
@@ -105,6 +111,7 @@ impl Sim {
             moves: Vec::new(),
             opened: BTreeMap::new(),
             cut: None,
+            validators_until_us: Vec::new(),
         };
         let settings = Settings { interval_ms: I / 1_000, ..Settings::default() };
         sim.apply(testing::create(testing::creation(row(0).holder.node, settings, 0)));
@@ -119,6 +126,7 @@ impl Sim {
                 open_since_ms: 1 + u64::from(seat),
                 asleep_us: 0,
                 availability: Availability::default(),
+                lone_watch: LoneWatch::default(),
             });
         }
         let ready: Vec<u8> = (0..seats).collect();
@@ -301,6 +309,15 @@ impl Sim {
                 let SimulatedWalk { walk, is_reported, .. } = &mut observer.walks[at];
                 if walk.is_over() && !core::mem::replace(is_reported, true) {
                     let mut partial = walk.build_partial(|_, _| false);
+
+                    let now_us = self.now_us;
+                    let is_cut = self.cut.is_some_and(|cut| (cut.from_us..cut.until_us).contains(&now_us));
+                    let last_heartbeat_us = |until_us: &u64| now_us.min(*until_us) / HEARTBEAT_US * HEARTBEAT_US;
+                    let validator_messages_us = self.validators_until_us.iter().map(last_heartbeat_us).collect();
+                    let surroundings = Surroundings { now_us, validator_messages_us, has_route: &|_| !is_cut };
+                    let mut doubts = link::Doubts::default();
+                    observer.lone_watch.review(&self.state, walk.queue(), &surroundings, &mut partial, &mut doubts);
+
                     if observer.availability.note_walk_end(walk.lost_followers()) {
                         observer.open_since_ms += 1;
                     }
@@ -414,6 +431,7 @@ impl Sim {
 }
 
 mod cuts;
+mod lone_follower;
 use cuts::Cut;
 
 proptest! {

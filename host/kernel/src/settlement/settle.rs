@@ -37,6 +37,7 @@ impl State {
         let mut record = self.new_record(settle, now_ms, fx);
 
         if fx.mode != Mode::Simulated {
+            self.renew_lone_excuse(&settle.report);
             self.note_facts(&settle.report, &mut record, fx);
         }
         let members_for_points = self.members_for_points(self.queue.len());

@@ -1,6 +1,6 @@
-//! Finds out which addresses belong to this machine.
+//! Finds out which addresses belong to this machine, and to which it has a route.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use config::PeerAddress;
 use kernel::NodeId;
@@ -38,6 +38,35 @@ pub fn only_ip() -> Option<IpAddr> {
     let interfaces = if_addrs::get_if_addrs().ok()?;
     let mut usable = interfaces.iter().filter(|it| it.ip().is_ipv4() && !it.is_loopback() && !it.is_link_local());
     usable.next().filter(|_| usable.next().is_none()).map(if_addrs::Interface::ip)
+}
+
+/// False if this machine knows that it cannot send to an address: it has no route, or the route's interface is down.
+pub fn has_route(to: IpAddr) -> bool {
+    let any: IpAddr = match to {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        // The system cannot look up such an address without the name of its interface.
+        IpAddr::V6(ip) if ip.is_unicast_link_local() => return true,
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+
+    // Connecting a UDP socket looks up the route and sends nothing, so the port does not matter.
+    let source = UdpSocket::bind((any, 0)).and_then(|socket| {
+        socket.connect((to, 9))?;
+        socket.local_addr()
+    });
+    let Ok(source) = source.inspect_err(|error| tracing::debug!(%to, %error, "no route")) else { return false };
+
+    // Linux keeps the routes of an interface whose cable is unplugged.
+    match if_addrs::get_if_addrs() {
+        Ok(interfaces) => {
+            let mut owners = interfaces.iter().filter(|interface| interface.ip() == source.ip()).peekable();
+            source.ip() == to || owners.peek().is_none() || owners.any(if_addrs::Interface::is_oper_up)
+        }
+        Err(error) => {
+            tracing::warn!(%error, "cannot read whether the interfaces of this machine are up");
+            true
+        }
+    }
 }
 
 /// Whether an address belongs to this machine. Binding it proves nothing: with `ip_nonlocal_bind` a process can bind

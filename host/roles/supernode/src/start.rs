@@ -81,6 +81,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
         checker: part.checks.clone(),
         streams: part.streams.clone(),
         refused_members: part.alerts.refused_members().clone(),
+        hub: part.hub.clone(),
         link_watch: part.alerts.link_watch().clone(),
         load_watch: part.alerts.load_watch().clone(),
         order,

@@ -31,7 +31,7 @@ const FACTS: [(u16, &str); 7] = [
     (fact::MALFORMED, "It sent an invalid message."),
     (fact::FLOOD, "It sent too many messages, so its connection was closed."),
     (fact::REJECTED, "A super had rejected it, because of load or a limit of the cluster. That gives no strike."),
-    (fact::UNCONFIRMED, "Most other nodes were silent at that moment too, so the super may have been cut off."),
+    (fact::UNCONFIRMED, "Too few other nodes answered at that moment, so the super may have been cut off."),
 ];
 
 pub(super) fn sections(explanation: &Explanation, background: &Background) -> Vec<Section> {

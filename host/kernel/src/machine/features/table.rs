@@ -344,7 +344,7 @@ features! {
     SteadyShares = 10,
     /// A newly staged policy gets constant answers to what its language's runtime asks of WASI.
     WasiAnswers = 10,
-    /// The only working member is [judged](crate::round::guard), and the state notes that a banned follower runs again.
+    /// The only working member is [judged](crate::round::lone), and the state notes that a banned follower runs again.
     LoneBans = 10,
 }
 

@@ -9,11 +9,11 @@ const RETRANSMISSION_US: u64 = 200_000;
 /// A follower that receives nothing for this long dials again.
 const REDIAL_US: u64 = 3 * I;
 
-/// A period in which no packet passes between the super and its followers.
+/// A period in which no packet passes between the super and its followers, and the super has no route.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cut {
-    from_us: u64,
-    until_us: u64,
+    pub from_us: u64,
+    pub until_us: u64,
 }
 
 /// When data arrives that TCP sends at `sent_us`; `None` if the connection is closed before.
@@ -86,6 +86,8 @@ fn no_member_is_struck_while_the_super_is_cut_off() {
     // In this case, a ping is sent on a closed stream just before the cut ends, and another follower reconnects at
     // once.
     try_cuts(3, &[6 * I], 12);
+    // With one follower, a cut is noticed only if it lasts until the end of a walk.
+    try_cuts(1, &[2 * I, 7 * I / 2, 20 * I], seeds(2, 6, 12));
 }
 
 #[test]

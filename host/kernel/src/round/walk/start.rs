@@ -7,8 +7,9 @@ use alloc::vec::Vec;
 
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::round::OpenRound;
-use crate::round::guard::{has_lone_follower, is_expected};
+use crate::round::guard::is_expected;
 use crate::round::link::Path;
+use crate::round::lone::Lone;
 use crate::round::merge::bit;
 use crate::{Digest, Ip, NodeId, Seat, Settings, State};
 
@@ -115,7 +116,7 @@ impl Contact {
 /// The contacts of the super on a seat. `source` gives the address of a member's stream to that super, which can have
 /// another family than the member's last hello.
 pub fn contacts(state: &State, queue: &[NodeId], seat: Seat, source: impl Fn(&NodeId) -> Option<Ip>) -> Vec<Contact> {
-    let has_witnesses = !has_lone_follower(state);
+    let has_witnesses = Lone::of(state).is_none();
     let contact = |node| {
         let member = state.members.get(node).filter(|member| !member.is_listed())?;
         let hot = &member.hot;

@@ -61,6 +61,8 @@ struct Inner {
     unsealed: Mutex<BTreeMap<u64, CollectorFailure>>,
     /// What each validator of the set has reported last. It stays when the stream ends.
     storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
+    /// When each validator's last message arrived. It stays when the stream ends.
+    last_messages: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 /// Why the last collector of a batch got no quorum.
@@ -103,6 +105,7 @@ impl Hub {
             stuck: watch::Sender::new(Vec::new()),
             unsealed: Mutex::default(),
             storage: Mutex::default(),
+            last_messages: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -145,6 +148,13 @@ impl Hub {
     /// The validators with a stream to this super.
     pub fn streams(&self) -> BTreeSet<NodeId> {
         self.attached().keys().copied().collect()
+    }
+
+    /// When the last message arrived from each validator of the set that has sent any to this process.
+    pub(crate) fn last_messages(&self, state: &kernel::State) -> Vec<Instant> {
+        let mut all = self.inner.last_messages.lock();
+        all.retain(|node, _| state.validators.get(node).is_some());
+        all.values().copied().collect()
     }
 
     /// Accepts a validator's stream. Returns the welcome message, and the messages that follow it.
@@ -198,6 +208,7 @@ impl Hub {
             lost: lost.clone(),
             sent: SentState::default(),
         };
+        self.inner.last_messages.lock().insert(node, Instant::now());
         self.begin_reports(node, hello);
         self.attached().insert(node, stream);
         self.inner.changed.notify_one();
@@ -207,6 +218,8 @@ impl Hub {
 
     /// Handles a message from a validator.
     pub async fn handle_message(&self, node: NodeId, message: FromValidator) {
+        self.inner.last_messages.lock().insert(node, Instant::now());
+
         let group = &self.inner.group;
         match message {
             FromValidator::Hello(_) => {}

@@ -21,6 +21,7 @@ use kernel::members::goodbye::GoodbyeAnswer;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
+use kernel::round::lone::LoneWatch;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, PingOut, Timing};
 use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Reply, RoundId, Term};
@@ -43,6 +44,7 @@ use crate::group::{Group, GroupError, Leadership};
 use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage, StreamId};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
+use crate::records::hub::Hub;
 use crate::refused_members::RefusedMembers;
 
 mod changes;
@@ -80,6 +82,8 @@ pub struct SupernodeParts {
     pub streams: ConnectedFollowers,
     /// The nodes that this super refuses, published for other tasks.
     pub refused_members: RefusedMembers,
+    /// The validators' streams, whose silence can show a lost network.
+    pub hub: Hub,
     pub link_watch: LinkWatch,
     pub load_watch: LoadWatch,
     /// The ping order of the last settled round, published for other tasks.
@@ -129,6 +133,8 @@ pub struct Supernode {
     /// Number of hellos that were refused because of that limit.
     pub(super) refused_when_full: u64,
     pub(super) refused_members: RefusedMembers,
+    pub(super) hub: Hub,
+    pub(super) lone_watch: LoneWatch,
     pub(super) link_watch: LinkWatch,
     pub(super) load_watch: LoadWatch,
     /// The followers that may be displaced; `None` until a hello needs a place after the last settlement.
@@ -263,6 +269,8 @@ impl Supernode {
             max_followers: parts.max_followers,
             refused_when_full: 0,
             refused_members: parts.refused_members,
+            hub: parts.hub,
+            lone_watch: LoneWatch::default(),
             link_watch: parts.link_watch,
             load_watch: parts.load_watch,
             spare_streams: None,
@@ -376,7 +384,7 @@ impl Supernode {
         self.to_us(Instant::now())
     }
 
-    fn to_us(&self, at: Instant) -> u64 {
+    pub(super) fn to_us(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.started).as_micros()).unwrap_or(u64::MAX)
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
+use kernel::round::lone::Surroundings;
 use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
 use kernel::{Feature, NodeId, RoundId, Term};
 
@@ -116,6 +117,13 @@ impl Supernode {
 
     /// Ends a walk and sends its signed report to the leader.
     pub(super) fn finish_walk(&mut self, at: usize) {
+        let last_messages = self.group.read(|state| self.hub.last_messages(state));
+        let surroundings = Surroundings {
+            now_us: self.now_us(),
+            validator_messages_us: last_messages.into_iter().map(|arrival| self.to_us(arrival)).collect(),
+            has_route: &|ip| net::addresses::has_route(ip.into()),
+        };
+
         let Some(open_walk) = self.walks.get_mut(at) else { return };
         open_walk.is_reported = true;
         let rejected = self.gate.overloaded();
@@ -132,11 +140,15 @@ impl Supernode {
         let (checks, doubts) = open_walk.checks.take().map(RunningChecks::finish_with_doubts).unzip();
         let mut doubts = doubts.unwrap_or_default();
         open_walk.walk.doubts().iter().for_each(|(path, state)| doubts.add(path, state));
+        partial.checks = checks;
+
+        let queue = open_walk.walk.queue();
+        self.group.read(|state| self.lone_watch.review(state, queue, &surroundings, &mut partial, &mut doubts));
+
         // The alert promises an excuse that earlier levels do not give.
         if self.level.has(Feature::LinkDoubts) {
             self.link_watch.note_round(&doubts);
         }
-        partial.checks = checks;
         if let Some(checks) = &partial.checks {
             self.metrics.checks.count(&checks.columns);
             if let Some(fault) = &checks.fault {

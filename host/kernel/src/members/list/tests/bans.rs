@@ -65,3 +65,21 @@ fn at_level_7_the_suspension_has_no_end_until_the_level_rises() {
     world.check_listed(7, "");
     assert_eq!(standing(&world), Standing::Probation);
 }
+
+#[test]
+fn the_only_member_is_banned_unless_its_origin_or_the_supers_link_may_be_the_cause() {
+    use crate::checks::result::{HostReason, Verdict};
+    use crate::round::fact::LINK_DOUBTED;
+
+    let timeout = Verdict::from(HostReason::Timeout);
+    for (verdict, facts, is_banned) in [(timeout, 0, true), (timeout, LINK_DOUBTED, false), (NOT_FOUND, 0, false)] {
+        let mut world = World::with_list("enforce", "a");
+        for _ in 0..15 {
+            let mut partial = checked(0, "-");
+            partial.checks.as_mut().unwrap().columns.set(0, verdict.into());
+            partial.facts.push(Indexed { index: 0, value: facts });
+            world.settle_partial(partial);
+        }
+        assert_eq!(standing(&world).is_excluded(), is_banned, "{verdict:?}, {facts}");
+    }
+}

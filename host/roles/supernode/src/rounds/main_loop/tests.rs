@@ -68,6 +68,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
         peers: Peers::new(group.clone(), Arc::new(group::SuperConnector::none())),
         policies,
         checker,
+        hub: Hub::new(group.clone(), key.id()),
         key,
         group: group.clone(),
         streams,
