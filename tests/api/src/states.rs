@@ -161,7 +161,7 @@ async fn all_places_show_the_same_state() {
         assert_eq!(detail.outage.is_some(), has_outage, "{word}");
         let page = rig.read("/v1/page/nodes").await;
         assert_eq!(state_among(&page["not_up"], node).as_ref(), has_outage.then_some(view), "the first page");
-        for (filter, is_selected) in [("not_up", has_outage), ("down", has_outage && state != NodeState::Maintenance)] {
+        for (filter, is_selected) in [("not_up", has_outage), ("down", state == NodeState::Down)] {
             let selected = rig.read(&format!("/v1/nodes?state={filter}")).await;
             assert_eq!(state_among(&selected["nodes"], node).is_some(), is_selected, "{word} among {filter}");
         }

@@ -4,7 +4,7 @@ mod remove;
 mod set;
 mod text;
 
-use api::view::{self, NodeView, StateFilter, UptimeShare};
+use api::view::{self, NodeState, NodeView, StateFilter, UptimeShare};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
@@ -55,7 +55,7 @@ pub struct Nodes {
         default_missing_value = "true"
     )]
     open: Option<bool>,
-    /// Show only nodes in this state; not_up shows all that do not serve, and down those outside of maintenance
+    /// Show only nodes in this state; not_up shows all that do not serve
     #[arg(long, value_name = "STATE", value_parser = PossibleValuesParser::new(StateFilter::codes()))]
     state: Option<String>,
     /// Show only nodes with this standing
@@ -97,10 +97,10 @@ impl Nodes {
     }
 
     /// The options that select nodes, as parameters of a query.
-    fn filters(&self) -> String {
+    fn filters(&self, state: Option<&str>) -> String {
         let labels = LabelFilter::parameter(&self.label);
         query_parameters(&[
-            ("state", &self.state),
+            ("state", &state.map(String::from)),
             ("standing", &self.standing),
             ("role", &self.role),
             ("name", &self.name),
@@ -133,9 +133,25 @@ impl Nodes {
         }
     }
 
+    /// The nodes that people expect under `down` or `banned`, although they have another state. A dead follower is
+    /// soon `banned`, and a banned service that still fails is `down`.
+    async fn related_nodes(&self, api: &ApiClient) -> Result<Vec<NodeView>, Failure> {
+        let filter = self.state.as_deref().and_then(StateFilter::parse);
+        let Some(StateFilter::Is(wanted @ (NodeState::Down | NodeState::Banned))) = filter else {
+            return Ok(Vec::new());
+        };
+
+        let route = format!("/v1/nodes?limit={}{}", self.page.limit, self.filters(Some(StateFilter::NOT_UP)));
+        let Some(view::Nodes { mut nodes, .. }) = api.read_if_offered(&route).await? else { return Ok(Vec::new()) };
+
+        nodes.retain(|node| node.state.state != Some(wanted) && (wanted == NodeState::Down || node.banned));
+        nodes.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(nodes)
+    }
+
     async fn list(&self) -> Result<(), Failure> {
         let api = self.source.api()?;
-        let filters = self.filters();
+        let filters = self.filters(self.state.as_deref());
         let is_table = self.source.output().output == Format::Table;
 
         let answer = if is_table { api.read_if_offered::<Uptimes>("/v1/page/uptimes").await } else { Ok(None) };
@@ -144,7 +160,15 @@ impl Nodes {
         if is_table && self.open.is_none() && self.sort.is_none() && !self.page.has_position() {
             let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
             let (nodes, more) = connected_first(&api, &filters, limit).await?;
-            print(&sorted_nodes_text(&nodes, uptimes, None))?;
+            let related = self.related_nodes(&api).await?;
+            if !nodes.is_empty() || related.is_empty() {
+                print(&sorted_nodes_text(&nodes, uptimes, None))?;
+            }
+            if !related.is_empty() {
+                let table = sorted_nodes_text(&related, uptimes, None);
+                print(&format!("Not up, but in another state (--state not_up shows all):\n{table}"))?;
+            }
+
             if let Some(options) = more {
                 note(&format!("there are more: add {options}"));
             }
@@ -221,6 +245,6 @@ mod tests {
         }
         let words = ["nodes", "--name", "a.org", "--list", "m", "--label", "Country=DE", "--label", "host=A & B"];
         let line = <Line as clap::Parser>::parse_from(words);
-        assert_eq!(line.nodes.filters(), "&name=a.org&list=m&label=country%3DDE%3Bhost%3DA%20%26%20B");
+        assert_eq!(line.nodes.filters(None), "&name=a.org&list=m&label=country%3DDE%3Bhost%3DA%20%26%20B");
     }
 }

@@ -146,8 +146,7 @@ impl NodeState {
     }
 }
 
-/// A selection of members by their state. A member has one state, but it can be down and banned at once, so these two
-/// words select by the fact.
+/// A selection of members by their state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateFilter {
     /// The members that belong to the network and did not serve, for any reason.
@@ -175,22 +174,13 @@ impl StateFilter {
 
     /// Whether the filter selects a member.
     pub fn selects(self, node: &NodeId, member: &Member, cluster: &State) -> bool {
-        let Self::Is(wanted) = self else {
-            let has_failed = !matches!(cluster.facts_of(member).condition, Condition::Up | Condition::Unobserved);
-            return has_failed && cluster.may_return(node, member);
-        };
-
-        let state = NodeState::of(node, member, cluster);
-        if state == wanted {
-            return true;
+        match self {
+            Self::NotUp => {
+                let has_failed = !matches!(cluster.facts_of(member).condition, Condition::Up | Condition::Unobserved);
+                has_failed && cluster.may_return(node, member)
+            }
+            Self::Is(wanted) => NodeState::of(node, member, cluster) == wanted,
         }
-        if wanted == NodeState::Down {
-            let may_be_down = matches!(state.counts_as(), NodeState::Down | NodeState::Doubtful);
-            return may_be_down && Self::NotUp.selects(node, member, cluster);
-        }
-        wanted == NodeState::Banned
-            && !state.is_gone()
-            && member.imposed_ban(cluster.meta.settled).is_some_and(|ban| !ban.is_over)
     }
 }
 

@@ -45,8 +45,7 @@ list_query! {
         pub label: Option<LabelFilters>,
         /// Only the nodes of the list with this name, also the dropped ones.
         pub list: Option<String>,
-        /// Only members in this state, such as `up` or `no_traffic`. `not_up` selects all that do not serve, and `down`
-        /// those of them that are not in maintenance. `banned` also selects banned members that are down.
+        /// Only members in this state, such as `up`, `no_traffic` or `down`. `not_up` selects all that do not serve.
         pub state: Option<String>,
         /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
         pub standing: Option<String>,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Problem;
-use api::view::{Cause, Conditions, HealthState, NodeState, PoolHealth, StateView, non_empty};
+use api::view::{Cause, Conditions, HealthState, NodeState, PoolHealth, StateFilter, StateView, non_empty};
 use axum::extract::State;
 use kernel::checks::CheckMode;
 use kernel::members::{Member, labels};
@@ -203,7 +203,7 @@ impl Tally {
         }
 
         let condition = state.facts_of(member).condition;
-        if !matches!(condition, Condition::Up | Condition::Unobserved) {
+        if StateFilter::NotUp.selects(node, member, state) {
             self.not_up_total += 1;
             self.not_up.insert((Reverse(state.last_served_ms(member)), member.profile.name.clone(), *node));
             if self.not_up.len() > MAX_NODES {
