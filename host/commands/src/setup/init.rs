@@ -372,6 +372,25 @@ mod tests {
     }
 
     #[test]
+    fn each_section_of_the_guide_can_be_appended() {
+        let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+        let pages = std::fs::read_dir(guide).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_file());
+        let text: String = pages.map(|page| std::fs::read_to_string(page).unwrap()).collect();
+
+        // A block that begins with `[node]` is a whole file.
+        let blocks = text.split("```").filter_map(|block| block.strip_prefix("toml\n"));
+        let sections: Vec<_> = blocks.filter(|block| block.starts_with('[') && !block.starts_with("[node]")).collect();
+        assert!(!sections.is_empty());
+
+        for role in Role::ALL {
+            let written = init(role, Path::new("node-1")).plan(&PROGRAM).unwrap().text().unwrap();
+            for section in &sections {
+                assert_eq!(format!("{written}{section}").parse::<toml::Table>().err(), None, "{role}: {section}");
+            }
+        }
+    }
+
+    #[test]
     fn init_writes_a_config_that_starts_and_a_private_key() {
         let dir = tempfile::tempdir().unwrap();
         for (role, folder) in [(Role::Super, "super-1"), (Role::Follower, "follower-2"), (Role::Follower, "any")] {
