@@ -113,7 +113,7 @@ impl Tally {
         self.points += record.issued.0;
         let counts = NodeCounts::of(record);
         let suspect = if is_suspect { ", suspect: no strikes" } else { "" };
-        let mut lines = vec![format!("round {:<5} {counts}, issued {}{suspect}", record.round.0, record.issued)];
+        let mut lines = vec![format!("round {:<5} {counts}, earned {}{suspect}", record.round.0, record.issued)];
         for part in &record.slots {
             if let Some(fault) = &part.fault {
                 let effect =
@@ -161,7 +161,7 @@ impl Tally {
     /// The summary at the end of the demo.
     pub fn summary(&self) -> String {
         format!(
-            "summary     rounds settled {}, suspect {}; points issued {}; bans {}; readmissions {}; over-claims \
+            "summary     rounds settled {}, suspect {}; points earned {}; bans {}; readmissions {}; over-claims \
              penalised {} ({}); claims paid {}; records sealed {}",
             self.rounds,
             self.suspect,
@@ -235,7 +235,7 @@ mod tests {
         );
         assert_eq!(
             tally.summary(),
-            "summary     rounds settled 0, suspect 0; points issued 0; bans 1; readmissions 1; over-claims penalised 1 (5 points); claims paid 1; records sealed 0"
+            "summary     rounds settled 0, suspect 0; points earned 0; bans 1; readmissions 1; over-claims penalised 1 (5 points); claims paid 1; records sealed 0"
         );
     }
 }

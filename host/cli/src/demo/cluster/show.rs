@@ -78,7 +78,7 @@ impl Cluster {
         let followers = pluralize(&self.followers.len(), "follower", "followers");
         match state {
             Some((settled, treasury, suspect)) => format!(
-                "round {settled} settled{suspect}   {up} of {followers} running   {} issued",
+                "round {settled} settled{suspect}   {up} of {followers} running   {} earned",
                 pluralize(&0_i64.saturating_sub(treasury), "point", "points")
             ),
             None => format!("no super runs: `restart {FOUNDER}`   {up} of {followers} running"),

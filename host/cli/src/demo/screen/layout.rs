@@ -162,7 +162,7 @@ mod tests {
             url: URL.into(),
             token: TOKEN.into(),
             source: Some("super-1".into()),
-            overview: "round 6 settled   8 of 8 followers running   480 points issued".into(),
+            overview: "round 6 settled   8 of 8 followers running   480 points earned".into(),
             details: vec!["records: 5 signed   4 of 4 validators running, quorum 3".into()],
             rows: (1..=followers).map(|number| row(number, "good")).collect(),
         });
