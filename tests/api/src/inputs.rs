@@ -82,17 +82,14 @@ async fn inputs_that_cannot_be_rebuilt_give_a_reason() {
 async fn a_late_round_is_rebuilt_from_a_keyframe() {
     let mut rig = Rig::new().await.with_followers(2).await;
     let mut last = RoundId(0);
-    for number in 0..store::KEYFRAME_ROUNDS * 2 + 40 {
+    for number in 0..store::KEYFRAME_ROUNDS + 40 {
         last = rig.settle(if number % 3 == 0 { &[1] } else { &[] }).await;
     }
-    // Keyframes are written in the background, so wait until the last one exists.
-    let view = loop {
-        let answer = rig.operate("GET", &format!("/v1/rounds/{last}/inputs?slot=ban"), &json!({})).await;
-        if answer.status == StatusCode::OK {
-            break answer.json();
-        }
-        assert_eq!(answer.code(), "inputs_unknown");
+    // Keyframes are written in the background.
+    while rig.part.store.replay_starts().unwrap().len() < 2 {
         tokio::task::yield_now().await;
-    };
+    }
+
+    let view = rig.operate("GET", &format!("/v1/rounds/{last}/inputs?slot=ban"), &json!({})).await.json();
     assert_eq!(view["input"], recorded(&rig.read(&format!("/v1/rounds/{last}")).await, "ban"));
 }

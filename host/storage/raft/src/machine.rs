@@ -28,7 +28,7 @@ use tokio_stream::{Stream, StreamExt};
 
 use crate::blocking::BlockingMode;
 use crate::divergence::SharedCheck;
-use crate::keyframes::KeyframeWriter;
+use crate::keyframes::{self, KeyframeWriter};
 use crate::log::{LogView, error_chain};
 use crate::state_lock::StateLock;
 use crate::types::{RaftEntry, RaftPlace, Snapshot, SnapshotMeta, StoredMembership, Types, place, raft_last_applied};
@@ -124,7 +124,7 @@ impl Machine {
     ) -> Result<Self, store::StoreError> {
         let (last_applied, early_replies) = (RwLock::new(store.last_applied()?), Mutex::default());
         let state_check = Arc::new(SharedCheck::new(&state));
-        let (keyframes, state) = (KeyframeWriter::new(state.meta.settled), StateLock::new(state));
+        let state = StateLock::new(state);
         log.set_applied(store.last_applied()?.applied);
         let writes = Default::default();
         let shared = Shared {
@@ -134,7 +134,7 @@ impl Machine {
             blocking,
             watcher,
             log,
-            keyframes,
+            keyframes: KeyframeWriter::default(),
             state,
             state_check,
             last_applied,
@@ -290,7 +290,12 @@ impl RaftStateMachine<Types> for Machine {
             while batch.len() < MAX_BATCH
                 && let Some(entry) = entries.next().await
             {
-                batch.push_back(entry?);
+                let (entry, responder) = entry?;
+                let ends_batch = keyframes::is_due_after(&entry);
+                batch.push_back((entry, responder));
+                if ends_batch {
+                    break;
+                }
             }
             if batch.is_empty() {
                 return Ok(());

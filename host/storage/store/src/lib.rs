@@ -71,7 +71,7 @@ pub use page::{Direction, Page, Seek};
 pub use read::{LineKey, MoveKey};
 pub use records::{KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SignPermission};
 use redb::Database;
-pub use replay::{KEYFRAME_ROUNDS, keyframe_is_due};
+pub use replay::KEYFRAME_ROUNDS;
 pub use rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
 use rows::file_format::{self, FileFormat};
 pub use rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};

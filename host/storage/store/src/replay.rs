@@ -3,7 +3,7 @@
 //! Invariant: the result is exactly the state that `apply` left, except for the bytes of components. If that state
 //! cannot be restored, the result is `None`.
 
-use kernel::{Command, LogIndex, RoundId, State};
+use kernel::{Command, LogIndex, State};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::pack::Packer;
@@ -12,11 +12,6 @@ use crate::{Store, history};
 
 /// Rounds between two keyframes.
 pub const KEYFRAME_ROUNDS: u64 = 256;
-/// Maximum number of rounds that one call replays: twice the distance between keyframes, because one may be missing
-/// after a crash.
-const ROUNDS_MAX: u64 = 2 * KEYFRAME_ROUNDS;
-/// Maximum number of commands that one call replays.
-const ENTRIES_MAX: u64 = 1_000_000;
 
 impl Store {
     /// Stores the current state as a keyframe, from which later rounds can be replayed. Packing runs in parallel with
@@ -41,9 +36,11 @@ impl Store {
         Ok(Some(index))
     }
 
-    /// The state after a log index, without the bytes of components. `None` if this log index is not applied yet, if
-    /// history does not reach back far enough, or if too many commands would have to be replayed. Takes seconds for a
-    /// large cluster.
+    /// The state after a log index, without the bytes of components. `None` if this log index is not applied yet, or if
+    /// history does not reach back far enough. Takes seconds for a large cluster.
+    ///
+    /// Only the size of history limits the work. A crash can lose a keyframe, and releases up to 0.10.0 skipped many
+    /// while they caught up.
     pub fn state_at(&self, index: LogIndex) -> Result<Option<State>, StoreError> {
         let reader = self.reader()?;
         if index > meta::read_applied(&reader)? {
@@ -51,12 +48,10 @@ impl Store {
         }
         // Before the first keyframe, replay starts with the empty state and the command that created the cluster.
         let mut state = keyframe::read(&reader, index)?.unwrap_or_default();
-        let (mut rounds, mut commands) = (0, 0);
         let after = state.meta.applied;
         let is_complete = entry::each(&reader, after, index, |at, command| {
-            (rounds, commands) = (rounds + u64::from(matches!(command, Command::Settle(_))), commands + 1);
             let has_state = state.is_created() || matches!(command, Command::CreateCluster(_));
-            if !has_state || rounds > ROUNDS_MAX || commands > ENTRIES_MAX {
+            if !has_state {
                 return false;
             }
             let _ = state.apply(at, &command);
@@ -86,10 +81,4 @@ impl Store {
         let _completed = entry::each(&reader, after, last, take)?;
         Ok(true)
     }
-}
-
-/// Whether a keyframe is due: `settled` is the last settled round, `last_keyframe` the last settled round in the latest
-/// keyframe.
-pub const fn keyframe_is_due(settled: RoundId, last_keyframe: RoundId) -> bool {
-    settled.0 / KEYFRAME_ROUNDS > last_keyframe.0 / KEYFRAME_ROUNDS
 }

@@ -12,6 +12,7 @@ use openraft::storage::{ApplyResponder, EntryResponder};
 use store::Exclusion;
 
 use super::{MAX_BACKLOG_BYTES, MAX_BATCH, Shared};
+use crate::keyframes;
 use crate::log::error_chain;
 use crate::state_lock::StateUpdate;
 use crate::types::{Proposal, RaftEntry, Types, membership, place};
@@ -54,6 +55,10 @@ impl EntryBatch {
     }
 }
 
+fn needs_keyframe(entries: &[EntryResponder<Types>]) -> bool {
+    entries.last().is_some_and(|(entry, _)| keyframes::is_due_after(entry))
+}
+
 /// Whether a start depends on this entry before it has applied the log: it decides on the cluster, the group or the
 /// storage format.
 fn is_read_at_start(entry: &RaftEntry) -> bool {
@@ -89,7 +94,13 @@ impl Shared {
         let (requested, mut entries) = (batch.len(), Vec::from(batch));
         let index = |entry: Option<&EntryResponder<Types>>| entry.map_or(0, |(entry, _)| entry.log_id.index);
         let more = self.log.committed_after(index(entries.last()), MAX_BATCH.saturating_sub(requested));
-        entries.extend(more.into_iter().map(|entry| (entry, None)));
+        for entry in more {
+            if needs_keyframe(&entries) {
+                break;
+            }
+            entries.push((entry, None));
+        }
+
         let bytes = self.log.bytes_from(index(entries.first()), entries.len()) + entries.len() as u64 * ENTRY_BYTES;
         let needs_checkpoint = self.store.backlog() + bytes >= MAX_BACKLOG_BYTES
             || entries.iter().any(|(entry, _)| is_read_at_start(entry));
@@ -111,6 +122,10 @@ impl Shared {
 
     /// Applies a batch on a thread that may wait for the state and the disk.
     pub(super) fn apply_blocking(&self, batch: EntryBatch) -> io::Result<()> {
+        if needs_keyframe(&batch.entries) {
+            self.keyframes.wait();
+        }
+
         let update = if batch.has_bulk_operation() {
             self.state.update_copy()
         } else if batch.has_settlement() {
@@ -138,6 +153,7 @@ impl Shared {
         let began = Instant::now();
         let mut last_applied = self.last_applied();
         let EntryBatch { entries: batch, requested, bytes, needs_checkpoint } = batch;
+        let is_keyframe_due = needs_keyframe(&batch);
         let mut commands: Vec<(LogIndex, Arc<Command>)> = Vec::new();
         let mut waiting: VecDeque<PendingReply> = VecDeque::with_capacity(batch.len());
         let mut writes: Vec<RowWrite> = Vec::new();
@@ -191,7 +207,9 @@ impl Shared {
         if !events.is_empty() {
             self.watcher.on_events(events);
         }
-        self.keyframes.store_if_due(applied.settled, &self.store, &self.log, self.blocking);
+        if is_keyframe_due {
+            self.keyframes.start(&self.store, &self.log, self.blocking);
+        }
         // openraft has not passed these entries yet. Their results wait until it does.
         let early = waiting.split_off(requested).into_iter().map(|(index, _, reply)| (index, reply));
         self.early_replies().extend(early);

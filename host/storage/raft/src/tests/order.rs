@@ -182,7 +182,7 @@ async fn the_daily_sums_do_not_depend_on_which_entries_are_applied_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_keyframe_is_stored_every_256_rounds() {
+async fn a_replica_that_catches_up_stores_a_keyframe_for_every_256_rounds() {
     let disks = Disks::memory();
     for (blocking, rounds) in [(BlockingMode::OnThreads, 1..900), (BlockingMode::Inline, 900..1_300)] {
         let mut opened = disks.start(blocking);
@@ -194,9 +194,7 @@ async fn a_keyframe_is_stored_every_256_rounds() {
             let payload = command.map_or(EntryPayload::Blank, |command| EntryPayload::Normal(command.into()));
             RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
         });
-        for entry in entries {
-            opened.machine.apply(tokio_stream::iter([Ok((entry, None))])).await.unwrap();
-        }
+        opened.machine.apply(tokio_stream::iter(entries.map(|entry| Ok((entry, None))))).await.unwrap();
         assert_eq!(
             opened.machine.read(|state| state.meta.settled.0) + 2,
             opened.machine.read(|state| state.meta.applied.0)
@@ -204,9 +202,10 @@ async fn a_keyframe_is_stored_every_256_rounds() {
         drop((opened.log, opened.machine));
         opened.log_end.wait().await;
         assert_eq!(Arc::strong_count(&store), 1, "the store is no longer in use");
-        // This far from the first entry, only a keyframe makes the state available.
-        let last = store.last_applied().unwrap().applied.map_or(0, |place| place.index);
-        assert!(store.state_at(LogIndex(last)).unwrap().is_some(), "{last}");
+
+        let interval = |index: LogIndex| index.0.saturating_sub(2) / store::KEYFRAME_ROUNDS;
+        let intervals: Vec<u64> = store.replay_starts().unwrap().into_iter().map(interval).collect();
+        assert_eq!(intervals, Vec::from_iter(0..=interval(store.load().unwrap().meta.applied)));
     }
 }
 

@@ -83,15 +83,12 @@ fn states_from_before_the_stored_history_are_unavailable() {
 }
 
 #[test]
-fn states_too_many_rounds_after_a_keyframe_are_unavailable() {
+fn a_complete_history_is_replayed_although_it_lacks_keyframes() {
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
     let (mut player, steps) = Player::with_members(2, 1);
     commit(&store, &steps).unwrap();
     let steps: Vec<_> = (0..600).map(|_| player.settle()).collect();
     commit(&store, &steps).unwrap();
-    assert_eq!(store.state_at(player.state.meta.applied).unwrap(), None);
-    assert!(store.state_at(LogIndex(500)).unwrap().is_some());
-    store.store_keyframe().unwrap();
     assert_state_at(&store, player.state.meta.applied, &player.state);
 }
 
