@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
 use kernel::{ClusterId, Command, LogIndex, RoundId, State};
 use policy::Engine;
-use store::{HistoryRows, Store, StoreError, unpack_command, unpack_state};
+use store::{HistoryRows, Store, StoreError, unpack_command};
 
 use compiler::replay::ReplayPolicies;
 
@@ -86,8 +86,7 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
 }
 
 fn keyframe(store: &Store, index: LogIndex) -> Result<State, AuditError> {
-    let (index, row) = store.packed_state(index)?.ok_or(AuditError::NoStart)?;
-    Ok(unpack_state(index, &row)?)
+    store.state_at(index)?.ok_or(AuditError::NoStart)
 }
 
 struct Replay<'a> {

@@ -1,7 +1,7 @@
 //! Reads history for re-execution: see [`kernel::replay::audit`].
 //!
-//! Commands and keyframes are returned in their stored form. A super can therefore send them to validators without
-//! inflating and decoding them.
+//! Commands and keyframes are returned as packed rows that need no other row. A super can therefore send them to
+//! validators without decoding them.
 
 use std::iter::Peekable;
 

@@ -1,6 +1,6 @@
 //! Excerpts of history, which another process replays.
 //!
-//! Rows are copied as they are stored. The reader inflates and applies them, so an excerpt costs a super little.
+//! Rows stay packed. The reader decodes and applies them, so an excerpt costs a super little.
 
 use kernel::{Command, LogIndex, RoundId, RoundRecord, Settings, State};
 use minicbor::bytes::ByteVec;

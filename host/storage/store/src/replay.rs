@@ -23,12 +23,12 @@ impl Store {
         if index == LogIndex(0) {
             return Ok(None);
         }
-        let Some(row) = keyframe::pack(&reader)? else { return Ok(None) };
+        let Some(state) = keyframe::pack(&reader)? else { return Ok(None) };
         drop(reader);
         let transaction = self.disk.begin(&self.database)?;
         let mut bytes = file_format::history_size(&transaction)?;
         if !keyframe::is_stored(&transaction, index)? {
-            bytes.span += keyframe::write(&transaction, index, row)?;
+            bytes.span += keyframe::write(&transaction, index, state)?;
         }
         history::trim(&transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
         file_format::set_history(&transaction, bytes)?;

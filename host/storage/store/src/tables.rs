@@ -80,7 +80,7 @@ pub(crate) const LINES: BytesTable = TableDefinition::new("25 lines");
 pub(crate) const LINES_BY_KEY: BytesTable = TableDefinition::new("26 lines of");
 /// Log index, part → `ChangeLogEntry`.
 pub(crate) const CHANGES: BytesTable = TableDefinition::new("27 changes");
-/// Log index → every row of the state after this entry, deflated.
+/// Log index → every row of the state after this entry, deflated, or a list of `KEYFRAME_BLOCKS`.
 pub(crate) const KEYFRAMES: U64Table = TableDefinition::new("28 keyframes");
 /// Log index of its first round → `Day`: deleted rounds whose points are added up.
 pub(crate) const DAYS: U64Table = TableDefinition::new("29 days");
@@ -106,8 +106,10 @@ pub(crate) const PAYOUT_ROWS: U64Table = TableDefinition::new("38 payout rows");
 pub(crate) const PRESENCE: U64Table = TableDefinition::new("39 presence");
 /// Running number → a piece of a large row of `ENTRIES`.
 pub(crate) const ENTRY_PIECES: U64Table = TableDefinition::new("70 entry pieces");
-/// Running number → a piece of a large row of `KEYFRAMES`.
+/// Running number → a piece of a large row of `KEYFRAMES` or `KEYFRAME_BLOCKS`.
 pub(crate) const KEYFRAME_PIECES: U64Table = TableDefinition::new("71 keyframe pieces");
+/// Digest → the number of keyframes that have this block of rows, and the block, deflated.
+pub(crate) const KEYFRAME_BLOCKS: BytesTable = TableDefinition::new("78 keyframe blocks");
 /// Day since 1970 × 2³² + block of members → their rounds up, down and unknown on that day.
 pub(crate) const MEMBER_PRESENCE: U64Table = TableDefinition::new("72 member presence");
 /// Log index, member number → `OutageRow`.
@@ -195,7 +197,7 @@ const NUMBERED: [U64Table; 26] = [
     ATTACHMENTS,
 ];
 /// The tables of a state with byte strings as keys.
-const NAMED: [BytesTable; 18] = [
+const NAMED: [BytesTable; 19] = [
     PROFILES,
     WALLETS,
     POLICIES,
@@ -214,6 +216,7 @@ const NAMED: [BytesTable; 18] = [
     SUBTOTAL_POINTS,
     USAGE,
     OUTAGES,
+    KEYFRAME_BLOCKS,
 ];
 
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.

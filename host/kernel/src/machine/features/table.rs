@@ -334,6 +334,8 @@ features! {
     KeptSeals = 10,
     /// An admin can add the sets of validators that were saved with an export.
     ImportedSets = 10,
+    /// Keyframes share their unchanged rows, and history stores the constant parts of settlements once for many rounds.
+    CompactHistory = 10,
     /// A component can have more than 4 MiB.
     LargeComponents = 10,
     /// A new attempt refuses the records on which validators have a [`disagreement`](crate::records::disagreement).

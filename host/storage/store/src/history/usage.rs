@@ -7,8 +7,8 @@ use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
 
 use super::{AUDIT_DIVISOR, row_space};
 use crate::error::{StoreError, disk_error};
-use crate::rows::{entry, file_format, meta, pieces, round};
-use crate::tables::{COLUMNS, ENTRIES, KEYFRAMES, ROUNDS};
+use crate::rows::{entry, file_format, keyframe, meta, pieces, round};
+use crate::tables::{COLUMNS, ENTRIES, ROUNDS};
 use crate::{KEYFRAME_ROUNDS, Store};
 
 /// Number of recent rounds whose median is the typical size. A wave of joins does not change a median.
@@ -37,10 +37,10 @@ impl Store {
     }
 }
 
-/// The median space of a recent round with the commands after it, and its part of the latest keyframe.
+/// The median space of a recent round with the commands after it, and its part of a keyframe.
 fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreError> {
     let open = |table| reader.open_table(table).map_err(disk_error);
-    let (rounds, columns, entries, keyframes) = (open(ROUNDS)?, open(COLUMNS)?, open(ENTRIES)?, open(KEYFRAMES)?);
+    let (rounds, columns, entries) = (open(ROUNDS)?, open(COLUMNS)?, open(ENTRIES)?);
     let (mut sizes, mut next_settlement) = (Vec::<u64>::new(), None);
     for row in rounds.iter().map_err(disk_error)?.rev().take(SAMPLED_ROUNDS + 1) {
         let (key, head) = row.map_err(disk_error)?;
@@ -71,7 +71,7 @@ fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreErro
         }
     }
     sizes.sort_unstable();
-    let keyframe = keyframes.last().map_err(disk_error)?.map_or(0, |(_, row)| pieces::space(row.value()));
+    let keyframe = keyframe::typical_space(reader)?;
     let median = sizes.get(sizes.len() / 2).filter(|_| sizes.len() >= MIN_SAMPLED_ROUNDS);
     Ok(median.map(|median| median + keyframe / KEYFRAME_ROUNDS))
 }

@@ -1,9 +1,13 @@
 //! A keyframe: every row of the state after one entry of the log, deflated. A state from a keyframe lists its
 //! components without their bytes, because applying commands does not need them.
 //!
-//! The rows are encoded as in their own tables, so a keyframe is only a list of (table, key, value).
+//! The rows are encoded as in their own tables, so a keyframe is only a list of (table, key, value). From feature
+//! level 10 on, that list is stored in [`blocks`]. Other processes always get it as one row.
 
-use kernel::{LogIndex, RowWrite, State};
+mod blocks;
+
+use blocks::BlockList;
+use kernel::{Feature, LogIndex, RowWrite, State};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
@@ -42,37 +46,98 @@ struct Rows {
     bytes_rows: Vec<(u8, ByteVec, ByteVec)>,
 }
 
+/// A state that is ready to be stored.
+pub(crate) enum Packed {
+    Whole(Vec<u8>),
+    Blocks(Vec<Vec<u8>>),
+}
+
+/// Collects the rows of a state.
+struct Builder {
+    packer: Packer,
+    has_blocks: bool,
+    blocks: Vec<Vec<u8>>,
+    /// The rows that are in no block yet.
+    rows: Rows,
+    bytes: usize,
+}
+
+impl Builder {
+    fn add(&mut self, key: &[u8], value: &[u8], push: impl FnOnce(&mut Rows)) -> Result<(), StoreError> {
+        self.bytes += 16 + key.len() + value.len();
+        if self.bytes > BYTES_MAX {
+            return Ok(());
+        }
+
+        push(&mut self.rows);
+        if blocks::ends_block(key, value) {
+            self.end_block()?;
+        }
+        Ok(())
+    }
+
+    fn end_block(&mut self) -> Result<(), StoreError> {
+        if self.has_blocks && self.rows != Rows::default() {
+            let rows = std::mem::take(&mut self.rows);
+            self.blocks.push(self.packer.pack(&encode(TABLE, &rows)?));
+        }
+        Ok(())
+    }
+}
+
 /// Packs the state that a reader sees; `None` if it is too large for a keyframe.
-pub(crate) fn pack(reader: &ReadTransaction) -> Result<Option<Vec<u8>>, StoreError> {
-    let (mut rows, mut bytes) = (Rows::default(), 0);
+pub(crate) fn pack(reader: &ReadTransaction) -> Result<Option<Packed>, StoreError> {
+    let has_blocks = meta::read(reader)?.is_some_and(|meta| meta.level.has(Feature::CompactHistory));
+    let mut builder =
+        Builder { packer: Packer::thorough(), has_blocks, blocks: Vec::new(), rows: Rows::default(), bytes: 0 };
+
     for (table, position) in U64_TABLES.into_iter().zip(0_u8..) {
         each_u64_row(reader, table, |key, value| {
-            bytes += 16 + value.len();
-            if bytes <= BYTES_MAX {
-                rows.u64_rows.push((position, key, value.to_vec().into()));
-            }
-            Ok(())
+            builder.add(&key.to_be_bytes(), value, |rows| rows.u64_rows.push((position, key, value.to_vec().into())))
         })?;
+        builder.end_block()?;
     }
     for (table, position) in BYTES_TABLES.into_iter().zip(0_u8..) {
         each_bytes_row(reader, table, |key, value| {
             let value = if usize::from(position) == COMPONENTS_POSITION { &[] } else { value };
-            bytes += 16 + key.len() + value.len();
-            if bytes <= BYTES_MAX {
-                rows.bytes_rows.push((position, key.to_vec().into(), value.to_vec().into()));
-            }
-            Ok(())
+            builder.add(key, value, |rows| rows.bytes_rows.push((position, key.to_vec().into(), value.to_vec().into())))
         })?;
+        builder.end_block()?;
     }
-    if bytes > BYTES_MAX {
-        return Ok(None);
+
+    if builder.bytes > BYTES_MAX {
+        Ok(None)
+    } else if has_blocks {
+        Ok(Some(Packed::Blocks(builder.blocks)))
+    } else {
+        Ok(Some(Packed::Whole(builder.packer.pack(&encode(TABLE, &builder.rows)?))))
     }
-    encode(TABLE, &rows).map(|bytes| Some(Packer::thorough().pack(&bytes)))
 }
 
-/// Unpacks the state of a row.
+/// Unpacks the state of a [`whole_row`].
 pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
-    let rows: Rows = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
+    load(key, &decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?)
+}
+
+fn join_blocks(reader: &ReadTransaction, list: &BlockList) -> Result<Rows, StoreError> {
+    let mut all = Rows::default();
+    let mut size = 0;
+
+    for digest in &list.digests {
+        let bytes = pack::unpack(TABLE, digest, &blocks::read(reader, digest)?)?;
+        size += bytes.len();
+        if size > 2 * BYTES_MAX {
+            return Err(StoreError::damaged(TABLE, digest, "its blocks are too large"));
+        }
+
+        let rows: Rows = decode(TABLE, digest, &bytes)?;
+        all.u64_rows.extend(rows.u64_rows);
+        all.bytes_rows.extend(rows.bytes_rows);
+    }
+    Ok(all)
+}
+
+fn load(key: u64, rows: &Rows) -> Result<State, StoreError> {
     let unknown = || StoreError::damaged(TABLE, key, "it has an unknown table");
     // Write the rows into tables in memory, so that the code that loads a store can read them.
     let database = Disk::memory().open(FileKind::State, CACHE_BYTES, Ok)?;
@@ -105,16 +170,46 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
     Ok(state)
 }
 
-/// Stores a keyframe; returns the space that it takes.
-pub(crate) fn write(transaction: &WriteTransaction, index: LogIndex, row: Vec<u8>) -> Result<u64, StoreError> {
+/// Stores a keyframe; returns the space that it adds.
+pub(crate) fn write(transaction: &WriteTransaction, index: LogIndex, state: Packed) -> Result<u64, StoreError> {
+    let (row, block_space) = match state {
+        Packed::Whole(row) => (row, 0),
+        Packed::Blocks(blocks) => {
+            let list = BlockList::store(transaction, blocks)?;
+            (list.to_row()?, list.added_space)
+        }
+    };
+
     let row = pieces::split(transaction, KEYFRAME_PIECES, meta::level(transaction)?, row)?;
     transaction.open_table(KEYFRAMES).map_err(disk_error)?.insert(index.0, row.as_slice()).map_err(disk_error)?;
-    Ok(pieces::space(&row))
+    Ok(pieces::space(&row) + block_space)
 }
 
-/// The whole row of a keyframe, from its value in the table.
+/// A keyframe as one row that every release reads, from its value in the table.
 pub(crate) fn whole_row(reader: &ReadTransaction, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
-    pieces::join(reader, KEYFRAME_PIECES, stored)
+    let row = pieces::join(reader, KEYFRAME_PIECES, stored)?;
+    match BlockList::of_row(&row)? {
+        Some(list) => Ok(Packer::thorough().pack(&encode(TABLE, &join_blocks(reader, &list)?)?)),
+        None => Ok(row),
+    }
+}
+
+/// The space that a further keyframe will probably add: the least of the last three, because the first keyframe and one
+/// during an upload add far more.
+pub(crate) fn typical_space(reader: &ReadTransaction) -> Result<u64, StoreError> {
+    let table = reader.open_table(KEYFRAMES).map_err(disk_error)?;
+    let mut spaces = Vec::new();
+
+    for row in table.iter().map_err(disk_error)?.rev().take(3) {
+        let (_, stored) = row.map_err(disk_error)?;
+        let list = BlockList::of_row(&pieces::join(reader, KEYFRAME_PIECES, stored.value())?)?;
+        spaces.push(pieces::space(stored.value()) + list.as_ref().map_or(0, |list| list.added_space));
+        // Whole keyframes have similar sizes, and take long to read.
+        if list.is_none() {
+            break;
+        }
+    }
+    Ok(spaces.into_iter().min().unwrap_or(0))
 }
 
 /// Whether a keyframe for this log index is stored.
@@ -128,7 +223,12 @@ pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<S
     let table = reader.open_table(KEYFRAMES).map_err(disk_error)?;
     let Some(row) = table.range(..=index.0).map_err(disk_error)?.next_back() else { return Ok(None) };
     let (key, row) = row.map_err(disk_error)?;
-    unpack(key.value(), &whole_row(reader, row.value())?).map(Some)
+
+    let row = pieces::join(reader, KEYFRAME_PIECES, row.value())?;
+    match BlockList::of_row(&row)? {
+        Some(list) => load(key.value(), &join_blocks(reader, &list)?).map(Some),
+        None => unpack(key.value(), &row).map(Some),
+    }
 }
 
 /// Deletes the keyframes before a log index, because the entry with this index is deleted, and a replay from them would
@@ -140,6 +240,11 @@ pub(crate) fn drop_below(transaction: &WriteTransaction, index: LogIndex) -> Res
         let oldest = table.first().map_err(disk_error)?.map(|(key, _)| key.value());
         let Some(key) = oldest.filter(|key| *key < index.0) else { return Ok(freed) };
         if let Some(row) = table.remove(key).map_err(disk_error)? {
+            let joined = pieces::join_from(&transaction.open_table(KEYFRAME_PIECES).map_err(disk_error)?, row.value())?;
+            if let Some(list) = BlockList::of_row(&joined)? {
+                freed += list.release(transaction)?;
+            }
+
             pieces::delete(transaction, KEYFRAME_PIECES, pieces::keys(row.value()))?;
             freed += pieces::space(row.value());
         }

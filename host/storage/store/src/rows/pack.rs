@@ -30,6 +30,8 @@ const DEFLATED: u8 = 1;
 pub(super) const COLUMNAR: u8 = 2;
 /// First byte of a row that has [pieces](super::pieces).
 pub(super) const SPLIT: u8 = 3;
+/// First byte of a [keyframe](super::keyframe) that lists its blocks.
+pub(super) const BLOCK_LIST: u8 = 4;
 
 /// Deflates rows one after the other. It reuses the tables of its compressors, which take 300 kB each.
 pub(crate) struct Packer {

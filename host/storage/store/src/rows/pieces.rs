@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use kernel::{Feature, FeatureLevel};
-use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::append::append;
 use crate::error::{StoreError, disk_error};
@@ -50,9 +50,17 @@ fn parse(stored: &[u8]) -> (Range<u64>, &[u8]) {
 
 /// The row that was passed to [`split`].
 pub(crate) fn join(reader: &ReadTransaction, table: U64Table, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
+    if keys(stored).is_empty() {
+        return Ok(stored.to_vec());
+    }
+    join_from(&reader.open_table(table).map_err(disk_error)?, stored)
+}
+
+/// Like [`join`], with an open table of pieces.
+pub(crate) fn join_from(table: &impl ReadableTable<u64, &'static [u8]>, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
     let ((keys, tail), mut row) = (parse(stored), Vec::new());
     if !keys.is_empty() {
-        for piece in reader.open_table(table).map_err(disk_error)?.range(keys.clone()).map_err(disk_error)? {
+        for piece in table.range(keys.clone()).map_err(disk_error)? {
             row.extend_from_slice(piece.map_err(disk_error)?.1.value());
         }
     }

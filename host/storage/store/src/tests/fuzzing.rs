@@ -34,7 +34,8 @@ fn fuzz_keyframes() {
     }
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
     commit(&store, &steps).unwrap();
-    let row = keyframe::pack(&store.reader().unwrap()).unwrap().unwrap();
+    let index = store.store_keyframe().unwrap().unwrap();
+    let (_, row) = store.packed_state(index).unwrap().unwrap();
     fuzz::check([&row], |row| pack::unpack("t", 0, row).is_ok());
     // Damage to deflated bytes rarely reaches the rows in them.
     let rows = pack::unpack("t", 0, &row).unwrap();

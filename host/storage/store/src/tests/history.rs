@@ -139,7 +139,15 @@ fn the_pages_of_split_rows_are_counted_and_deleted() {
     settle_rounds(&store, &mut player, 200);
     assert!(store.oldest_round().unwrap() > Some(RoundId(100)));
     let usage = store.table_usage().unwrap();
-    let tables = ["20 entries", "21 rounds", "22 columns", "28 keyframes", "70 entry pieces", "71 keyframe pieces"];
+    let tables = [
+        "20 entries",
+        "21 rounds",
+        "22 columns",
+        "28 keyframes",
+        "70 entry pieces",
+        "71 keyframe pieces",
+        "78 keyframe blocks",
+    ];
     let pages: u64 = tables.iter().map(|table| usage[*table].page_bytes).sum();
     let counted = file_format::read_history_size(&store.reader().unwrap()).unwrap().span;
     assert!(pages.abs_diff(counted) < counted / 5, "{pages} bytes in pages, {counted} counted");

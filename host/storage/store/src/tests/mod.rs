@@ -16,6 +16,7 @@ pub(crate) mod player;
 mod quick_start;
 mod reads;
 pub(crate) mod records;
+mod repetition;
 mod replaced_keys;
 mod replay;
 mod shrink;
