@@ -246,7 +246,7 @@ async fn nodes_rounds_and_inputs_show_the_same_check() {
 
 #[tokio::test]
 async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
-    let mut rig = Rig::with_services("enforce", RigOptions { history_bytes: 30_000, ..RigOptions::default() }).await;
+    let mut rig = Rig::with_services("enforce", RigOptions { history_bytes: 12_000, ..RigOptions::default() }).await;
     rig.settle_checks(&[(1, NOT_FOUND)]).await;
     let round = rig.settle_checks(&[(1, STALE)]).await;
     let lasting = [

@@ -19,7 +19,7 @@ pub async fn three_days() -> (Rig, [String; 3]) {
 }
 
 async fn three_days_at(level: FeatureLevel) -> (Rig, [String; 3]) {
-    let options = RigOptions { history_bytes: 20_000, level, ..RigOptions::default() };
+    let options = RigOptions { history_bytes: 9_000, level, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(2).await;
     let midnight = rig.group.now_ms().next_multiple_of(DAY_MS) + DAY_MS;
     for hour in 0..72 {

@@ -70,7 +70,7 @@ async fn entries_are_limited_to_a_period() {
 #[tokio::test]
 async fn a_period_that_divides_the_sum_of_a_day_is_refused() {
     const DAY_MS: u64 = 86_400_000;
-    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
+    let options = RigOptions { history_bytes: 9_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(1).await;
     let midnight = rig.group.now_ms().next_multiple_of(DAY_MS) + DAY_MS;
     let time = |ms| format_utc(ms).replace(' ', "T");

@@ -94,7 +94,7 @@ async fn a_warning_stays_visible_after_the_recovery() {
 
 #[tokio::test]
 async fn a_ban_is_explained_after_history_has_deleted_its_round() {
-    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
+    let options = RigOptions { history_bytes: 9_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(6).await;
     for down in [&[][..], &[1], &[1, 2], &[]] {
         rig.settle(down).await;

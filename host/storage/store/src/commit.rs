@@ -92,6 +92,9 @@ impl Store {
             deleted::move_to_history(&transaction, writes, &replacements, meta.applied, &mut bytes)?;
         }
         let level = meta.map(|meta| meta.level).unwrap_or_default();
+        if level.has(Feature::CompactHistory) && bytes.full_from.is_none() {
+            bytes.full_from = entries.first().map(|(index, _)| *index);
+        }
         let mut rows = BTreeMap::new();
         let mut audit_rows = 0;
         for (at, write) in writes.iter().enumerate() {
@@ -123,7 +126,7 @@ impl Store {
         bytes.audit += change::write_all(&transaction, changes)?;
         let lines = writes.iter().filter_map(|write| if let RowWrite::Line(row) = write { Some(row) } else { None });
         bytes.span += line::write_all(&transaction, &lines.collect::<Vec<_>>())?;
-        bytes.span += entry::write_all(&transaction, packer, level, entries)?;
+        bytes.span += entry::write_all(&transaction, packer, level, &bytes, entries)?;
         history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
             self.statement_limits.trim(
@@ -262,7 +265,7 @@ fn write_history_row(
     bytes: &mut HistoryBytes,
 ) -> Result<usize, StoreError> {
     match write {
-        RowWrite::Round(record) => bytes.span += round::write(transaction, packer, level, record)?,
+        RowWrite::Round(record) => bytes.span += round::write(transaction, packer, level, bytes, record)?,
         RowWrite::PayoutRows(number, rows) => payout::write_rows(transaction, packer, *number, rows)?,
         RowWrite::PastOwner(row) => *bytes.statements.get_or_insert(0) += past_owner::write(transaction, row)?,
         RowWrite::Ban(row) => ban::write(transaction, row)?,

@@ -17,13 +17,15 @@ use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::Packer;
-use crate::rows::{change, day, entry, keyframe, line, moved, past_policy, round, subtotal};
+use crate::rows::{change, day, dictionary, entry, keyframe, line, moved, past_policy, round, subtotal};
 use crate::tables::{BytesTable, U64Table};
 
 /// The audit share is the limit divided by this.
 const AUDIT_DIVISOR: u64 = 4;
 /// Bytes of a page of the file.
 const PAGE_BYTES: u64 = 4_096;
+/// The space of a page's entry in the tree.
+const BRANCH_BYTES: u64 = 64;
 /// Approximate number of bytes that the engine stores for a row besides key and value.
 const ROW_BYTES: u64 = 16;
 /// Number of commands, and also of audit rows, that one commit may delete in addition to twice as many as it adds.
@@ -72,6 +74,26 @@ pub(crate) fn row_space(key_bytes: usize, value_bytes: usize) -> u64 {
     if bytes > PAGE_BYTES / 2 { bytes.next_power_of_two().max(PAGE_BYTES) } else { bytes + bytes / 2 }
 }
 
+/// How full the pages of a table with numbers as keys are taken to be.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Fill {
+    /// See [`row_space`].
+    Partial,
+    /// The engine fills a page before it begins the next, if rows are only added at the end.
+    Full,
+}
+
+impl Fill {
+    pub(crate) fn row_space(self, value_bytes: usize) -> u64 {
+        // A page has a head of 4 bytes, and 12 for the key and length of each row.
+        let rows_in_page = (PAGE_BYTES - 4) / (value_bytes as u64 + 12);
+        match self {
+            Self::Full if rows_in_page > 0 => (PAGE_BYTES + BRANCH_BYTES).div_ceil(rows_in_page),
+            Self::Full | Self::Partial => row_space(8, value_bytes),
+        }
+    }
+}
+
 /// Stores a row of history; returns the space that it takes.
 pub(crate) fn put_numbered(
     transaction: &WriteTransaction,
@@ -112,7 +134,8 @@ pub(crate) fn trim(
     while let excess @ 1.. = bytes.span.saturating_sub(max_bytes - audit_max) {
         // One step ends at the next round, because its columns may free all the space that is needed.
         let up_to = round::oldest_index(transaction)?.unwrap_or(NO_END);
-        let Some((indexes, freed)) = entry::drop_oldest(transaction, up_to, Quota { excess, rows: &mut rows })? else {
+        let Some((indexes, freed)) = entry::drop_oldest(transaction, bytes, up_to, Quota { excess, rows: &mut rows })?
+        else {
             break;
         };
         let index = *indexes.end();
@@ -129,7 +152,8 @@ pub(crate) fn trim(
             None => line::drop_up_to(transaction, index)?,
         };
         let freed = freed
-            + round::drop_up_to(transaction, index)?
+            + round::drop_up_to(transaction, bytes, index)?
+            + dictionary::drop_unused(transaction)?
             + lines
             + past_policy::drop_components_up_to(transaction, index)?
             + keyframe::drop_below(transaction, index)?;

@@ -24,10 +24,10 @@ use crate::rows::{decode, each_bytes_row, each_u64_row, encode, hot, meta};
 use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
     ANSWERED, ATTACHMENTS, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS,
-    ENTRIES, ENTRY_PIECES, HOT, KEYFRAME_BLOCKS, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY,
-    MEMBER_PRESENCE, MEMORY, META, MOVES, MOVES_BY_NODE, OUTAGES, PAST_COMPONENTS, PAST_MEMBERS, PAST_POLICIES, PASTS,
-    PAYOUT_ROWS, PAYOUTS, POLICIES, PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS, SUBTOTAL_POINTS,
-    SUBTOTALS, U64Table, UPLOADS, USAGE, VALIDATORS, WALLETS,
+    DICTIONARIES, ENTRIES, ENTRY_PIECES, HOT, KEYFRAME_BLOCKS, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES,
+    LINES_BY_KEY, MEMBER_PRESENCE, MEMORY, META, MOVES, MOVES_BY_NODE, OUTAGES, PAST_COMPONENTS, PAST_MEMBERS,
+    PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS, POLICIES, PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS,
+    SUBTOTAL_POINTS, SUBTOTALS, U64Table, UPLOADS, USAGE, VALIDATORS, WALLETS,
 };
 
 const TABLE: &str = "snapshot";
@@ -50,7 +50,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 42] = [
+const TABLES: [Table; 43] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -93,6 +93,7 @@ const TABLES: [Table; 42] = [
     Table::Named(USAGE),
     Table::Named(OUTAGES),
     Table::Named(KEYFRAME_BLOCKS),
+    Table::Numbered(DICTIONARIES),
 ];
 
 #[derive(Clone, Copy)]
@@ -493,7 +494,7 @@ mod tests {
             Table::Named(table) => table.name().to_owned(),
         };
         let names: Vec<_> = TABLES.iter().map(|table| name(table)[..2].to_owned()).collect();
-        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61 35 36 37 63 38 70 71 39 72 73 74 75 78";
+        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61 35 36 37 63 38 70 71 39 72 73 74 75 78 79";
         assert_eq!(names.join(" "), expected);
     }
 }

@@ -110,6 +110,8 @@ pub(crate) const ENTRY_PIECES: U64Table = TableDefinition::new("70 entry pieces"
 pub(crate) const KEYFRAME_PIECES: U64Table = TableDefinition::new("71 keyframe pieces");
 /// Digest → the number of keyframes that have this block of rows, and the block, deflated.
 pub(crate) const KEYFRAME_BLOCKS: BytesTable = TableDefinition::new("78 keyframe blocks");
+/// Log index → the dictionary of the settlements from that entry on.
+pub(crate) const DICTIONARIES: U64Table = TableDefinition::new("79 dictionaries");
 /// Day since 1970 × 2³² + block of members → their rounds up, down and unknown on that day.
 pub(crate) const MEMBER_PRESENCE: U64Table = TableDefinition::new("72 member presence");
 /// Log index, member number → `OutageRow`.
@@ -168,7 +170,7 @@ pub(crate) const TIME_REWINDS: U64Table = TableDefinition::new("85 time rewinds"
 pub(crate) const REFUSED_BODIES: U64Table = TableDefinition::new("86 refused bodies");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 26] = [
+const NUMBERED: [U64Table; 27] = [
     ABOUT,
     META,
     HOT,
@@ -195,6 +197,7 @@ const NUMBERED: [U64Table; 26] = [
     PRESENCE,
     MEMBER_PRESENCE,
     ATTACHMENTS,
+    DICTIONARIES,
 ];
 /// The tables of a state with byte strings as keys.
 const NAMED: [BytesTable; 19] = [

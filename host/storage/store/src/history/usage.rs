@@ -5,7 +5,7 @@ use kernel::history_reach::HistoryUsage;
 use kernel::{Command, LogIndex};
 use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
 
-use super::{AUDIT_DIVISOR, row_space};
+use super::AUDIT_DIVISOR;
 use crate::error::{StoreError, disk_error};
 use crate::rows::{entry, file_format, keyframe, meta, pieces, round};
 use crate::tables::{COLUMNS, ENTRIES, ROUNDS};
@@ -41,18 +41,20 @@ impl Store {
 fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreError> {
     let open = |table| reader.open_table(table).map_err(disk_error);
     let (rounds, columns, entries) = (open(ROUNDS)?, open(COLUMNS)?, open(ENTRIES)?);
+    let history = file_format::read_history_size(reader)?;
     let (mut sizes, mut next_settlement) = (Vec::<u64>::new(), None);
     for row in rounds.iter().map_err(disk_error)?.rev().take(SAMPLED_ROUNDS + 1) {
         let (key, head) = row.map_err(disk_error)?;
         let index = round::decode_head(key.value(), head.value())?.index.0;
         // Commands may still follow the newest round.
         let Some(end) = next_settlement.replace(index) else { continue };
-        let mut size = row_space(8, head.value().len());
-        size += columns.get(key.value()).map_err(disk_error)?.map_or(0, |row| row_space(8, row.value().len()));
+        let fill = history.fill_at(LogIndex(index));
+        let mut size = fill.row_space(head.value().len());
+        size += columns.get(key.value()).map_err(disk_error)?.map_or(0, |row| fill.row_space(row.value().len()));
         let mut largest = None;
         for row in entries.range(index..end).map_err(disk_error)? {
             let (key, row) = row.map_err(disk_error)?;
-            let space = pieces::space(row.value());
+            let space = pieces::space(row.value(), fill);
             size += space;
             if key.value() > index && space <= 2 * CHUNK_BYTES as u64 {
                 largest = largest.max(Some((space, key.value())));

@@ -18,7 +18,7 @@ use minicbor::{Decode, Encode};
 use numbers::Numbers;
 
 use crate::error::StoreError;
-use crate::rows::pack::{self, COLUMNAR, Packer};
+use crate::rows::pack::{self, COLUMNAR, PLAIN, Packer};
 use crate::rows::{decode, encode};
 
 const TABLE: &str = "columns";
@@ -124,6 +124,15 @@ pub(crate) fn unpack<T: for<'b> Decode<'b, ()>>(
         }
     }
     Ok(value)
+}
+
+/// An equivalent row whose rest is not deflated, so that its likeness to other rows shows.
+pub(super) fn with_plain_rest(row: &[u8]) -> Result<Vec<u8>, StoreError> {
+    let Some(bytes) = row.strip_prefix(&[COLUMNAR]) else { return Ok(row.to_vec()) };
+    let mut row: Row = decode(TABLE, "(new)", bytes)?;
+
+    row.rest = [&[PLAIN], pack::unpack(TABLE, "(new)", &row.rest)?.as_slice()].concat().into();
+    Ok([&[COLUMNAR], encode(TABLE, &row)?.as_slice()].concat())
 }
 
 /// Builds a row column by column.

@@ -1,7 +1,7 @@
 //! A command of the log as history stores it: deflated CBOR. From feature level 5 on, a [`settlement`] has a form of
-//! its own, and a large row is split into [`pieces`].
+//! its own, and a large row is split into [`pieces`]. From level 10 on, a small settlement uses a [`dictionary`].
 //!
-//! Below that level, a settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
+//! Below level 5, a settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
 //! signed. They are nearly random and hardly deflate, so they are stored once, and restored when the entry is read.
 
 use std::borrow::Cow;
@@ -16,8 +16,9 @@ use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 use crate::append::append;
 use crate::error::{StoreError, disk_error};
 use crate::history::Quota;
+use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::{self, Packer};
-use crate::rows::{decode, encode, pieces, settlement};
+use crate::rows::{decode, dictionary, encode, pieces, settlement};
 use crate::tables::{ENTRIES, ENTRY_PIECES};
 
 const TABLE: &str = "entries";
@@ -51,7 +52,7 @@ fn pack(packer: &mut Packer, level: FeatureLevel, command: &Command) -> Result<V
 
 /// The whole row of an entry, from its value in the table.
 pub(crate) fn whole_row(reader: &ReadTransaction, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
-    pieces::join(reader, ENTRY_PIECES, stored)
+    dictionary::inflate(reader, pieces::join(reader, ENTRY_PIECES, stored)?)
 }
 
 /// Decodes the command of a [`whole_row`].
@@ -101,12 +102,20 @@ pub(crate) fn write_all(
     transaction: &WriteTransaction,
     packer: &mut Packer,
     level: FeatureLevel,
+    history: &HistoryBytes,
     entries: &[(LogIndex, &Command)],
 ) -> Result<u64, StoreError> {
     let (mut table, mut space) = (transaction.open_table(ENTRIES).map_err(disk_error)?, 0);
     let rows = entries.iter().map(|(index, command)| {
-        let row = pieces::split(transaction, ENTRY_PIECES, level, pack(packer, level, command)?)?;
-        space += pieces::space(&row);
+        let mut row = pack(packer, level, command)?;
+        if let Command::Settle(settle) = command
+            && level.has(Feature::CompactHistory)
+        {
+            row = dictionary::deflate(transaction, packer, *index, settle.round, row, &mut space)?;
+        }
+
+        let row = pieces::split(transaction, ENTRY_PIECES, level, row)?;
+        space += pieces::space(&row, history.fill_at(*index));
         Ok((index.0, row))
     });
     append(&mut table, rows)?;
@@ -149,13 +158,16 @@ pub(crate) fn each(
 /// Deletes the oldest entries up to a log index, as many as `quota` allows. Returns their indexes and their space.
 pub(crate) fn drop_oldest(
     transaction: &WriteTransaction,
+    history: &HistoryBytes,
     up_to: LogIndex,
     quota: Quota<'_>,
 ) -> Result<Option<(RangeInclusive<LogIndex>, u64)>, StoreError> {
     let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
     let first = table.first().map_err(disk_error)?.map_or(0, |(key, _)| key.value());
     let rows = table.range(..=up_to.0.max(first)).map_err(disk_error)?;
-    let sizes = rows.map(|row| row.map(|(key, value)| (key.value(), pieces::space(value.value()))));
+    let sizes = rows.map(|row| {
+        row.map(|(key, value)| (key.value(), pieces::space(value.value(), history.fill_at(LogIndex(key.value())))))
+    });
     let Some((last, space)) = quota.take(sizes)? else { return Ok(None) };
     // Entries and their pieces are stored in the same order.
     let mut pieces_end = 0;

@@ -1,10 +1,11 @@
 //! The description of a file: its format, the release that wrote it, and the size of its history.
 
-use kernel::FeatureLevel;
+use kernel::{FeatureLevel, LogIndex};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
+use crate::history::Fill;
 use crate::rows::{decode, encode};
 use crate::tables::ABOUT;
 
@@ -51,6 +52,16 @@ pub(crate) struct HistoryBytes {
     /// Bytes of the rows that only statements of accounts need; `None` below feature level 3.
     #[n(2)]
     pub(crate) statements: Option<u64>,
+    /// The first entry that is counted with [`Fill::Full`]; `None` below feature level 10.
+    #[n(3)]
+    pub(crate) full_from: Option<LogIndex>,
+}
+
+impl HistoryBytes {
+    /// How an entry and its round are counted. Deleting a row must subtract exactly what storing it has added.
+    pub(crate) fn fill_at(&self, index: LogIndex) -> Fill {
+        if self.full_from.is_some_and(|first| index >= first) { Fill::Full } else { Fill::Partial }
+    }
 }
 
 impl FileFormat {
@@ -181,7 +192,8 @@ mod tests {
     fn a_description_round_trips() {
         let make = |draw: &mut Draw| FileFormat { format: draw.number() as u16, release: draw.text() };
         check::round_trip(make, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "0364d9816510b8d1");
-        let make = |draw: &mut Draw| HistoryBytes { span: draw.number(), audit: draw.number(), statements: None };
+        let make =
+            |draw: &mut Draw| HistoryBytes { span: draw.number(), audit: draw.number(), ..HistoryBytes::default() };
         check::round_trip(make, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "08c2a974acaf0490");
     }
 

@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
+use crate::history::Fill;
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all, meta, pieces};
 use crate::tables::{
@@ -182,7 +183,7 @@ pub(crate) fn write(transaction: &WriteTransaction, index: LogIndex, state: Pack
 
     let row = pieces::split(transaction, KEYFRAME_PIECES, meta::level(transaction)?, row)?;
     transaction.open_table(KEYFRAMES).map_err(disk_error)?.insert(index.0, row.as_slice()).map_err(disk_error)?;
-    Ok(pieces::space(&row) + block_space)
+    Ok(pieces::space(&row, Fill::Partial) + block_space)
 }
 
 /// A keyframe as one row that every release reads, from its value in the table.
@@ -203,7 +204,7 @@ pub(crate) fn typical_space(reader: &ReadTransaction) -> Result<u64, StoreError>
     for row in table.iter().map_err(disk_error)?.rev().take(3) {
         let (_, stored) = row.map_err(disk_error)?;
         let list = BlockList::of_row(&pieces::join(reader, KEYFRAME_PIECES, stored.value())?)?;
-        spaces.push(pieces::space(stored.value()) + list.as_ref().map_or(0, |list| list.added_space));
+        spaces.push(pieces::space(stored.value(), Fill::Partial) + list.as_ref().map_or(0, |list| list.added_space));
         // Whole keyframes have similar sizes, and take long to read.
         if list.is_none() {
             break;
@@ -246,7 +247,7 @@ pub(crate) fn drop_below(transaction: &WriteTransaction, index: LogIndex) -> Res
             }
 
             pieces::delete(transaction, KEYFRAME_PIECES, pieces::keys(row.value()))?;
-            freed += pieces::space(row.value());
+            freed += pieces::space(row.value(), Fill::Partial);
         }
     }
 }

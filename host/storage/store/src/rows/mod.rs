@@ -29,6 +29,7 @@ pub(crate) mod change;
 pub(crate) mod checkpoint;
 mod columnar;
 pub(crate) mod day;
+pub(crate) mod dictionary;
 pub(crate) mod entry;
 pub(crate) mod keyframe;
 pub(crate) mod last_applied;

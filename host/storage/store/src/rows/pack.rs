@@ -23,7 +23,7 @@ const NUMBERS_DEFLATED_FROM: usize = 64;
 const INFLATED_MAX: usize = 256 << 20;
 
 /// First byte of a row that is stored as it is.
-const PLAIN: u8 = 0;
+pub(super) const PLAIN: u8 = 0;
 /// First byte of a deflated row.
 const DEFLATED: u8 = 1;
 /// First byte of a row with [columns](super::columnar).
@@ -32,11 +32,14 @@ pub(super) const COLUMNAR: u8 = 2;
 pub(super) const SPLIT: u8 = 3;
 /// First byte of a [keyframe](super::keyframe) that lists its blocks.
 pub(super) const BLOCK_LIST: u8 = 4;
+/// First byte of a row that is deflated with a [dictionary](super::dictionary).
+pub(super) const WITH_DICTIONARY: u8 = 5;
 
 /// Deflates rows one after the other. It reuses the tables of its compressors, which take 300 kB each.
 pub(crate) struct Packer {
     general: Box<CompressorOxide>,
     numbers: Option<Box<CompressorOxide>>,
+    primed: Option<Box<CompressorOxide>>,
 }
 
 impl fmt::Debug for Packer {
@@ -47,12 +50,12 @@ impl fmt::Debug for Packer {
 
 impl Packer {
     pub(crate) fn new() -> Self {
-        Self { general: compressor(LEVEL, CompressionStrategy::Default), numbers: None }
+        Self { general: compressor(LEVEL, CompressionStrategy::Default), numbers: None, primed: None }
     }
 
     /// A slower packer whose rows are smaller.
     pub(crate) fn thorough() -> Self {
-        Self { general: compressor(THOROUGH_LEVEL, CompressionStrategy::Default), numbers: None }
+        Self { general: compressor(THOROUGH_LEVEL, CompressionStrategy::Default), numbers: None, primed: None }
     }
 
     /// Encodes bytes as a row.
@@ -68,6 +71,29 @@ impl Packer {
         let deflated = (bytes.len() >= NUMBERS_DEFLATED_FROM).then(|| deflate(numbers, bytes));
         deflated.flatten().filter(|row| row.len() <= bytes.len()).unwrap_or_else(|| [&[PLAIN], bytes].concat())
     }
+
+    /// Deflates bytes as the continuation of a dictionary, so that they can refer to it. `None` if that failed.
+    pub(super) fn deflate_after(&mut self, dictionary: &[u8], bytes: &[u8]) -> Option<Vec<u8>> {
+        let primed = self.primed.get_or_insert_with(|| compressor(THOROUGH_LEVEL, CompressionStrategy::Default));
+        primed.reset();
+
+        // This flush ends the output at a whole byte, and keeps the window.
+        let (status, read) = compress_to_output(primed, dictionary, TDEFLFlush::Sync, |_| true);
+        if status != TDEFLStatus::Okay || read != dictionary.len() {
+            return None;
+        }
+        finish(primed, bytes, Vec::new())
+    }
+}
+
+/// Undoes [`Packer::deflate_after`]; `None` if the input is invalid, or the result has more than `max_bytes`.
+pub(super) fn inflate_after(dictionary: &[u8], deflated: &[u8], max_bytes: usize) -> Option<Vec<u8>> {
+    // The stream begins with the dictionary as an uncompressed block: see RFC 1951, section 3.2.4.
+    let len = u16::try_from(dictionary.len()).ok()?;
+    let stream = [&[0][..], &len.to_le_bytes(), &(!len).to_le_bytes(), dictionary, deflated].concat();
+
+    let bytes = decompress_to_vec_with_limit(&stream, dictionary.len() + max_bytes).ok()?;
+    bytes.get(dictionary.len()..).map(<[u8]>::to_vec)
 }
 
 fn compressor(level: i32, strategy: CompressionStrategy) -> Box<CompressorOxide> {
@@ -79,6 +105,11 @@ fn deflate(compressor: &mut CompressorOxide, bytes: &[u8]) -> Option<Vec<u8>> {
     let mut row = Vec::with_capacity(bytes.len() / 3);
     row.push(DEFLATED);
     compressor.reset();
+    finish(compressor, bytes, row)
+}
+
+/// Deflates the last bytes of a stream to the end of `row`.
+fn finish(compressor: &mut CompressorOxide, bytes: &[u8], mut row: Vec<u8>) -> Option<Vec<u8>> {
     let (status, read) = compress_to_output(compressor, bytes, TDEFLFlush::Finish, |piece| {
         row.extend_from_slice(piece);
         true
@@ -119,6 +150,27 @@ mod tests {
         let (mut used, bytes) = (Packer::new(), b"up up up down up ".repeat(400));
         used.pack(&b"something else".repeat(900));
         assert_eq!(used.pack(&bytes), Packer::new().pack(&bytes));
+    }
+
+    #[test]
+    fn bytes_from_a_dictionary_take_almost_no_space() {
+        let mut packer = Packer::new();
+        let mut draw = Draw::new(1);
+        for len in [0, 1, 40, 300, 2_000] {
+            let dictionary: Vec<u8> = (0..len).map(|_| draw.next() as u8).collect();
+            let bytes = [b"new", dictionary.as_slice()].concat();
+
+            let deflated = packer.deflate_after(&dictionary, &bytes).unwrap();
+            assert!(deflated.len() < 60, "{len}: {}", deflated.len());
+            assert_eq!(inflate_after(&dictionary, &deflated, bytes.len() + 1), Some(bytes));
+            assert_eq!(inflate_after(&dictionary, &deflated, 1), None);
+        }
+    }
+
+    #[test]
+    fn fuzz_rows_with_a_dictionary() {
+        let deflated = Packer::new().deflate_after(b"up down up", b"down up down up").unwrap();
+        fuzz::check([deflated], |row| inflate_after(b"up down up", row, 100).is_some());
     }
 
     #[test]

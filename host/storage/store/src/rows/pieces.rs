@@ -11,7 +11,7 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::append::append;
 use crate::error::{StoreError, disk_error};
-use crate::history::row_space;
+use crate::history::Fill;
 use crate::rows::pack::SPLIT;
 use crate::tables::U64Table;
 
@@ -77,9 +77,9 @@ pub(crate) fn keys(stored: &[u8]) -> Range<u64> {
 }
 
 /// The space that a stored row takes with its pieces.
-pub(crate) fn space(stored: &[u8]) -> u64 {
+pub(crate) fn space(stored: &[u8], fill: Fill) -> u64 {
     let keys = keys(stored);
-    row_space(8, stored.len()) + (keys.end - keys.start) * PIECE_SPACE
+    fill.row_space(stored.len()) + (keys.end - keys.start) * PIECE_SPACE
 }
 
 pub(crate) fn delete(transaction: &WriteTransaction, table: U64Table, keys: Range<u64>) -> Result<(), StoreError> {

@@ -9,8 +9,8 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::history::{put_numbered, row_space};
 use crate::rows::columnar::{self, Column};
+use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::Packer;
 use crate::rows::{decode, encode};
 use crate::tables::{COLUMNS, ROUNDS};
@@ -95,6 +95,7 @@ pub(crate) fn write(
     transaction: &WriteTransaction,
     packer: &mut Packer,
     level: FeatureLevel,
+    history: &HistoryBytes,
     record: &RoundRecord,
 ) -> Result<u64, StoreError> {
     let (key, columns) = (record.round.0, columns(record));
@@ -103,8 +104,13 @@ pub(crate) fn write(
     } else {
         packer.pack(&encode(TABLE, &columns)?)
     };
-    Ok(put_numbered(transaction, ROUNDS, key, &encode(TABLE, &head(record))?)?
-        + put_numbered(transaction, COLUMNS, key, &columns)?)
+
+    let mut space = 0;
+    for (table, row) in [(ROUNDS, encode(TABLE, &head(record))?), (COLUMNS, columns)] {
+        transaction.open_table(table).map_err(disk_error)?.insert(key, row.as_slice()).map_err(disk_error)?;
+        space += history.fill_at(record.index).row_space(row.len());
+    }
+    Ok(space)
 }
 
 pub(crate) fn decode_head(key: u64, row: &[u8]) -> Result<RoundRecord, StoreError> {
@@ -151,16 +157,20 @@ pub(crate) fn read_from<T: ReadableTable<u64, &'static [u8]>>(
 }
 
 /// Deletes the rounds that were settled up to a log index; returns the space that they took.
-pub(crate) fn drop_up_to(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
+pub(crate) fn drop_up_to(
+    transaction: &WriteTransaction,
+    history: &HistoryBytes,
+    index: LogIndex,
+) -> Result<u64, StoreError> {
     let mut rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
     let mut columns_table = transaction.open_table(COLUMNS).map_err(disk_error)?;
     let mut freed = 0;
     loop {
-        let Some((key, space)) = oldest_up_to(&rounds, index)? else { return Ok(freed) };
-        freed += space;
-        rounds.remove(key).map_err(disk_error)?;
-        if let Some(columns) = columns_table.remove(key).map_err(disk_error)? {
-            freed += row_space(8, columns.value().len());
+        let Some((key, settled_at)) = oldest_up_to(&rounds, index)? else { return Ok(freed) };
+        for table in [&mut rounds, &mut columns_table] {
+            if let Some(row) = table.remove(key).map_err(disk_error)? {
+                freed += history.fill_at(settled_at).row_space(row.value().len());
+            }
         }
     }
 }
@@ -168,10 +178,10 @@ pub(crate) fn drop_up_to(transaction: &WriteTransaction, index: LogIndex) -> Res
 fn oldest_up_to(
     rounds: &impl ReadableTable<u64, &'static [u8]>,
     index: LogIndex,
-) -> Result<Option<(u64, u64)>, StoreError> {
+) -> Result<Option<(u64, LogIndex)>, StoreError> {
     let Some((key, row)) = rounds.first().map_err(disk_error)? else { return Ok(None) };
-    let is_due = decode_head(key.value(), row.value())?.index <= index;
-    Ok(is_due.then(|| (key.value(), row_space(8, row.value().len()))))
+    let settled_at = decode_head(key.value(), row.value())?.index;
+    Ok((settled_at <= index).then(|| (key.value(), settled_at)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::{Disk, Excerpt, ExcerptPage, RoundFilter, Store};
 
 #[test]
 fn an_excerpt_replays_the_selected_rounds() {
-    for max_bytes in [PLENTY, 100_000] {
+    for max_bytes in [PLENTY, 70_000] {
         let store = Store::open(&Disk::memory(), max_bytes).unwrap();
         let excerpt = |filter| store.excerpt(&filter).unwrap().map(|bytes| Excerpt::from_bytes(&bytes).unwrap());
         assert_eq!(excerpt(RoundFilter::default()), None);

@@ -10,7 +10,7 @@ use crate::{Disk, ExcerptPage, SpoolLocation, Store, unpack_command};
 
 #[test]
 fn the_oldest_rounds_of_a_full_history_are_deleted() {
-    const LIMIT: u64 = 400_000;
+    const LIMIT: u64 = 250_000;
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(1, 60);
     commit(&store, &steps).unwrap();
@@ -47,11 +47,11 @@ fn a_lowered_limit_is_reached_over_several_commits() {
             commit(&store, &[player.step(), player.settle()]).unwrap();
         }
     }
-    let store = Store::open(&disk, 100_000).unwrap();
+    let store = Store::open(&disk, 50_000).unwrap();
     let mut before = store.history_bytes().unwrap();
-    assert!(before > 400_000, "{before}");
+    assert!(before > 200_000, "{before}");
     let mut commits = 0;
-    while before > 100_000 {
+    while before > 50_000 {
         commit(&store, &[player.settle()]).unwrap();
         let now = store.history_bytes().unwrap();
         assert!(now < before);
@@ -136,8 +136,8 @@ fn the_pages_of_split_rows_are_counted_and_deleted() {
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(5, 450);
     commit(&store, &steps).unwrap();
-    settle_rounds(&store, &mut player, 200);
-    assert!(store.oldest_round().unwrap() > Some(RoundId(100)));
+    settle_rounds(&store, &mut player, 320);
+    assert!(store.oldest_round().unwrap() > Some(RoundId(32)));
     let usage = store.table_usage().unwrap();
     let tables = [
         "20 entries",
@@ -147,6 +147,7 @@ fn the_pages_of_split_rows_are_counted_and_deleted() {
         "70 entry pieces",
         "71 keyframe pieces",
         "78 keyframe blocks",
+        "79 dictionaries",
     ];
     let pages: u64 = tables.iter().map(|table| usage[*table].page_bytes).sum();
     let counted = file_format::read_history_size(&store.reader().unwrap()).unwrap().span;

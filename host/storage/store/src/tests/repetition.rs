@@ -71,8 +71,19 @@ fn a_history_across_the_upgrade_is_replayed_and_leaves_nothing_behind() {
     let mut store = Store::open(&disk, 0).unwrap();
     store.shrink().unwrap();
     let tables = store.table_usage().unwrap();
-    for table in ["20 entries", "28 keyframes", "71 keyframe pieces", "78 keyframe blocks"] {
+    for table in ["20 entries", "28 keyframes", "71 keyframe pieces", "78 keyframe blocks", "79 dictionaries"] {
         assert_eq!(tables[table].row_bytes, 0, "{table}");
     }
     assert_eq!(span(&store), 0);
+}
+
+#[test]
+fn rounds_of_a_small_cluster_do_not_repeat_their_constant_parts() {
+    let [earlier, newest] = [EARLIER, FeatureLevel::NEWEST].map(|level| {
+        let store = Store::open(&Disk::memory(), PLENTY).unwrap();
+        let (mut player, steps) = Player::with_members_at(level, 1, 2);
+        commit(&store, &steps).unwrap();
+        add_rounds(&store, &mut player, 130).0
+    });
+    assert!(newest < earlier * 3 / 5, "{newest} of {earlier} bytes");
 }

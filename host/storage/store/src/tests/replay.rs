@@ -50,7 +50,7 @@ fn every_past_state_is_replayed_from_the_keyframe_before_it() {
 
 #[test]
 fn states_from_before_the_stored_history_are_unavailable() {
-    const LIMIT: u64 = 600_000;
+    const LIMIT: u64 = 400_000;
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(1, 40);
     commit(&store, &steps).unwrap();
@@ -58,10 +58,11 @@ fn states_from_before_the_stored_history_are_unavailable() {
     for at in 1..=600 {
         commit(&store, &[player.step(), player.settle()]).unwrap();
         if at % 60 == 0 {
+            // It can take several commits to delete as many small rows as a keyframe displaces.
+            assert!(store.history_bytes().unwrap() <= LIMIT);
             store.store_keyframe().unwrap();
             last = player.state.clone();
         }
-        assert!(store.history_bytes().unwrap() <= LIMIT);
     }
     assert_eq!(store.entry(LogIndex(1)).unwrap(), None, "the oldest entry was deleted");
     assert_eq!(store.state_at(LogIndex(1)).unwrap(), None);

@@ -13,7 +13,7 @@ use crate::rows::day::DAY_MS;
 use crate::{AccountLine, Disk, Earner, LineKey, Seek, StatementLimits, Store};
 
 /// A limit for history that holds a few rounds.
-pub(super) const SMALL: u64 = 100_000;
+pub(super) const SMALL: u64 = 60_000;
 
 /// Nine days of a cluster.
 pub(super) fn nine_days() -> (Player, Vec<Step>) {

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
-use crate::history::row_space;
+use crate::history::{Fill, row_space};
 use crate::rows::pack::BLOCK_LIST;
 use crate::rows::{decode, encode, pieces};
 use crate::tables::{KEYFRAME_BLOCKS, KEYFRAME_PIECES};
@@ -39,7 +39,7 @@ struct StoredBlock {
 
 impl StoredBlock {
     fn space(&self) -> u64 {
-        row_space(size_of::<Digest>(), 0) + pieces::space(&self.row)
+        row_space(size_of::<Digest>(), 0) + pieces::space(&self.row, Fill::Partial)
     }
 }
 
