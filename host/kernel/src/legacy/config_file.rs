@@ -85,6 +85,13 @@ impl State {
     }
 }
 
+impl Settings {
+    /// The defaults of releases up to 0.10.0. A replay of their history must return a removed key to the same value.
+    pub fn legacy_defaults() -> Self {
+        Self { certificates: 10_000, ..Self::default() }
+    }
+}
+
 /// Settings in canonical form and order, with their full names: `10_000` equals `10000`. An invalid value stays as it
 /// is, and is refused later.
 fn normalize(file_settings: &[SettingChange]) -> Vec<(String, String)> {
@@ -101,7 +108,7 @@ fn normalize(file_settings: &[SettingChange]) -> Vec<(String, String)> {
 
 /// The settings that are new or changed, and the defaults of those that were removed.
 fn differences(last: &[(String, String)], current: &[(String, String)]) -> Vec<SettingChange> {
-    let defaults = Settings::default();
+    let defaults = Settings::legacy_defaults();
     let removed = last.iter().filter(|(key, _)| current.iter().all(|(other, _)| other != key));
     let removed = removed.map(|(key, _)| (key.clone(), defaults.value(key).unwrap_or_default()));
     let new = current.iter().filter(|setting| !last.contains(setting)).cloned();

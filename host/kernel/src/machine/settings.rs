@@ -165,7 +165,7 @@ settings! {
     44 pending_batches: "records.pending_batches", number, 1, 65_536, 1_024, "most batches that are ordered and not sealed";
     45 handed_out: "records.handed_out", number, 1, OPEN_BATCHES as u64, 8, "batches that validators work on at a time";
     46 digests: "records.digests", number, 1, 100_000_000, 4_000_000, "most digests of unexpired records";
-    47 certificates: "records.certificates", number, 1, 1_000_000, 10_000, "certificates that supers store, and signatures that validators store";
+    47 certificates: "records.certificates", number, 1, 1_000_000, 256, "latest batches whose certificates supers store after the records have expired";
     48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
     49 stuck_turns: "records.stuck_turns", number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
     50 quorum: "records.quorum", number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";

@@ -146,7 +146,7 @@ fn the_encoding_of_rows_does_not_change() {
         ("line", hash(&line), "f8460598"),
         ("change", hash(&change), "02c82896"),
         ("last claim", hash(&claim), "14a1c577"),
-        ("settings", hash(&Settings::default()), "b9710308"),
+        ("settings", hash(&Settings::legacy_defaults()), "b9710308"),
     ]);
 }
 
@@ -218,7 +218,7 @@ fn rows_without_the_latest_fields_can_be_read() {
     let bytes = without(&hot, (&[0x95], &[0x94]), &[0]);
     assert_eq!(minicbor::decode::<Hot>(&bytes).unwrap(), hot);
 
-    let created = World::at_level(FeatureLevel(0), Settings::default(), &[]).state.meta;
+    let created = World::at_level(FeatureLevel(0), Settings::legacy_defaults(), &[]).state.meta;
     let bytes = without(&created.seats[0], (&[0x87], &[0x86]), &[0]);
     assert_eq!(minicbor::decode::<SeatRow>(&bytes).unwrap(), created.seats[0]);
     let meta = Meta { seats: Vec::new(), ..created };
@@ -228,7 +228,7 @@ fn rows_without_the_latest_fields_can_be_read() {
 
 #[test]
 fn the_encoding_of_a_round_of_level_0_does_not_change() {
-    let mut world = World::at_level(FeatureLevel(0), Settings::default(), &["count", "strikes"]);
+    let mut world = World::at_level(FeatureLevel(0), Settings::legacy_defaults(), &["count", "strikes"]);
     let join = world.join("A");
     let joined = world.apply(Command::Join(join.clone()));
     world.settle(&SimulatedRound::default());

@@ -144,3 +144,15 @@ fn any_changed_byte_is_detected() {
         Err(ProofError::Quorum { signatures: 0, needed: 1 })
     );
 }
+
+#[test]
+fn by_default_only_the_latest_expired_batches_stay() {
+    let mut world = world(1, Settings::default());
+    for number in 1..=260 {
+        world.now_ms += 1_000;
+        let record = submitted(&key(100), &format!("{number}"), world.now_ms + 1);
+        order(&mut world, vec![record]);
+        seal(&mut world, number, &[0], &[1]).unwrap();
+    }
+    assert_eq!(world.state.batches.keys().next(), Some(&4));
+}

@@ -66,7 +66,7 @@ mod tests {
     use crate::tests::draw::Draw;
 
     fn settings(draw: &mut Draw) -> Settings {
-        Settings { interval_ms: draw.number(), return_faults: draw.number(), ..Settings::default() }
+        Settings { interval_ms: draw.number(), return_faults: draw.number(), ..Settings::legacy_defaults() }
     }
 
     fn seat(draw: &mut Draw) -> SeatRow {

@@ -272,7 +272,7 @@ impl Player {
 
     fn create_cluster(&self) -> Command {
         let cluster = ClusterId { id: "lab".into(), genesis: Genesis([3; 16]) };
-        testing::create(CreateCluster { cluster, ..testing::creation(SUPER, Settings::default(), self.now_ms) })
+        testing::create(CreateCluster { cluster, ..testing::creation(SUPER, Settings::legacy_defaults(), self.now_ms) })
     }
 
     fn start_term(&self) -> Command {
