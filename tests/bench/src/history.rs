@@ -1,52 +1,69 @@
-//! Measures the disk space that history takes per member and round, by table: with simulated members on the internet,
-//! and with real followers on three supers.
+//! Measures the disk space that history takes, by table, and the days that its default limit holds: with simulated
+//! members on the internet, and with real followers on three supers.
 
 pub(crate) mod network;
+mod records;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::FeatureLevel;
-use network::{Network, PongData, ROUND_MS};
+use network::{Network, PongData};
 use store::{Backup, Disk, KEYFRAME_ROUNDS, Store, TableUsage};
 use test_cluster::kit::try_until;
 
+use self::records::{BODY_BYTES, RecordSource};
 use crate::cluster::DefaultPolicies;
-use crate::figures::Samples;
+use crate::figures::print_minimum;
 use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, wait_for_first_turns};
 use crate::process::{AS_NODE, SuperProcess};
 
-/// The parts of history, and the numbers of their tables. The first three get a row in every round.
+/// The parts of history, and the numbers of their tables.
 const PARTS: [(&str, &[&str]); 6] = [
-    ("commands, with partial reports", &["20", "70"]),
+    ("commands, with partial reports", &["20", "70", "79"]),
     ("rounds", &["21"]),
     ("columns of rounds", &["22"]),
     ("subtotals of earnings", &["35", "36"]),
     ("moves, bans and ledger lines", &["23", "24", "25", "26", "27", "34"]),
-    ("keyframes", &["28", "71"]),
+    ("keyframes", &["28", "71", "78"]),
 ];
-const PARTS_OF_EVERY_ROUND: usize = 3;
 /// Rounds before a measurement, in which the members enter the queue and the supers' grace periods end.
 const WARM_UP_ROUNDS: u64 = 15;
 /// Number of members whose month is simulated, to see how much a keyframe grows with their uptimes.
 const AGEING_MEMBERS: u32 = 128;
-const DAY_ROUNDS: u64 = 86_400_000 / ROUND_MS;
+/// Uptimes are stored by hour and day, so long rounds make a cluster old with less work.
+const AGEING_ROUND_MS: u64 = 900_000;
+/// A large cluster varies less, so its measurement ends after this many answers, but not before a subtotal of earnings.
+const MEASURED_ANSWERS: u64 = 250_000;
+const SUBTOTAL_MS: u64 = 900_000;
+const RECORD_LIFETIME_MS: u64 = 600_000;
+const DAY_MS: u64 = 86_400_000;
+/// A month, and the time to audit its payout. The default limit must hold that for up to [`TARGET_MEMBERS`].
+const TARGET_DAYS: f64 = 45.0;
+const TARGET_MEMBERS: u32 = 200;
+const GIB: f64 = (1_u64 << 30) as f64;
 const NEWEST: i64 = FeatureLevel::NEWEST.0 as i64;
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// Number of simulated members.
-    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(10..=1_000_000))]
-    members: u32,
-    /// Simulated hours that are measured, with rounds of 60 s.
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..))]
-    hours: u64,
+    /// Numbers of simulated members.
+    #[arg(long, value_delimiter = ',', default_values_t = [TARGET_MEMBERS, 10_000])]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    members: Vec<u32>,
+    /// Length of a simulated round, ms.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(10_000..=900_000))]
+    interval_ms: u64,
+    /// Number of simulated records a day.
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(..=1_000_000))]
+    records: u64,
+    /// Simulated members send 0 with their pongs instead of their uptime, as with a health command.
+    #[arg(long)]
+    constant_data: bool,
     /// Age of the cluster for the size of keyframes, in days. They have each member's uptime of a month.
     #[arg(long, default_value_t = 31)]
     days: u64,
@@ -54,7 +71,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = FeatureLevel::NEWEST.0, value_parser = clap::value_parser!(u32).range(1..=NEWEST))]
     level: u32,
     /// Number of real followers; 0 measures none.
-    #[arg(long, default_value_t = 2_000)]
+    #[arg(long, default_value_t = 0)]
     followers: u64,
     /// Number of measured rounds with real followers.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..))]
@@ -81,25 +98,35 @@ struct Share {
 type Shares = [Share; PARTS.len()];
 type Tables = BTreeMap<String, TableUsage>;
 
-/// Runs the benchmark.
-pub(crate) fn run(options: &Options) -> Result<()> {
+/// Runs the benchmark. Returns whether all targets were met.
+pub(crate) fn run(options: &Options) -> Result<bool> {
     let policies = DefaultPolicies::with_ban_config(config::builtin::BAN.config)?;
-    let dir = tempfile::tempdir_in(&options.dir)
-        .with_context(|| format!("making a directory in {}", options.dir.display()))?;
     let ageing = keyframe_growth(options, &policies)?;
+    println!(
+        "three supers, rounds of {} ms, {} records of {BODY_BYTES} bytes a day",
+        options.interval_ms, options.records
+    );
     println!("in {} days, a keyframe grows by {ageing:.0} bytes per member", options.days);
-    let with_uptimes = simulate(options, &policies, PongData::Uptime, ageing, &dir.path().join("uptimes.redb"))?;
-    let without_data = simulate(options, &policies, PongData::Zero, ageing, &dir.path().join("plain.redb"))?;
-    print_shares("with uptimes, as by default", &with_uptimes);
-    print_shares("with 0 from a health command", &without_data);
-    if options.followers > 0 {
-        // A short run has too few periodic rows and outages, so those parts are from the simulation.
-        let mut shares = with_uptimes;
-        shares.iter_mut().zip(real(options, dir.path())?).take(PARTS_OF_EVERY_ROUND).for_each(|(to, real)| *to = real);
-        let title = format!("{} real followers", options.followers);
-        print_shares(&title, &shares);
+
+    let mut met = true;
+    for &members in &options.members {
+        let daily_limit = simulate(options, &policies, members, ageing)?;
+        let days = config::DEFAULT_HISTORY_BYTES as f64 / daily_limit;
+        println!(
+            "  with {members} nodes, the default history holds {days:.1} days; {TARGET_DAYS} days need {:.2} GiB",
+            TARGET_DAYS * daily_limit / GIB
+        );
+        if members <= TARGET_MEMBERS {
+            met &= print_minimum(&format!("default history against {TARGET_DAYS} days"), days / TARGET_DAYS, 1.0);
+        }
     }
-    Ok(())
+
+    if options.followers > 0 {
+        let dir = tempfile::tempdir_in(&options.dir)
+            .with_context(|| format!("making a directory in {}", options.dir.display()))?;
+        print_shares(&format!("{} real followers", options.followers), &real(options, dir.path())?);
+    }
+    Ok(met)
 }
 
 fn shares(before: &Tables, after: &Tables, member_rounds: u64) -> Shares {
@@ -118,11 +145,13 @@ fn shares(before: &Tables, after: &Tables, member_rounds: u64) -> Shares {
 /// The bytes per member that a keyframe gains while a cluster gets older.
 fn keyframe_growth(options: &Options, policies: &DefaultPolicies) -> Result<f64> {
     let store = Store::open(&Disk::memory(), 16 << 20)?;
-    let mut network = Network::new(store, AGEING_MEMBERS, policies, FeatureLevel(options.level), PongData::Uptime)?;
+    let mut network =
+        Network::new(store, AGEING_MEMBERS, policies, FeatureLevel(options.level), PongData::Uptime, AGEING_ROUND_MS)?;
+    let day_rounds = DAY_MS / AGEING_ROUND_MS;
     let mut keyframe_after = |rounds: u64| {
         for round in 1..=rounds {
             network.settle(policies)?;
-            if round % DAY_ROUNDS == 0 || round == rounds {
+            if round % day_rounds == 0 || round == rounds {
                 network.cluster.commit()?;
             }
         }
@@ -130,42 +159,59 @@ fn keyframe_growth(options: &Options, policies: &DefaultPolicies) -> Result<f64>
         let index = store.store_keyframe()?.context("the state is too large for a keyframe")?;
         anyhow::Ok(store.packed_state(index)?.context("the keyframe is not stored")?.1.len() as f64)
     };
-    let young = keyframe_after(WARM_UP_ROUNDS + options.hours * DAY_ROUNDS / 24)?;
-    Ok((keyframe_after(options.days * DAY_ROUNDS)? - young) / f64::from(AGEING_MEMBERS))
+    let young = keyframe_after(2)?;
+    Ok((keyframe_after(options.days * day_rounds)? - young) / f64::from(AGEING_MEMBERS))
 }
 
-/// `ageing` is the result of [`keyframe_growth`].
-fn simulate(options: &Options, policies: &DefaultPolicies, data: PongData, ageing: f64, file: &Path) -> Result<Shares> {
-    let store = Store::open(&Disk::file(file), u64::MAX)?;
-    let mut network = Network::new(store, options.members, policies, FeatureLevel(options.level), data)?;
-    let (rounds, mut commits) = (options.hours * DAY_ROUNDS / 24, Samples::default());
-    let mut sizes_after = |rounds: u64| {
-        for _ in 0..rounds {
-            network.settle(policies)?;
-            commits.time(|| network.cluster.commit())?;
+/// Prints the shares, and returns the part of `history.max_bytes` that one day needs. `ageing` is the result of
+/// [`keyframe_growth`].
+fn simulate(options: &Options, policies: &DefaultPolicies, members: u32, ageing: f64) -> Result<f64> {
+    let data = if options.constant_data { PongData::Zero } else { PongData::Uptime };
+    let store = Store::open(&Disk::memory(), u64::MAX)?;
+    let mut network = Network::new(store, members, policies, FeatureLevel(options.level), data, options.interval_ms)?;
+    let mut source = RecordSource::install(&mut network.cluster)?;
+    (0..WARM_UP_ROUNDS).try_for_each(|_| network.settle(policies))?;
+
+    // An old cluster has all the certificates that it may keep.
+    for _ in 0..network.cluster.state.meta.settings.certificates.min(options.records * options.days) {
+        network.cluster.now_ms += 1;
+        source.add(&mut network.cluster, 1)?;
+    }
+    network.cluster.commit()?;
+    let (start_tables, start_bytes) = size_with_keyframe(&network.cluster.store)?;
+
+    let rounds = (MEASURED_ANSWERS / u64::from(members)).clamp(SUBTOTAL_MS / options.interval_ms, KEYFRAME_ROUNDS);
+    let records_until = |round: u64| round * options.interval_ms * options.records / DAY_MS;
+    for round in 0..rounds {
+        for _ in records_until(round)..records_until(round + 1) {
+            source.add(&mut network.cluster, RECORD_LIFETIME_MS)?;
         }
-        let store = &network.cluster.store;
-        anyhow::Ok((store.table_usage()?, store.history_bytes()?, file.metadata()?.blocks() * 512))
-    };
-    let (before, after) = (sizes_after(WARM_UP_ROUNDS)?, sizes_after(rounds)?);
-    let member_rounds = u64::from(options.members) * rounds;
-    let mut result = shares(&before.0, &after.0, member_rounds);
-    println!(
-        "{} members, {rounds} rounds without a keyframe: {} kB in pages, {} kB counted for history.max_bytes, {} kB \
-         more in the file; median commit {:.1} ms",
-        options.members,
-        (result.iter().map(|share| share.pages).sum::<f64>() * member_rounds as f64) as u64 / 1_000,
-        (after.1 - before.1) / 1_000,
-        after.2.saturating_sub(before.2) / 1_000,
-        commits.ms(50),
-    );
+        network.settle(policies)?;
+        network.cluster.commit()?;
+    }
+
     let store = &network.cluster.store;
-    store.store_keyframe()?.context("the state is too large for a keyframe")?;
-    let [.., young] = shares(&after.0, &store.table_usage()?, u64::from(options.members) * KEYFRAME_ROUNDS);
-    let rows = young.rows + ageing / KEYFRAME_ROUNDS as f64;
+    let tables = store.table_usage()?;
+    let usage = store.history_usage()?;
+    let (end_tables, end_bytes) = size_with_keyframe(store)?;
+
+    let mut result = shares(&start_tables, &tables, u64::from(members) * rounds);
+    let [.., young] = shares(&tables, &end_tables, u64::from(members) * KEYFRAME_ROUNDS);
+    let aged = ageing / KEYFRAME_ROUNDS as f64;
     let [.., keyframes] = &mut result;
-    *keyframes = Share { rows, pages: rows * young.pages / young.rows };
-    Ok(result)
+    *keyframes = Share { rows: young.rows + aged, pages: young.pages + aged };
+    print_shares(&format!("{members} members, {rounds} rounds"), &result);
+
+    let keyframe_bytes = (end_bytes - usage.bytes) as f64 + ageing * f64::from(members);
+    let round_bytes = (usage.bytes - start_bytes) as f64 / rounds as f64 + keyframe_bytes / KEYFRAME_ROUNDS as f64;
+    println!("  a round counts {round_bytes:.0} bytes, without moves and bans");
+    Ok(round_bytes * DAY_MS as f64 / options.interval_ms as f64 * 100.0 / usage.share_percent as f64)
+}
+
+/// Stores a keyframe. Returns the tables, and the bytes that count towards the limit of rounds.
+fn size_with_keyframe(store: &Store) -> Result<(Tables, u64)> {
+    store.store_keyframe()?.context("the state is too large for a keyframe")?;
+    Ok((store.table_usage()?, store.history_usage()?.bytes))
 }
 
 /// Compares two backups of a running group, because a super locks its file.
@@ -203,6 +249,5 @@ fn print_shares(title: &str, shares: &Shares) {
         println!("  {name:<32} {rows:>8.2} {pages:>8.2}");
         sum = Share { rows: sum.rows + rows, pages: sum.pages + pages };
     }
-    let month_gib = sum.pages * 10_000.0 * (30 * DAY_ROUNDS) as f64 / f64::from(1 << 30);
-    println!("  {:<32} {:>8.2} {:>8.2}   30 days of 10,000 members: {month_gib:.2} GiB", "all", sum.rows, sum.pages);
+    println!("  {:<32} {:>8.2} {:>8.2}", "all", sum.rows, sum.pages);
 }

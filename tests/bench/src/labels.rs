@@ -12,7 +12,7 @@ use store::{Disk, Store};
 
 use crate::cluster::DefaultPolicies;
 use crate::figures::print_target;
-use crate::history::network::{Network, PongData, ROUND_MS};
+use crate::history::network::{Network, PongData};
 use crate::process::{SuperProcess, node_command};
 
 /// The most bytes that a member serves in an hour.
@@ -63,9 +63,11 @@ fn seconds(members: u32) -> Result<(f64, f64)> {
 
 /// What an hour's rounds add to the history of simulated members, and what one update adds.
 fn history_bytes(members: u32) -> Result<(u64, u64)> {
+    const ROUND_MS: u64 = 60_000;
+
     let policies = DefaultPolicies::with_ban_config(config::builtin::BAN.config)?;
     let store = Store::open(&Disk::memory(), u64::MAX)?;
-    let mut network = Network::new(store, members, &policies, FeatureLevel::NEWEST, PongData::Uptime)?;
+    let mut network = Network::new(store, members, &policies, FeatureLevel::NEWEST, PongData::Uptime, ROUND_MS)?;
     let size =
         |network: &mut Network| network.cluster.commit().and_then(|()| Ok(network.cluster.store.history_bytes()?));
     let start = size(&mut network)?;

@@ -79,7 +79,7 @@ enum Command {
     All,
     /// Measure joins, rounds, snapshots and restarts with up to a million simulated members.
     Growth(growth::Options),
-    /// Measure the disk space of history per member and round, with simulated members and with real followers.
+    /// Measure the disk space of history per member and round, and the days that its default limit holds.
     History(history::Options),
     /// Measure a round of a large cluster: both policy calls, in WebAssembly and natively, and the settlement on disk.
     Settle(settle::Options),
@@ -150,7 +150,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
     Ok(match command {
         Command::All => run_all()?,
         Command::Growth(options) => growth::run(&options)?,
-        Command::History(options) => history::run(&options).map(|()| true)?,
+        Command::History(options) => history::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
         Command::Start(options) => start::run(&options)?,
         Command::Load => load::run().map(|()| true)?,

@@ -37,6 +37,8 @@ use crate::{
 /// The default of `listen.max_followers`. It equals that of `guardrails.members`, so one super can serve a whole
 /// cluster.
 pub const DEFAULT_MAX_FOLLOWERS: u64 = 20_000;
+/// The default of `history.max_bytes`. It holds a pay period of 200 nodes with default rounds: see `bench history`.
+pub const DEFAULT_HISTORY_BYTES: u64 = 2 << 30;
 
 const ALL: &[Role] = &Role::ALL;
 const SUPER: &[Role] = &[Role::Super];
@@ -299,7 +301,7 @@ keys! {
         "addresses and networks of the proxies in front of this node. Only their headers `Forwarded` and \
          `X-Forwarded-*` are used, and the limit of connections per address applies to their clients instead";
 
-    "history.max_bytes" = 1_073_741_824, SUPER, HISTORY_BYTES: u64 = number(1 << 20, 1 << 50), field history_max_bytes,
+    "history.max_bytes" = 2_147_483_648, SUPER, HISTORY_BYTES: u64 = number(1 << 20, 1 << 50), field history_max_bytes,
         "disk space for settled rounds, bytes; the oldest are deleted first";
     "history.statements_days" = 731, SUPER, STATEMENT_DAYS: u64 = number(0, 36_500), field statement_days,
         "days for which the entries of accounts are stored, even if their rounds are deleted; the rewards of such \

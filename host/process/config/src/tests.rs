@@ -484,6 +484,11 @@ fn every_changed_node_setting_is_reported() {
 }
 
 #[test]
+fn the_default_history_is_the_one_that_the_benchmark_judges() {
+    assert_eq!(read("[node]\nrole = \"super\"\n").unwrap().history_max_bytes, DEFAULT_HISTORY_BYTES);
+}
+
+#[test]
 fn the_followers_of_a_super_are_limited_to_what_the_protocol_allows() {
     let read = |line: &str| read(&format!("[node]\nrole = \"super\"\n[listen]\n{line}"));
     assert_eq!(read("").unwrap().max_followers, DEFAULT_MAX_FOLLOWERS);

@@ -12,7 +12,6 @@ use store::Store;
 
 use crate::cluster::{BenchCluster, DefaultPolicies, founder, join};
 
-pub(crate) const ROUND_MS: u64 = 60_000;
 /// In each round, one in this many members is absent.
 const ABSENCE_RARITY: u64 = 50;
 /// In each round, a longer outage begins for one in this many members.
@@ -55,8 +54,9 @@ impl Network {
         policies: &DefaultPolicies,
         level: FeatureLevel,
         data: PongData,
+        interval_ms: u64,
     ) -> Result<Self> {
-        let settings = Settings { interval_ms: ROUND_MS, ..Settings::default() };
+        let settings = Settings { interval_ms, ..Settings::default() };
         let mut cluster = BenchCluster::at_level(store, members, &policies.initial_policies(), settings, level)?;
         let (supers, now_ms) =
             ([founder(), NodeKey::from_seed(&[8; 32]), NodeKey::from_seed(&[9; 32])], cluster.now_ms);
@@ -79,7 +79,7 @@ impl Network {
         let meta = &self.cluster.state.meta;
         let open = OpenRound { round: meta.settled.next(), term: meta.term, base: self.base.0 };
         let partials = self.observe(open);
-        self.cluster.now_ms += ROUND_MS;
+        self.cluster.now_ms += self.cluster.state.meta.settings.interval_ms;
         let (state, now_ms) = (&self.cluster.state, self.cluster.now_ms);
         let sign = |partial: &PartialReport| {
             let row = state.meta.seats.iter().find(|row| row.seat == partial.seat)?;
@@ -122,7 +122,8 @@ impl Network {
                 partial.pinged.set(at);
                 partial.answered.set(at);
                 partial.rtt.push(rtt_code((us + jitter_us(random, us)) as u32));
-                let uptime = (self.cluster.now_ms + random.below(ROUND_MS) - member.started_ms) / 1_000;
+                let uptime =
+                    (self.cluster.now_ms + random.below(state.meta.settings.interval_ms) - member.started_ms) / 1_000;
                 if self.data == PongData::Uptime && uptime > 0 {
                     partial.data.push(Indexed { index: at as u32, value: uptime });
                 }
