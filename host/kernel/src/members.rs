@@ -35,6 +35,7 @@ pub mod labels;
 pub mod list;
 pub mod outages;
 pub mod owner;
+pub mod places;
 mod profile;
 pub mod queue;
 pub mod reception;

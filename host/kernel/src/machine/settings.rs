@@ -130,10 +130,10 @@ settings! {
     9 disagree_min: "guard.disagree_min", number, 1, 1_000_000, 5, "`disagree_share_bp` applies only if supers disagree about at least this many members";
     10 suspect_rounds: "guard.suspect_rounds", number, 1, 1_000, 3, "suspect rounds in a row before an event asks the operator to confirm the loss";
     11 members: "guardrails.members", number, 1, 1_000_000, 20_000, "most members in the queue";
-    12 rows_factor: "guardrails.rows_factor", number, 1, 100, 10, "most known members, as a multiple of `members`";
+    12 rows_factor: "guardrails.rows_factor", number, 1, 100, 10, "most known members, as a multiple of `members` and `group_members`";
     13 joins_round: "guardrails.joins_round", number, 1, 1_000_000, 500, "new members per round";
     14 joins_group_round: "guardrails.joins_group_round", number, 1, 1_000_000, 10, "new members per round from one network (/24, /64 or /48)";
-    15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48)";
+    15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48), without departed ones";
     16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban; the default lasts at most 6 hours";
     17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
     18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet, unless they wait for a payout";

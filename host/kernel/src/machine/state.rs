@@ -69,6 +69,8 @@ pub struct State {
     pub network_groups: BTreeMap<Ip, NetworkGroup>,
     /// The indexes of these groups, so that a new group finds the highest one without a search.
     pub group_indexes: BTreeSet<u32>,
+    /// Each member with its network group, so that a join counts the places of a network without reading all members.
+    pub network_members: Shared<BTreeSet<(Ip, MemberNumber)>>,
     /// The validators, which sign records.
     pub validators: Validators,
     /// Batches of records that are still needed.

@@ -13,6 +13,7 @@ use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::checks::service::Service;
 use crate::members::admission::{AdmissionError, Terms};
 use crate::members::outages::Outages;
+use crate::members::places::Network;
 use crate::members::reception::full_retry_ms;
 use crate::members::{Absence, Hello, HelloRejection, Member, Profile, QueueState, is_printable, network};
 use crate::settlement::ban::Ban;
@@ -145,9 +146,11 @@ impl State {
         if enters {
             self.check_queue_capacity(existing.is_none(), returns)?;
         }
-        if enters && !returns || is_new_in_group {
-            self.check_group_capacity(&join.ip, is_new_in_group)?;
-            self.check_site_capacity(&join.ip, existing)?;
+        for network in self.limited_networks(&join.ip, self.is_closed()) {
+            self.check_place(network, existing)?;
+            if enters && !returns || is_new_in_group {
+                self.check_network_joins(network)?;
+            }
         }
         if existing
             .is_some_and(|member| member.is_changed_by(join, self.meta.level) && self.is_over_hello_limit(member))
@@ -193,48 +196,12 @@ impl State {
         Ok(())
     }
 
-    /// Checks that the network group of an address has capacity for one more member. `is_new`: whether the key is new
-    /// in this group. For a member that returns to its own group, only the joins of this round are checked.
-    fn check_group_capacity(&self, ip: &Ip, is_new: bool) -> Result<(), Rejection> {
-        let settings = &self.meta.settings;
-        let Some(group) = self.network_groups.get(&network(ip)).filter(|_| !is_loopback(ip)) else { return Ok(()) };
-        if is_new && u64::from(group.members) >= settings.group_members {
-            return Err(Rejection::Full {
-                what: alloc::format!("the network group: {} members", settings.group_members),
-            });
-        }
-        let joined = self.meta.group_joins.iter().find(|(index, _)| *index == group.index).map_or(0, |(_, n)| *n);
-        if u64::from(joined) >= settings.joins_group_round {
-            return Err(Rejection::SlowDown);
-        }
-        Ok(())
-    }
-
-    /// The first and the last address of a /48, if the limits of a network group apply to it too. One customer often has a
-    /// whole /48, with 65,536 groups. A closed network needs no such limit.
-    fn limited_site(&self, ip: &Ip, is_closed: bool) -> Option<[Ip; 2]> {
-        let applies = self.has(Feature::SiteLimit) && !is_closed && !is_loopback(ip);
-        let (Ip::V6(bytes), true) = (ip, applies) else { return None };
-        let (address, host_bits) = (u128::from_be_bytes(*bytes), u128::MAX >> 48);
-        Some([address & !host_bits, address | host_bits].map(|bound| Ip::V6(bound.to_be_bytes())))
-    }
-
-    /// The first address of the widest network around `ip` whose members are limited; `None` if there is no limit.
-    pub(crate) fn limited_network(&self, ip: &Ip, is_closed: bool) -> Option<Ip> {
-        (!is_loopback(ip)).then(|| self.limited_site(ip, is_closed).map_or_else(|| network(ip), |[first, _]| first))
-    }
-
-    fn check_site_capacity(&self, ip: &Ip, existing: Option<&Member>) -> Result<(), Rejection> {
-        let Some([first, last]) = self.limited_site(ip, self.is_closed()) else { return Ok(()) };
-        let (groups, settings) = (self.network_groups.range(first..=last).map(|(_, group)| group), &self.meta.settings);
-        let is_new = existing.is_none_or(|member| !(first..=last).contains(&member.profile.ip));
-        if is_new && groups.clone().map(|group| u64::from(group.members)).sum::<u64>() >= settings.group_members {
-            return Err(Rejection::Full {
-                what: alloc::format!("the /48 network: {} members", settings.group_members),
-            });
-        }
-        let joins = self.meta.group_joins.iter().filter(|(index, _)| groups.clone().any(|group| group.index == *index));
-        if joins.map(|(_, joins)| u64::from(*joins)).sum::<u64>() >= settings.joins_group_round {
+    /// Checks that a network has not used up its joins of this round.
+    fn check_network_joins(&self, network: Network) -> Result<(), Rejection> {
+        let groups = self.groups_in(network);
+        let is_inside = |index: u32| groups.clone().any(|group| group.index == index);
+        let joins = self.meta.group_joins.iter().filter(|(index, _)| is_inside(*index));
+        if joins.map(|(_, joins)| u64::from(*joins)).sum::<u64>() >= self.meta.settings.joins_group_round {
             return Err(Rejection::SlowDown);
         }
         Ok(())
@@ -295,6 +262,7 @@ impl State {
         let number = self.meta.next_number;
         self.meta.next_number = MemberNumber(number.0.saturating_add(1));
         self.numbers.insert(number, join.node);
+        self.network_members.insert((network(&join.ip), number));
         let profile = Profile {
             number,
             name: join.name.clone(),
@@ -333,7 +301,10 @@ impl State {
             if from == to {
                 return member.profile.network_group;
             }
-            self.leave_network_group(from);
+
+            let number = member.profile.number;
+            self.leave_network_group(from, number);
+            self.network_members.insert((to, number));
         }
         let next_index = self.group_indexes.last().map_or(0, |index| index.saturating_add(1));
         let group = self.network_groups.entry(to).or_insert(NetworkGroup { index: next_index, members: 0 });
@@ -349,7 +320,8 @@ impl State {
         }
     }
 
-    pub(crate) fn leave_network_group(&mut self, network: Ip) {
+    pub(crate) fn leave_network_group(&mut self, network: Ip, number: MemberNumber) {
+        self.network_members.remove(&(network, number));
         if let Some(group) = self.network_groups.get_mut(&network) {
             group.members -= 1;
             if group.members == 0 {
@@ -471,13 +443,6 @@ impl Member {
         p.port = join.port;
         p.rest.clone_from(&join.rest);
         p.network_group = group;
-    }
-}
-
-fn is_loopback(ip: &Ip) -> bool {
-    match ip {
-        Ip::V4([first, ..]) => *first == 127,
-        Ip::V6(bytes) => *bytes == [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
     }
 }
 

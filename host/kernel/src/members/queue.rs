@@ -2,8 +2,7 @@
 //!
 //! At a settlement, members that said goodbye, were banned or became outdated leave the queue, and members that joined
 //! enter it. A member that has been out of the queue for `forget_days` is forgotten, and its points go to its
-//! wallet, unless they wait for a payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members
-//! and their network's quota.
+//! wallet, unless they wait for a payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members.
 
 use alloc::vec::Vec;
 
@@ -135,7 +134,7 @@ impl State {
         let number = member.profile.number;
         member.close_outages(&node, self.meta.stamp_ms, fx);
         self.numbers.remove(&number);
-        self.leave_network_group(network(&member.profile.ip));
+        self.leave_network_group(network(&member.profile.ip), number);
         fx.writes.push(RowWrite::Profile(node, None));
         fx.store_hot(number);
         for slot in Slot::ALL {

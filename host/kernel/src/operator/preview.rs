@@ -243,7 +243,7 @@ impl Preview<'_> {
             return;
         }
         let mut sizes = BTreeMap::new();
-        for member in self.state.members.values() {
+        for member in self.state.members.values().filter(|member| self.state.holds_place(member)) {
             if let Some(network) = self.state.limited_network(&member.profile.ip, self.next.is_closed()) {
                 *sizes.entry(network).or_insert(0_u64) += 1;
             }
@@ -253,7 +253,7 @@ impl Preview<'_> {
         if !sizes.is_empty() {
             let members = sizes.values().sum();
             let text = format!(
-                "{} more than {}, {members} in all. Nobody else can join or move there.",
+                "{} more than {}, {members} in all. Nobody else can join or move there, and a node that leaves may be unable to return.",
                 pluralize(&sizes.len(), "network has", "networks have"),
                 pluralize(&limit, "node", "nodes")
             );

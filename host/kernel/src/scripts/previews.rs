@@ -249,8 +249,10 @@ fn compare_networks(world: &World, random: &mut Random) -> u64 {
     // A network has more members than a limit if it is full at the next higher limit.
     let mut higher = copy(world);
     higher.state.meta.settings.group_members = limit + 1;
+    higher.state.meta.settings.rows_factor = 100;
     let mut known = BTreeMap::new();
-    let ips = world.state.members.values().map(|member| member.profile.ip);
+    let holders = world.state.members.values().filter(|member| world.state.holds_place(member));
+    let ips = holders.map(|member| member.profile.ip);
     let in_full_networks = ips.filter(|ip| *known.entry(*ip).or_insert_with(|| is_full(&higher, *ip))).count();
     assert_eq!(effect.members as usize, in_full_networks, "{effect:?}");
     effect.members

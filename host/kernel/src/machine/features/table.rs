@@ -346,6 +346,8 @@ features! {
     SteadyShares = 10,
     /// A newly staged policy gets constant answers to what its language's runtime asks of WASI.
     WasiAnswers = 10,
+    /// Departed members free their [`places`](crate::members::places), and the keys of payments outlast many later ones.
+    LongTermLimits = 10,
     /// The only working member is [judged](crate::round::lone), and the state notes that a banned follower runs again.
     LoneBans = 10,
 }

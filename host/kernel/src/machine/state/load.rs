@@ -85,12 +85,14 @@ impl State {
             self.record_index.add(batch);
         }
         self.network_groups.clear();
+        self.network_members.clear();
         for member in self.members.values() {
             let group = self
                 .network_groups
                 .entry(network(&member.profile.ip))
                 .or_insert(NetworkGroup { index: member.profile.network_group, members: 0 });
             group.members += 1;
+            self.network_members.insert((network(&member.profile.ip), member.profile.number));
         }
         self.group_indexes = self.network_groups.values().map(|group| group.index).collect();
         self.queue =

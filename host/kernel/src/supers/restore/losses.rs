@@ -42,6 +42,7 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         queue: _,
         network_groups: _,
         group_indexes: _,
+        network_members: _,
         record_index: _,
         owner_index: _,
         // The lost rounds count for no uptime.
