@@ -117,8 +117,11 @@ pub const COMPENSATION_POINTS: i64 = 1_000_000_000_000;
 /// Most points that a cluster can ever issue. JSON numbers above 2^53 - 1 lose digits in browsers and in `jq`. As every
 /// point in an account was issued once, this limits each balance and each sum.
 pub const POINTS: i64 = (1 << 53) - 1;
-/// Compensations whose keys are stored, so that the same file is not paid twice.
-pub const COMPENSATION_KEYS: usize = 256;
+/// Compensations whose keys are stored, so that the same file is not paid twice: one a day for eleven years. Each adds
+/// about 16 bytes to a keyframe.
+pub const COMPENSATION_KEYS: usize = 4_096;
+/// Such keys in the meta row, where they were stored before [`Feature::LongTermLimits`](crate::Feature::LongTermLimits).
+pub const META_COMPENSATION_KEYS: usize = 256;
 /// Most payouts of a cluster. The summary of each stays in the state permanently; this is one an hour for eleven years.
 pub const PAYOUTS: usize = 100_000;
 /// Longest name of a payout, ASCII characters.

@@ -1,5 +1,5 @@
 //! Large data that belongs to an entry of the meta row. Every command writes that row, so such data has a table of its own.
-//! Its key is the log index of the command that stored it.
+//! Its key is the log index of the command that stored it, or [`PAID_KEYS`].
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -7,11 +7,15 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::points::compensate::PaidKey;
 use crate::points::payout::{Payout, PayoutRow};
 use crate::records::sealed_batch::SealedBatch;
 use crate::supers::restore::branches::{Branch, Corrections};
 use crate::supers::restore::report::Difference;
 use crate::{Effects, LogIndex, Operation, RowWrite, State};
+
+/// The key of [`Attachment::PaidKeys`]. No command has this index.
+pub const PAID_KEYS: LogIndex = LogIndex(0);
 
 /// A row of the table. There are none below feature level 7.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -34,13 +38,20 @@ pub enum Attachment {
     /// The latest sealed batches of earlier incarnations, without their records. From feature level 10 on.
     #[n(5)]
     Seals(#[n(0)] Vec<SealedBatch>),
+    /// The shortened keys of paid compensations, in the order of their rounds. From feature level 10 on.
+    #[n(6)]
+    PaidKeys(#[n(0)] Vec<PaidKey>),
 }
 
 impl State {
     pub(crate) fn attach(&mut self, attachment: Attachment, fx: &mut Effects) {
+        self.attach_at(fx.index, attachment, fx);
+    }
+
+    pub(crate) fn attach_at(&mut self, index: LogIndex, attachment: Attachment, fx: &mut Effects) {
         let attachment = Arc::new(attachment);
-        fx.writes.push(RowWrite::Attachment(fx.index, Some(Arc::clone(&attachment))));
-        self.attachments.insert(fx.index, attachment);
+        fx.writes.push(RowWrite::Attachment(index, Some(Arc::clone(&attachment))));
+        self.attachments.insert(index, attachment);
     }
 
     pub(crate) fn drop_attachment(&mut self, index: LogIndex, fx: &mut Effects) {
@@ -50,8 +61,9 @@ impl State {
         }
     }
 
+    /// Drops all rows but [`PAID_KEYS`], which outlasts a restore.
     pub(crate) fn drop_attachments(&mut self, fx: &mut Effects) {
-        fx.writes.extend(self.attachments.keys().map(|index| RowWrite::Attachment(*index, None)));
-        self.attachments.clear();
+        let dropped = self.attachments.split_off(&LogIndex(PAID_KEYS.0 + 1));
+        fx.writes.extend(dropped.keys().map(|index| RowWrite::Attachment(*index, None)));
     }
 }

@@ -86,7 +86,7 @@ pub struct State {
     pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
     /// The summaries of all payouts, by number.
     pub payouts: Shared<BTreeMap<u32, Payout>>,
-    /// The details of requests for approvals and of the last restore.
+    /// The details of requests for approvals and of the last restore, and the keys of paid compensations.
     pub attachments: Shared<BTreeMap<LogIndex, Arc<Attachment>>>,
 }
 

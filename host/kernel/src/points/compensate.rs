@@ -8,66 +8,17 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use minicbor::data::Type;
-use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
-
-use crate::base::limits::{COMPENSATION_KEYS, COMPENSATION_POINTS, COMPENSATIONS};
+use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS};
 use crate::operator::operate::Decision;
 use crate::points::ledger::Account;
 use crate::{
     ChangeSubject, Compensation, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
-    RoundId, State,
+    State,
 };
 
-/// Keys of the latest compensations, oldest first, at most [`COMPENSATION_KEYS`].
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct CompensationKeys(pub Vec<PaidKey>);
+mod keys;
 
-impl CompensationKeys {
-    pub(crate) fn add(&mut self, paid: PaidKey) {
-        let surplus = (self.0.len() + 1).saturating_sub(COMPENSATION_KEYS);
-        self.0.drain(..surplus);
-        self.0.push(paid);
-    }
-}
-
-/// The key of a paid compensation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct PaidKey {
-    #[n(0)]
-    pub key: Digest,
-    /// The last settled round when it was paid.
-    #[n(1)]
-    pub round: RoundId,
-    /// When it was paid, ms since 1970.
-    #[n(2)]
-    pub now_ms: u64,
-}
-
-// An empty list is encoded as an absent field. A row without keys then has the same bytes as before the field existed.
-impl<C> Encode<C> for CompensationKeys {
-    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, context: &mut C) -> Result<(), encode::Error<W::Error>> {
-        self.0.encode(e, context)
-    }
-
-    fn is_nil(&self) -> bool {
-        self.0.is_empty()
-    }
-}
-
-impl<'b, C> Decode<'b, C> for CompensationKeys {
-    fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
-        if d.datatype()? == Type::Null {
-            d.null()?;
-            return Ok(Self::default());
-        }
-        Vec::decode(d, context).map(Self)
-    }
-
-    fn nil() -> Option<Self> {
-        Some(Self::default())
-    }
-}
+pub use keys::{CompensationKeys, PaidKey};
 
 /// What a compensation would do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,9 +62,11 @@ impl State {
         if replacements.is_empty() || key != content_key(lines) {
             return given;
         }
-        let paid = &self.meta.compensated.0;
+        // No line can be paid before its round.
+        let last_round = lines.iter().map(|line| line.round).max().unwrap_or_default();
+        let paid = self.paid_keys().filter(|paid| paid.round >= last_round);
         // A payment had the keys from before the next replacement. One in the same ms may have come before or after it.
-        let times = paid.iter().flat_map(|paid| [paid.now_ms, paid.now_ms.saturating_add(1)]);
+        let times = paid.flat_map(|paid| [paid.now_ms, paid.now_ms.saturating_add(1)]);
         let ends: BTreeSet<u64> = times.filter_map(|ms| replacements.range(ms..).next().copied()).collect();
         let digest_before = |end_ms: u64| {
             let nodes = lines.iter().zip(&former).map(|(line, former)| {
@@ -121,7 +74,7 @@ impl State {
             });
             Digest::of(content_key_for(lines, nodes).as_bytes())
         };
-        ends.into_iter().map(digest_before).find(|key| paid.iter().any(|paid| paid.key == *key)).unwrap_or(given)
+        ends.into_iter().map(digest_before).find(|key| self.find_paid_key(*key).is_some()).unwrap_or(given)
     }
 
     /// Returns the sum of a compensation that can be paid.
@@ -148,10 +101,19 @@ impl State {
         if lines.is_empty() || lines.len() > COMPENSATIONS {
             return Err(Rejection::OutOfBounds { what: "lines".into(), min: 1, max: COMPENSATIONS as u64 });
         }
-        match key.and_then(|key| self.meta.compensated.0.iter().find(|paid| paid.key == key)) {
-            Some(paid) => Err(Rejection::PaidBefore { round: paid.round, now_ms: paid.now_ms }),
-            None => Ok(()),
+
+        let Some(key) = key else { return Ok(()) };
+        if let Some(paid) = self.find_paid_key(key) {
+            return Err(Rejection::PaidBefore { round: paid.round, now_ms: paid.now_ms });
         }
+
+        // No line can be paid before its round, so a line with a later round proves that the compensation is new.
+        if let Some(through) = self.keys_dropped_through()
+            && lines.iter().all(|line| line.round <= through)
+        {
+            return Err(Rejection::PossiblyPaid { through });
+        }
+        Ok(())
     }
 
     fn check_compensation_line(&self, line: &Compensation) -> Result<(), Rejection> {
@@ -204,7 +166,7 @@ impl State {
         }
         self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(fx.index);
         if let Some(key) = key {
-            self.meta.compensated.add(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms });
+            self.add_paid_key(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms }, fx);
         }
         let has_singular = self.has(Feature::SingularNouns);
         let points = if has_singular && sum == Points(1) { "point" } else { "points" };
@@ -221,7 +183,7 @@ mod tests {
     use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE};
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::signed::tests::id;
-    use crate::{Command, Operation, Settings};
+    use crate::{Command, Operation, RoundId, Settings};
 
     #[test]
     fn the_same_lines_are_paid_once_whichever_keys_the_members_had() {

@@ -91,6 +91,15 @@ impl From<Rejection> for Problem {
                 .with("round", round.0)
                 .with("time_ms", now_ms)
             }
+            // Scripts take `paid_before` for success, but this compensation may be unpaid.
+            Rejection::PossiblyPaid { through } => {
+                let detail = format!(
+                    "these lines may have been paid before: none is later than round {through}, and the cluster no \
+                     longer remembers all compensations up to that round"
+                );
+                let hint = "nothing was paid; check `pingward earnings`, then pay with `--again`, or without a `key`";
+                Self::new(Code::OutOfBounds, detail).with("field", "round").with("min", through.next().0).hint(hint)
+            }
             Rejection::Payout(error) => error.into(),
             Rejection::Retired => Self::of(Code::Retired),
             Rejection::Maintenance(error) => error.into(),

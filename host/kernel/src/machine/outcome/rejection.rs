@@ -268,6 +268,13 @@ pub enum Rejection {
         #[n(1)]
         now_ms: u64,
     },
+    /// The compensation is so old that its key may have been dropped. Nothing was done. From feature level 10 on.
+    #[n(210)]
+    PossiblyPaid {
+        /// The last round whose compensations the cluster may have forgotten.
+        #[n(0)]
+        through: RoundId,
+    },
     /// A payout cannot be closed or returned. From feature level 6 on.
     #[n(200)]
     Payout(#[n(0)] PayoutError),

@@ -122,7 +122,7 @@ pub struct Meta {
     /// The feature level that `apply` follows.
     #[n(28)]
     pub level: FeatureLevel,
-    /// Keys of paid compensations, so that they are not paid again.
+    /// Keys of the compensations that were paid before `Feature::LongTermLimits`.
     #[n(29)]
     pub compensated: CompensationKeys,
     /// Set if the cluster was restored from a backup.

@@ -100,7 +100,11 @@ impl State {
                 Ok(_) | Err(_) => Some(Void::Outdated),
             },
             Some(
-                Attachment::Differences(_) | Attachment::Branch(_) | Attachment::Corrections(_) | Attachment::Seals(_),
+                Attachment::Differences(_)
+                | Attachment::Branch(_)
+                | Attachment::Corrections(_)
+                | Attachment::Seals(_)
+                | Attachment::PaidKeys(_),
             )
             | None => (self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY))
                 .then_some(Void::NoRows),

@@ -35,7 +35,7 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         validators,
         contents,
         payouts,
-        // The list of an earlier restore is carried over below, and requests are listed with the meta row.
+        // The list of an earlier restore is carried over below. Requests and paid keys are compared with the meta row.
         attachments: _,
         // These follow from other tables.
         numbers: _,
@@ -117,7 +117,8 @@ impl Comparison<'_> {
     fn compare_meta(&mut self, meta: &Meta) {
         let Meta {
             seats,
-            compensated,
+            // These are among the paid keys below.
+            compensated: _,
             permits,
             operators,
             approvers,
@@ -179,8 +180,10 @@ impl Comparison<'_> {
         for holder in seats.iter().map(|row| &row.holder).filter(|holder| !is_kept(holder.node)) {
             self.lose(Subject::Supers, holder.display_name(), format!("{}@{}", holder.node, holder.address));
         }
-        for paid in &compensated.0 {
-            if let Some(other) = now.meta.compensated.0.iter().find(|own| own.key == paid.key && *own != paid) {
+        for paid in later.paid_keys() {
+            if let Some(other) = now.find_paid_key(paid.key)
+                && (other.round, other.now_ms) != (paid.round, paid.now_ms)
+            {
                 let detail = format!("the same lines were also paid at {}, and both count", format_utc(other.now_ms));
                 self.lose(Subject::Conflicts, format!("the compensation of {}", format_utc(paid.now_ms)), detail);
             }

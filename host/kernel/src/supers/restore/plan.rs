@@ -373,8 +373,7 @@ fn claims(now: &State, later: &State) -> Vec<Recovery> {
 }
 
 fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
-    let known: BTreeSet<_> = now.meta.compensated.0.iter().map(|paid| paid.key).collect();
-    let missing = later.meta.compensated.0.iter().filter(|paid| !known.contains(&paid.key));
+    let missing = later.paid_keys().filter(|paid| now.find_paid_key(paid.key).is_none());
     missing.copied().map(Recovery::CompensationKey).collect()
 }
 

@@ -262,7 +262,7 @@ impl State {
             Recovery::Removal(node) => self.forget_member(*node, fx),
             Recovery::Claim(claim) => return self.recover_claim(claim, fx),
             Recovery::Credit(node, points) => return self.issue_again(*node, *points, "not yet paid", fx),
-            Recovery::CompensationKey(paid) => self.meta.compensated.add(*paid),
+            Recovery::CompensationKey(paid) => self.add_paid_key(*paid, fx),
             Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
             Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), fx),
             Recovery::Seals(seals) => self.attach(Attachment::Seals(seals.clone()), fx),

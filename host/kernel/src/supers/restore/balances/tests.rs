@@ -166,6 +166,7 @@ fn a_recovered_compensation_cannot_be_repeated_and_one_that_both_sides_paid_is_r
     assert!(pay(&mut backup, b"both") && pay(&mut files, b"both") && pay(&mut files, b"later"));
     let mut world = restored(&backup, 101, Some(&files));
     assert!(!pay(&mut world, b"later"));
+    assert!(!pay(&mut restored(&backup, 102, None), b"both"));
     assert_eq!(world.findings(false), [(Subject::Conflicts, 2)], "the fork, and the compensation");
 }
 
