@@ -155,6 +155,9 @@ pub const SIGNED_EXPIRY_MS: u64 = 24 * HOUR_MS;
 /// Stored answers to the latest signed requests of one kind and key. They are part of the key's row, which is written
 /// with each request.
 pub const RECEIPTS: usize = 32;
+/// Idempotency keys of a wallet's transfers that are stored after their receipts. A script that pays many receivers and
+/// runs again would otherwise pay them twice.
+pub const TRANSFER_KEYS: usize = ANSWERED_REQUESTS - RECEIPTS;
 /// A signed request may jump to any sequence up to this one, which covers nanoseconds since 1970 until the year 2262.
 pub const SEQUENCE_MAX: u64 = i64::MAX as u64;
 /// Above [`SEQUENCE_MAX`], a sequence may rise by this much with each request. The rest then lasts for 2^47 requests.

@@ -308,7 +308,10 @@ impl State {
         let credited = amount.minus(fee);
         let wallet = if from == to { payer.balance.plus(credited) } else { payer.balance };
         let answer = Transferred { amount, credited, wallet };
-        let receipts = payer.transfer.take().and_then(|last| last.receipts);
+        let mut receipts = payer.transfer.take().and_then(|last| last.receipts);
+        if let Some(receipts) = &mut receipts {
+            receipts.keep_displaced_key(&self.meta, now_ms);
+        }
         let receipts = transfer.request().add_receipt(receipts, (digest, answer), &self.meta, now_ms);
         payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to, receipts });
         self.wallets.entry(to).or_default().credit(credited);
@@ -347,6 +350,9 @@ impl State {
             if transfer.sequence <= last.sequence {
                 return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
             }
+        }
+        if let Some(rejection) = receipts.and_then(|receipts| receipts.refuse_used_key(&request, &self.meta, now_ms)) {
+            return Some(Err(rejection));
         }
         let last_sequence = last.map_or(0, |last| last.sequence);
         if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::cbor;
-use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS};
+use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS, TRANSFER_KEYS};
 use crate::{Digest, Effects, Feature, FeatureLevel, Meta, Rejection, RowWrite, State};
 
 /// The fields that identify a signed request and limit its validity.
@@ -35,6 +35,24 @@ pub struct Receipts<A> {
     /// Their sequences are free again, so only the expiry distinguishes them from new requests.
     #[n(1)]
     fence_ms: Option<u64>,
+    /// Oldest first, at most [`TRANSFER_KEYS`]; `None` if there are none, as always below feature level 10.
+    #[n(2)]
+    used_keys: Option<Vec<UsedKey>>,
+}
+
+/// An idempotency key whose receipt was displaced by later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+struct UsedKey {
+    #[n(0)]
+    fingerprint: u64,
+    /// When its request was applied, ms since 1970.
+    #[n(1)]
+    time_ms: u64,
+}
+
+const fn fingerprint(key: Digest) -> u64 {
+    let [a, b, c, d, e, f, g, h, ..] = key.0;
+    u64::from_be_bytes([a, b, c, d, e, f, g, h])
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -52,15 +70,44 @@ struct Receipt<A> {
     answer: A,
 }
 
-impl<A> Receipt<A> {
-    const fn is_recent(&self, now_ms: u64) -> bool {
-        now_ms.saturating_sub(self.time_ms) < IDEMPOTENCY_KEY_MS
-    }
+const fn is_recent(time_ms: u64, now_ms: u64) -> bool {
+    now_ms.saturating_sub(time_ms) < IDEMPOTENCY_KEY_MS
 }
 
 impl<A> Receipts<A> {
     const fn new(fence_ms: Option<u64>) -> Self {
-        Self { latest: Vec::new(), fence_ms }
+        Self { latest: Vec::new(), fence_ms, used_keys: None }
+    }
+
+    /// Stores the idempotency key of the receipt that the next request displaces.
+    pub(crate) fn keep_displaced_key(&mut self, meta: &Meta, now_ms: u64) {
+        if !meta.level.has(Feature::LongTermLimits) {
+            return;
+        }
+
+        let mut keys = self.used_keys.take().unwrap_or_default();
+        if self.latest.len() >= RECEIPTS
+            && let Some(Receipt { key: Some(key), time_ms, .. }) = self.latest.first()
+        {
+            keys.push(UsedKey { fingerprint: fingerprint(*key), time_ms: *time_ms });
+        }
+
+        let confirmed_ms = meta.confirmed_at_ms(now_ms);
+        keys.retain(|used| is_recent(used.time_ms, confirmed_ms));
+        keys.drain(..keys.len().saturating_sub(TRANSFER_KEYS));
+        if !keys.is_empty() {
+            self.used_keys = Some(keys);
+        }
+    }
+
+    /// The refusal of a request whose idempotency key is still valid, but has no receipt any more.
+    pub(crate) fn refuse_used_key(&self, request: &SignedRequest, meta: &Meta, now_ms: u64) -> Option<Rejection> {
+        let wanted = fingerprint(request.key?);
+        let confirmed_ms = meta.confirmed_at_ms(now_ms);
+
+        let mut keys = self.used_keys.iter().flatten();
+        let used = keys.find(|used| used.fingerprint == wanted && is_recent(used.time_ms, confirmed_ms))?;
+        Some(Rejection::AnswerDropped { now_ms: used.time_ms })
     }
 }
 
@@ -76,7 +123,7 @@ impl SignedRequest {
         let latest = &receipts?.latest;
         let is_same = |receipt: &&Receipt<A>| (receipt.sequence, receipt.content) == (self.sequence, self.content);
         let has_key =
-            |receipt: &&Receipt<A>| self.key.is_some() && receipt.key == self.key && receipt.is_recent(now_ms);
+            |receipt: &&Receipt<A>| self.key.is_some() && receipt.key == self.key && is_recent(receipt.time_ms, now_ms);
         let receipt = latest.iter().find(is_same).or_else(|| latest.iter().find(has_key))?;
         Some(if receipt.content == self.content {
             Ok(&receipt.answer)
@@ -124,7 +171,7 @@ impl SignedRequest {
         }
         let mut receipts = receipts.unwrap_or(Receipts::new(None));
         let latest = &mut receipts.latest;
-        latest.retain(|receipt| receipt.is_recent(meta.confirmed_at_ms(now_ms)));
+        latest.retain(|receipt| is_recent(receipt.time_ms, meta.confirmed_at_ms(now_ms)));
         latest.drain(..(latest.len() + 1).saturating_sub(RECEIPTS));
         latest.push(Receipt { sequence: self.sequence, key: self.key, content: self.content, time_ms: now_ms, answer });
         Some(receipts)

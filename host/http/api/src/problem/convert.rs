@@ -117,6 +117,13 @@ impl From<Rejection> for Problem {
                 Self::new(Code::KeyUsed, format!("another request with this Idempotency-Key was applied at {at}"))
                     .with("time_ms", now_ms)
             }
+            Rejection::AnswerDropped { now_ms } => {
+                let at = format_utc(now_ms);
+                let detail =
+                    format!("a transfer with this Idempotency-Key was applied at {at}; its answer is no longer stored");
+                let hint = "this request had no effect; use a new key only if you want another transfer";
+                Self::new(Code::KeyUsed, detail).with("time_ms", now_ms).hint(hint)
+            }
             Rejection::StaleSequence { next } => {
                 Self::new(Code::StaleSequence, format!("the lowest free sequence is {next}")).with("next", next)
             }

@@ -292,6 +292,13 @@ pub enum Rejection {
         #[n(0)]
         now_ms: u64,
     },
+    /// A transfer with this idempotency key was applied, but its answer is no longer stored. From feature level 10 on.
+    #[n(211)]
+    AnswerDropped {
+        /// When it was applied, ms since 1970.
+        #[n(0)]
+        now_ms: u64,
+    },
     /// The key's sequence was restarted, and the signed payload could be from before the restart.
     #[n(84)]
     ExpiresTooEarly {

@@ -99,6 +99,25 @@ fn an_idempotency_key_identifies_a_request_with_a_new_sequence_for_a_day() {
 }
 
 #[test]
+fn the_idempotency_key_of_a_transfer_outlasts_its_receipt() {
+    for (level, is_repeated) in [(FeatureLevel(9), true), (FeatureLevel::NEWEST, false)] {
+        let mut world = cluster_at(level);
+        send(&mut world, Kind::Transfer, (1, 5), Some("x")).0.unwrap();
+        let refusal = Rejection::AnswerDropped { now_ms: world.now_ms };
+        for sequence in 2..RECEIPTS as u64 + 5 {
+            send(&mut world, Kind::Transfer, (sequence, 5), None).0.unwrap();
+        }
+
+        let (reply, has_effect) = send(&mut world, Kind::Transfer, (100, 5), Some("x"));
+        assert_eq!(has_effect, is_repeated);
+        assert!(is_repeated || reply == Err(refusal), "{reply:?}");
+
+        world.now_ms += IDEMPOTENCY_KEY_MS;
+        assert!(send(&mut world, Kind::Transfer, (101, 5), Some("x")).1);
+    }
+}
+
+#[test]
 fn sequences_in_nanoseconds_work_and_a_higher_one_is_always_free() {
     for kind in KINDS {
         let mut world = cluster();
