@@ -70,8 +70,7 @@ impl State {
     /// Applies an operator's decision, unless it was applied before with the same key.
     pub(crate) fn operate_once(&mut self, once: &OperateOnce, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(once.operate.now_ms);
-        let confirmed_ms = self.meta.confirmed_ms();
-        self.drop_answered_requests(|oldest, _| oldest.has_expired(confirmed_ms), fx);
+        self.drop_expired_answers(fx);
         if let Some(answered) = self.answered_request(&once.key) {
             return answered.reply_to(once.request);
         }
@@ -93,6 +92,11 @@ impl State {
         fx.writes.push(RowWrite::Answered(fx.index, Some(answered.clone())));
         self.answered_requests.insert(fx.index, answered);
         Ok(reply)
+    }
+
+    pub(crate) fn drop_expired_answers(&mut self, fx: &mut Effects) {
+        let confirmed_ms = self.meta.confirmed_ms();
+        self.drop_answered_requests(|oldest, _| oldest.has_expired(confirmed_ms), fx);
     }
 
     /// Drops the answers about changes that a restore undoes.
@@ -124,7 +128,7 @@ mod tests {
     use alloc::string::String;
 
     use super::*;
-    use crate::scripts::world::{World, node};
+    use crate::scripts::world::{SimulatedRound, World, node};
     use crate::{AuthMethod, Command, Operate, Settings};
 
     fn world() -> World {
@@ -148,6 +152,18 @@ mod tests {
         assert_eq!(world.operate_once(key, tag, set_class(1)).reply, first);
         let other = world.operate_once(Digest::of(b"other"), tag, set_class(2)).reply;
         assert!(matches!(other, Err(Rejection::Changed { .. })), "{other:?}");
+    }
+
+    #[test]
+    fn an_expired_answer_is_dropped_without_another_request() {
+        let mut world = world();
+        world.operate_once(Digest::of(b"key"), None, set_class(1)).reply.unwrap();
+        world.settle(&SimulatedRound::default());
+        assert_eq!(world.state.answered_requests.len(), 1);
+
+        world.now_ms += IDEMPOTENCY_KEY_MS;
+        world.settle(&SimulatedRound::default());
+        assert!(world.state.answered_requests.is_empty());
     }
 
     #[test]

@@ -63,6 +63,9 @@ impl State {
         self.update_queue(round, fx);
         self.drop_empty_wallets(self.meta.confirmed_ms(), fx);
         self.drop_expired_permits();
+        if self.has(Feature::LongTermLimits) {
+            self.drop_expired_answers(fx);
+        }
         self.store_policy_usage(settle);
         self.note_pay(&record);
         for part in record.slots.iter().filter(|part| part.called) {
