@@ -1,5 +1,6 @@
 //! Commands for records and statements, and for the validators that sign them.
 
+pub(crate) mod budget;
 mod import;
 mod list;
 mod reader;

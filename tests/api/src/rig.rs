@@ -29,6 +29,7 @@ use net::network_faults::NetworkFaults;
 use net::tasks::Tasks;
 use prometheus_client::metrics::gauge::Gauge;
 use records::RecordsPart;
+use records::budget::BudgetSource;
 use records::feed::SealedFeed;
 use records::submit::Ingress;
 use rest::access::AdminAuth;
@@ -456,6 +457,7 @@ pub fn no_records() -> RecordsPart {
         ingress,
         sync: watch::channel(None).1,
         open_failure: watch::channel(None).1,
+        budget: BudgetSource::default(),
         feed: SealedFeed::default(),
         accepts_raw: false,
         directory: watch::channel(None).1,

@@ -39,6 +39,7 @@ mod procedures;
 mod readme;
 mod slots;
 mod slow_line;
+mod small_disks;
 mod stolen_secrets;
 mod super_faults;
 mod time_servers;

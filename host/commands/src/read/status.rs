@@ -5,6 +5,7 @@ mod network;
 use api::view::{self, Alert, ComingRule, GroupStatus, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules};
 use clap::Args;
 use kernel::PolicyEventKind;
+use kernel::records::budget::Budget;
 use network::Network;
 
 use super::{checks, state};
@@ -12,6 +13,7 @@ use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
+use crate::records::budget;
 use crate::text::{NONE, duration_text, field, format_duration, pairs, pluralize, rounds, short, time};
 use crate::{block_on, renaming};
 
@@ -78,8 +80,11 @@ fn rows_text(status: &view::Status, pay: &[(&'static str, String)]) -> String {
     if let Some(records) = &status.kept {
         let bytes = pluralize(&field(&records.records_bytes), "byte", "bytes");
         rows.extend(records.records_kept.map(|count| ("records", format!("{count} stored, {bytes}"))));
+        if let Some(bytes) = records.records_budget_bytes {
+            rows.push(("budget", budget::describe(Budget { bytes, reserve_bytes: records.records_reserve_bytes })));
+        }
         if let Some(failure) = &records.records_failure {
-            rows.push(("not stored", format!("{failure}: free some space on the disk")));
+            rows.push(("not stored", format!("{failure}: check the disk and its free space")));
         }
         rows.extend(records.records_incomplete.as_ref().map(|why| ("incomplete", field(why))));
         rows.extend(records.records_refusal.as_ref().map(|why| ("no new records", field(why))));

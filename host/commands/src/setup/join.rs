@@ -29,6 +29,7 @@ use crate::files::{read_text, write_failure};
 use crate::options::logs::Logs;
 use crate::options::output::OutputOptions;
 use crate::program::Program;
+use crate::records::budget;
 use crate::text::note;
 
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";
@@ -88,6 +89,9 @@ impl Join {
         };
         if !ignored.is_empty() {
             note(&format!("note: ignoring the options for {}; edit {} instead", ignored.join(", "), file.display()));
+        }
+        if config.role == Role::Follower {
+            note(&budget::announcement(&config));
         }
         if !self.no_run {
             return run::run_node(program, config, &self.logs, Options::default());

@@ -17,6 +17,7 @@ pub mod absence;
 pub mod attempts;
 pub mod author_facts;
 mod authors;
+pub mod budget;
 pub mod certificate;
 pub mod collector;
 pub mod copies;

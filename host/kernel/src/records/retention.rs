@@ -9,10 +9,12 @@ use alloc::format;
 use minicbor::{Decode, Encode};
 
 use super::record_set::RecordSet;
-use crate::base::limits::RECORD_RANGES;
+use crate::base::limits::{RECORD_BODY, RECORD_RANGES};
 use crate::{Effects, Feature, Rejection, Reply, State};
 
 const DAY_MS: u64 = 24 * 3_600_000;
+/// About the most space that a record takes, with its header, its indexes and a certificate of its own.
+const LARGEST_RECORD_BYTES: u64 = RECORD_BODY as u64 + 2_048;
 
 /// A node's limits at one moment. The default keeps everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,6 +48,11 @@ impl Limits {
     pub fn keeps(self, total_bytes: u64, ordered_ms: u64) -> bool {
         self.bytes.is_none_or(|limit| total_bytes <= limit)
             && self.older_than_ms.is_none_or(|limit| ordered_ms >= limit)
+    }
+
+    /// Whether this number of records would all stay, whatever their sizes. They were ordered after `since_ms`, if known.
+    pub fn keeps_backlog(self, records: u64, since_ms: Option<u64>) -> bool {
+        records == 0 || self.keeps(records.saturating_mul(LARGEST_RECORD_BYTES), since_ms.unwrap_or(0))
     }
 
     /// Whether the deleted batches may return. Releases before 0.11.0 have stored no edge.

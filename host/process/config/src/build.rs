@@ -78,6 +78,9 @@ fn derive(values: &mut Values) -> Config {
     if role == Role::Validator && !values.is_set(&keys::KEEP_BYTES) {
         config.records.keep_bytes = 0;
     }
+    if role == Role::Follower && config.storage == Storage::Memory && !values.is_set(&keys::KEEP_BYTES) {
+        config.records.keep_bytes = kernel::records::budget::MEMORY_BYTES;
+    }
     apply_settings(values, &mut config);
     config.advertise = advertise(values);
     config.policies = policies(values);

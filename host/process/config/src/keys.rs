@@ -207,9 +207,10 @@ keys! {
          none. Each checked node receives the credential. A reload reads it again";
 
     "records.keep" = "all", RECORD_ROLES, KEEP: bool = types::KEEP, in records.keep,
-        "`all` stores sealed records on this node, `none` fetches each one on request";
+        "`all` stores sealed records on this node, `none` deletes them on a follower, which then fetches each one on request";
     "records.keep_bytes" = 1_073_741_824, RECORD_ROLES, KEEP_BYTES: u64 = number(0, 1 << 50), in records.keep_bytes,
-        "disk space for sealed records, bytes; the oldest are deleted first; 0 = no limit, the default of a validator";
+        "disk space for sealed records, bytes; the oldest are deleted first; 0 = no limit, the default of a validator. \
+         A follower takes less if its disk is low; in memory, its default is 32 MiB";
     "records.keep_days" = 0, RECORD_ROLES, KEEP_DAYS: u64 = number(0, 36_500), in records.keep_days,
         "days after which sealed records are deleted; 0 = never";
     "records.raw" = "operator", RECORD_ROLES, RAW: bool = types::RAW, in records.raw_open,

@@ -345,6 +345,8 @@ fn only_a_validator_stores_records_without_limit_by_default() {
     let records = |role: &str, more: &str| read(&format!("[node]\nrole = \"{role}\"\n{more}")).unwrap().records;
     assert_eq!(records("validator", "").keep_bytes, 0);
     assert_eq!(records("follower", "").keep_bytes, 1 << 30);
+    assert_eq!(records("follower", "storage = \"memory\"").keep_bytes, 32 << 20);
+    assert_eq!(records("validator", "storage = \"memory\"").keep_bytes, 0);
     let configured =
         records("validator", "[records]\nkeep_bytes = 5\nkeep = \"none\"\nraw = \"open\"\nkeep_days = 2\n");
     let expected = RecordsConfig { keep: false, keep_bytes: 5, keep_days: 2, raw_open: true, streams: 64 };

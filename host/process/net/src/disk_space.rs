@@ -28,10 +28,14 @@ impl Space {
     }
 }
 
-/// The disk space of the files below a folder, in bytes, without following links. `None` if the folder cannot be read
-/// or has too many entries.
-pub fn used_by(folder: &Path) -> Option<u64> {
-    used_by_at_most(folder, MAX_ENTRIES)
+/// The disk space of a file, or of the files below a folder, in bytes, without following links in it. `None` if the path
+/// cannot be read or has too many entries.
+pub fn used_by(path: &Path) -> Option<u64> {
+    let metadata = path.metadata().ok()?;
+    if metadata.is_file() {
+        return Some(metadata.blocks().saturating_mul(BLOCK_BYTES));
+    }
+    used_by_at_most(path, MAX_ENTRIES)
 }
 
 fn used_by_at_most(folder: &Path, mut entries_left: usize) -> Option<u64> {

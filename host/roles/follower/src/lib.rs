@@ -24,6 +24,7 @@ use std::sync::Arc;
 pub use config::{Config, environment, load as load_config};
 use futures_util::future::BoxFuture;
 pub use part::FollowerPart;
+pub use records::budget::BudgetSource;
 pub use server::{Node, Options, Starting};
 pub use start::{FollowerOptions, start};
 

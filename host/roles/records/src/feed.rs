@@ -66,6 +66,11 @@ impl SealedFeed {
         self.complete_to.send_if_modified(|known| std::mem::replace(known, complete_to.max(*known)) < complete_to);
     }
 
+    /// Begins with a newly opened store. It can have fewer batches than one that was deleted.
+    pub fn start_at(&self, complete_to: LogIndex) {
+        self.complete_to.send_replace(complete_to);
+    }
+
     /// The log index up to which all sealed batches are stored.
     pub fn complete_to(&self) -> watch::Receiver<LogIndex> {
         self.complete_to.subscribe()

@@ -11,6 +11,7 @@
 //! retries.
 #![forbid(unsafe_code)]
 
+pub mod budget;
 mod events;
 pub mod feed;
 mod import;

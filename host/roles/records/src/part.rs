@@ -13,6 +13,7 @@ use rest::capacity::blocking;
 use rest::metrics::Series;
 use tokio::sync::watch;
 
+use crate::budget::BudgetSource;
 use crate::events::publish_sealed_batches;
 use crate::feed::SealedFeed;
 use crate::metrics::RecordFigures;
@@ -33,6 +34,7 @@ pub struct RecordsPart {
     pub sync: watch::Receiver<Option<RecordSync>>,
     /// Why `sync` is still `None`, although the cluster has records.
     pub open_failure: watch::Receiver<Option<String>>,
+    pub budget: BudgetSource,
     /// Announces the sealed batches when they are stored.
     pub feed: SealedFeed,
     /// Whether anybody may submit raw bodies, which this node then signs and pays for.
@@ -85,6 +87,10 @@ impl RecordsPart {
     /// Why this node may lack sealed records within its limits.
     pub(crate) fn incompleteness(&self) -> Option<String> {
         let sync = self.sync.borrow().clone()?;
+        if self.stores_records() && !sync.stores().retention().has_budget() {
+            return Some("this node stores no new records until its disk has more free space".into());
+        }
+
         let missing = match sync.stores().holdings() {
             Ok(own) => sync.missing(&own).len(),
             Err(error) => return Some(format!("this node cannot read its records: {error}")),
@@ -130,7 +136,10 @@ fn records_status(part: &RecordsPart) -> RecordsStatus {
         let (_, first) = missing.ranges().find(|(genesis, _)| *genesis == current.genesis())?;
         current.seal_before_sequence(*first.start()).ok()
     });
+    let budget = part.budget.measure(figures.as_ref().map(|figures| figures.bytes)).ok().flatten();
     RecordsStatus {
+        records_budget_bytes: budget.map(|budget| budget.bytes),
+        records_reserve_bytes: budget.and_then(|budget| budget.reserve_bytes),
         records_kept: figures.as_ref().map(|figures| figures.records),
         records_missing: missing.map(|missing| missing.len()),
         records_incomplete: part.incompleteness().filter(|_| part.stores_records()),

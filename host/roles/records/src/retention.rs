@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::directory::{Directory, VALID_MS};
-use config::RecordsConfig;
 use futures_util::future::BoxFuture;
+use kernel::records::budget::WRITE_BYTES;
 use kernel::records::retention::Limits;
 use net::cluster_time::system_time_ms;
 use parking_lot::Mutex;
@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::budget::BudgetSource;
 use crate::stores::RecordStores;
 
 /// Time between two checks. A check that finds nothing reads a few rows.
@@ -29,7 +30,8 @@ const REFUSED_BODY_BYTES: u64 = 64 << 20;
 /// The source of a node's present limits. The default has none.
 #[derive(Clone, Debug, Default)]
 pub struct Retention {
-    bytes: Option<u64>,
+    source: BudgetSource,
+    budget: Arc<Mutex<MeasuredBudget>>,
     days: Option<u64>,
     /// It has the cluster's confirmed time.
     directory: Option<watch::Receiver<Option<Arc<Directory>>>>,
@@ -37,11 +39,22 @@ pub struct Retention {
     applying: Arc<Mutex<()>>,
 }
 
+/// In bytes; `None` means no limit.
+#[derive(Clone, Copy, Debug, Default)]
+struct MeasuredBudget {
+    present: Option<u64>,
+    /// The lowest since the start. Deleted records return only within it, because otherwise each large temporary file
+    /// of the owner would cause a download.
+    lowest: Option<u64>,
+}
+
 impl Retention {
-    pub fn new(config: &RecordsConfig, directory: watch::Receiver<Option<Arc<Directory>>>) -> Self {
+    /// `keep_days` is 0 without a limit.
+    pub fn new(source: BudgetSource, keep_days: u64, directory: watch::Receiver<Option<Arc<Directory>>>) -> Self {
         Self {
-            bytes: nonzero(config.keep_bytes),
-            days: nonzero(config.keep_days),
+            budget: Arc::new(Mutex::new(MeasuredBudget { present: source.limit, lowest: source.limit })),
+            source,
+            days: nonzero(keep_days),
             directory: Some(directory),
             applying: Arc::default(),
         }
@@ -52,8 +65,41 @@ impl Retention {
         certain_time_ms(&directory, system_time_ms())
     }
 
-    fn limits(&self) -> Limits {
-        Limits::new(self.bytes, self.days, self.time_ms())
+    /// The budget at the last measurement; `None` if nothing limits it.
+    pub(crate) fn budget_bytes(&self) -> Option<u64> {
+        self.budget.lock().present
+    }
+
+    pub(crate) fn has_budget(&self) -> bool {
+        self.budget_bytes() != Some(0)
+    }
+
+    /// Whether records of this size cannot wait for the periodic check.
+    pub(crate) fn is_far_exceeded(&self, record_bytes: u64) -> bool {
+        self.budget_bytes().is_some_and(|budget| record_bytes.saturating_sub(budget) > WRITE_BYTES)
+    }
+
+    pub(crate) fn limits(&self) -> Limits {
+        Limits::new(self.budget_bytes(), self.days, self.time_ms())
+    }
+
+    fn measure(&self, record_bytes: Option<u64>) {
+        let bytes = match self.source.measure(record_bytes) {
+            Ok(Some(budget)) => budget.bytes,
+            Ok(None) => return,
+            // The next write reports a failing disk.
+            Err(error) => return tracing::debug!(%error, "cannot measure the disk; the last budget applies"),
+        };
+
+        match (self.has_budget(), bytes) {
+            (true, 0) => tracing::warn!("the disk is low; storing no records until it has more free space"),
+            (false, 1..) => tracing::info!(budget_bytes = bytes, "the disk has space for records again"),
+            _ => {}
+        }
+
+        let mut budget = self.budget.lock();
+        budget.present = Some(bytes);
+        budget.lowest = Some(budget.lowest.map_or(bytes, |lowest| lowest.min(bytes)));
     }
 
     /// Applies the present limits.
@@ -64,12 +110,21 @@ impl Retention {
         }
 
         let _applying = self.applying.lock();
-        apply_limits(stores, self.limits())
+        self.measure(Some(stores.totals()?.bytes));
+        let lowest = self.budget.lock().lowest;
+        apply_to_stores(stores, self.limits(), lowest)?;
+
+        // The newest batch always stays, and no later one would release its segment.
+        if !self.has_budget() {
+            stores.current().return_unused_space()?;
+        }
+        Ok(())
     }
 
     /// Applies the present limits at a start, and returns disk space. If one store cannot be compacted, the others
     /// still are.
     pub(crate) fn shrink(&self, earlier: &mut [Records], current: &mut Records) -> Result<(), StoreError> {
+        self.measure(None);
         let mut limits = self.limits();
         for store in newest_first(current, earlier.iter_mut())? {
             match accept_again(store, limits).and_then(|()| store.shrink(limits.bytes, limits.older_than_ms)) {
@@ -97,14 +152,19 @@ fn certain_time_ms(directory: &Directory, clock_ms: u64) -> Option<u64> {
     Some(confirmed_ms.min(clock_ms))
 }
 
-/// Deletes the batches beyond the limits, and accepts deleted ones again if they fit.
-fn apply_limits(stores: &RecordStores, mut limits: Limits) -> Result<(), StoreError> {
+/// Deletes the batches beyond the limits, and accepts deleted ones again if they also fit `return_bytes`.
+fn apply_to_stores(stores: &RecordStores, mut limits: Limits, return_bytes: Option<u64>) -> Result<(), StoreError> {
+    let mut return_limits = Limits { bytes: return_bytes, ..limits };
     let all = stores.all();
     let earlier = all.iter().rev().skip(1).map(Arc::as_ref);
     for store in newest_first(stores.current().as_ref(), earlier)? {
-        accept_again(store, limits)?;
+        accept_again(store, return_limits)?;
         while store.prune(limits.bytes, limits.older_than_ms)? {}
-        limits = limits.left_by(store.totals()?.bytes, store.edge()?);
+
+        let stored_bytes = store.totals()?.bytes;
+        let edge = store.edge()?;
+        limits = limits.left_by(stored_bytes, edge);
+        return_limits = return_limits.left_by(stored_bytes, edge);
     }
     Ok(())
 }
@@ -203,6 +263,14 @@ mod tests {
         Limits::new(Some(bytes), None, None)
     }
 
+    fn apply_limits(stores: &RecordStores, limits: Limits) -> Result<(), StoreError> {
+        apply_to_stores(stores, limits, limits.bytes)
+    }
+
+    fn retention(bytes: u64) -> Retention {
+        Retention::new(BudgetSource { limit: Some(bytes), folder: None }, 0, watch::channel(None).1)
+    }
+
     fn deleted(stores: &RecordStores) -> u64 {
         stores.holdings().unwrap().deleted.len()
     }
@@ -245,13 +313,26 @@ mod tests {
         apply_limits(&stores, byte_limit(whole / 4)).unwrap();
 
         let raised = whole / 2 + whole / 40;
-        let stores = stores.with_retention(Retention { bytes: Some(raised), ..Retention::default() });
+        let stores = stores.with_retention(retention(raised));
         let older: Vec<_> = (1..=16).map(|number| batch(GENESIS, number, 1)).collect();
         let results = stores.seal_within_limits(stores.current(), &older).unwrap();
         assert_eq!(results[9..11], [SealResult::Pruned, SealResult::New]);
 
         apply_limits(&stores, byte_limit(raised)).unwrap();
         assert_eq!((batches(&stores, GENESIS), deleted(&stores)), (10, 10));
+    }
+
+    #[test]
+    fn a_budget_that_rises_again_brings_no_deleted_record_back() {
+        let stores = open();
+        fill(&stores, GENESIS, 0..20);
+
+        let mut changing = retention(1 << 20);
+        for (bytes, expected) in [(1 << 20, 0), (0, 19), (1 << 20, 19)] {
+            changing.source.limit = Some(bytes);
+            changing.apply(&stores).unwrap();
+            assert_eq!((deleted(&stores), changing.has_budget()), (expected, bytes > 0));
+        }
     }
 
     #[test]
@@ -310,7 +391,7 @@ mod tests {
         let (stores, stop) = (open(), CancellationToken::new());
         fill(&stores, GENESIS, 0..1);
         let bytes = stores.totals().unwrap().bytes * 10;
-        let stores = stores.with_retention(Retention { bytes: Some(bytes), ..Retention::default() });
+        let stores = stores.with_retention(retention(bytes));
         let running = tokio::spawn(run(stores.clone(), stop.clone()));
         fill(&stores, GENESIS, 0..100);
         while stores.totals().unwrap().bytes > bytes {

@@ -101,7 +101,12 @@ impl Source for LocalStore {
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
         // Batches that are sealed from here on end the next wait.
         self.sealed.mark_unchanged();
-        let sync = self.sync.borrow().clone();
+
+        // A follower withdraws its stores when its disk is full. An export must not take that for their end.
+        let sync = match &self.export {
+            Some(export) => Some(export.sync.clone()),
+            None => self.sync.borrow().clone(),
+        };
         Box::pin(async move {
             let Some(sync) = sync else { return Ok(None) };
             let page = read_stores(&sync, move |sync| next_page(sync, after)).await?;
@@ -208,12 +213,15 @@ fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>,
 mod tests {
     use api::directory::ValidatorSet;
     use kernel::Genesis;
+    use store::Disk;
 
     use super::*;
+    use crate::stores::RecordStores;
+    use crate::testing::{GENESIS, batch, follower_sync};
 
     /// The senders of a follower's [`LocalStore`].
     struct Node {
-        _sync: watch::Sender<Option<RecordSync>>,
+        sync: watch::Sender<Option<RecordSync>>,
         cluster: watch::Sender<Option<ClusterId>>,
         sealed: watch::Sender<LogIndex>,
         directory: watch::Sender<Option<Arc<Directory>>>,
@@ -222,7 +230,7 @@ mod tests {
 
     /// A follower that has just started.
     fn new_node() -> (Node, LocalStore) {
-        let (_sync, sync) = watch::channel(None);
+        let (sync_tx, sync) = watch::channel(None);
         let ((cluster, cluster_rx), (sealed, sealed_rx)) = (watch::channel(None), watch::channel(LogIndex(0)));
         let ((directory, directory_rx), (no_validators, has_no_validators)) =
             (watch::channel(None), watch::channel(false));
@@ -234,7 +242,7 @@ mod tests {
             has_no_validators,
             export: None,
         };
-        (Node { _sync, cluster, sealed, directory, no_validators }, source)
+        (Node { sync: sync_tx, cluster, sealed, directory, no_validators }, source)
     }
 
     fn directory(genesis: u8, version: u64) -> Option<Arc<Directory>> {
@@ -275,5 +283,20 @@ mod tests {
         assert_eq!(end, end_of_batch(LogIndex(40)).within(cluster(2).genesis));
         node.sealed.send_replace(LogIndex(41));
         assert_eq!(source.end(), Some(end_of_batch(LogIndex(41)).within(cluster(2).genesis)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_export_does_not_end_when_the_node_withdraws_its_stores() {
+        let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
+        sync.store(&[batch(GENESIS, 1, 3)]).unwrap();
+
+        let (node, mut source) = new_node();
+        node.sync.send_replace(Some(sync));
+        node.sealed.send_replace(LogIndex(1));
+        source.begin_export().await.unwrap();
+
+        node.sync.send_replace(None);
+        let page = source.page(RecordPosition::OLDEST).await.unwrap();
+        assert_eq!(page.map(|page| page.records.len()), Some(3));
     }
 }

@@ -1,6 +1,7 @@
 //! A node's stores of records, one for each cluster incarnation. A restore begins an incarnation, which numbers its
 //! records from the start. Everything else treats all of them alike.
 
+pub mod files;
 mod open;
 
 use std::collections::BTreeMap;

@@ -6,12 +6,14 @@
 
 mod absence;
 mod ask;
+mod backlog;
 mod earlier_seal;
 mod follow;
 mod inventory;
 mod repair;
 mod stream;
 mod turn_delay;
+mod unstored;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +93,10 @@ struct SyncState {
     is_refused: bool,
     /// When a search last requested a newer directory.
     refreshed: Option<std::time::Instant>,
+    /// The last sequence number of a skipped [`backlog`], until the node has tried to copy it.
+    skipped_to: Option<u64>,
+    /// For each incarnation, the batches of a write that has failed.
+    unstored: BTreeMap<Genesis, Arc<[SealedBatch]>>,
 }
 
 /// Why a batch or a record from elsewhere was not accepted.
@@ -219,7 +225,8 @@ impl RecordSync {
                     self.follow().await;
                 }
             };
-            stop.run_until_cancelled(async { tokio::join!(following, self.repair(), self.pass_gaps()) }).await;
+            let copying = async { tokio::join!(following, self.repair(), self.pass_gaps(), self.retry_unstored()) };
+            stop.run_until_cancelled(Box::pin(copying)).await;
         })
     }
 
@@ -282,7 +289,7 @@ impl RecordSync {
             }
             let mut results = Vec::new();
             for batches in batches.chunk_by(|one, next| one.genesis() == next.genesis()) {
-                results.extend(sync.store(batches)?);
+                results.extend(sync.store(batches).inspect_err(|error| sync.keep_unstored(batches, error))?);
             }
             match batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict) {
                 Some((batch, _)) => Err(AcceptError::Conflict { batch: batch.number() }),
@@ -300,7 +307,8 @@ impl RecordSync {
         // A follower's stream leaves the pruning to the periodic check, which spares each batch a second write.
         let newest = store.newest_seal()?;
         let are_newest = genesis == self.cluster.genesis && batches.iter().all(|batch| batch.log_index > newest);
-        let results = if self.mode == SyncMode::Follower && are_newest {
+        let must_prune = self.stores.totals().is_ok_and(|all| self.stores.retention().is_far_exceeded(all.bytes));
+        let results = if self.mode == SyncMode::Follower && are_newest && !must_prune {
             store.seal(batches, KEEP_SIGNED_ROOTS)?
         } else {
             self.stores.seal_within_limits(&store, batches)?

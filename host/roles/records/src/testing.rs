@@ -1,10 +1,21 @@
-//! Batches for the tests of this crate.
+//! Fixtures for the tests of this crate.
+
+use std::sync::Arc;
 
 use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
 use kernel::records::record::Record;
 use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
 use kernel::records::tree;
 use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId};
+use net::dial::Dialer;
+use net::keys::NodeKey;
+use net::known_peers::KnownPeers;
+use net::network_faults::NetworkFaults;
+use tokio::sync::watch;
+
+use crate::feed::SealedFeed;
+use crate::stores::RecordStores;
+use crate::sync::{RecordSync, SyncMode};
 
 pub(crate) const GENESIS: Genesis = Genesis([1; 16]);
 
@@ -31,4 +42,13 @@ pub(crate) fn batch(genesis: Genesis, number: u64, count: u64) -> SealedBatch {
     let certificate = Certificate { attestation, signatures: Vec::new(), times: None };
     let (log_index, previous) = (LogIndex(number), LogIndex(number - 1));
     SealedBatch { log_index, previous, ordered_ms: 1, certificate, verdicts, records }
+}
+
+/// A follower that knows no other node.
+pub(crate) fn follower_sync(stores: RecordStores) -> RecordSync {
+    let key = NodeKey::from_seed(&[1; 32]);
+    let dialer = Dialer { key, known: KnownPeers::in_memory(), network_faults: NetworkFaults::default() };
+    let cluster = ClusterId { id: "lab".into(), genesis: GENESIS };
+    let directory = (watch::channel(None).1, Arc::default());
+    RecordSync::new(SyncMode::Follower, dialer, cluster, directory, stores, SealedFeed::default())
 }

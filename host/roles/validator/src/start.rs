@@ -19,6 +19,7 @@ use net::listen::Gate;
 use net::tasks::{infallible, run_until};
 use net::{announce, disk_space, tls};
 use policy::{Compiler, Engine};
+use records::budget::BudgetSource;
 use records::feed::SealedFeed;
 use records::retention::{self, Retention};
 use records::stores::RecordStores;
@@ -66,7 +67,8 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let dialer = open_dialer(&base, folder)?;
     let directory_cache = DirectoryCache::open(dialer.clone(), &config.cluster_id, folder);
     let cluster = learn_cluster(&base, &dialer.known, &directory_cache).await?;
-    let retention = Retention::new(&config.records, directory_cache.directory());
+    let budget = BudgetSource::of_validator(&config.records);
+    let retention = Retention::new(budget, config.records.keep_days, directory_cache.directory());
     let stores = open_records(&base, options.records, folder, &cluster, retention).await?;
     let feed = SealedFeed::default();
     feed.publish([], stores.current().complete_to()?);
@@ -186,6 +188,7 @@ impl Startup<'_> {
             ingress,
             sync: watch::channel(Some(self.sync.clone())).1,
             open_failure: watch::channel(None).1,
+            budget: BudgetSource::of_validator(&config.records),
             feed,
             accepts_raw: config.records.raw_open,
             directory: self.directory_cache.directory(),

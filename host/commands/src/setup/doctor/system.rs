@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use config::{Config, Role, Storage};
+use kernel::records::budget::WRITE_BYTES;
 use net::disk_space;
 use net::disk_space::Space;
 use net::listen::capacity::descriptors_for;
@@ -12,6 +13,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::Finding;
 use super::files::existing_folder;
+use crate::records::budget;
 use crate::setup::health::local_api;
 
 /// Below this, the next growth of a file can fail.
@@ -26,11 +28,13 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
     let folder = existing_folder(&config.data_dir);
     let mut findings = Vec::new();
-    if config.storage == Storage::Disk {
+    if config.storage == Storage::Disk && config.role == Role::Follower {
+        findings.push(check_budget(config, folder));
+    } else if config.storage == Storage::Disk {
         let stored = match config.role {
             Role::Super => config.history_max_bytes,
-            Role::Follower | Role::Validator if config.records.keep => config.records.keep_bytes,
-            Role::Follower | Role::Validator | Role::Bootstrap => 0,
+            Role::Validator => config.records.keep_bytes,
+            Role::Follower | Role::Bootstrap => 0,
         };
         let growth = (stored + BASE_BYTES).saturating_sub(disk_space::used_by(&config.data_dir).unwrap_or(0));
         findings.push(check_space(folder, growth));
@@ -56,6 +60,22 @@ async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
     };
     tokio::time::timeout(ANSWER_TIMEOUT, api.download("/metrics", &mut collect)).await.ok()?.ok()?;
     String::from_utf8_lossy(&metrics).lines().find_map(|line| line.strip_prefix("process_max_fds ")?.parse().ok())
+}
+
+/// A follower's records adapt to its disk, so a small disk is no fault.
+fn check_budget(config: &Config, folder: &Path) -> Finding {
+    let (Ok(space), Ok(Some(found))) = (Space::of(folder), budget::measure(config, folder)) else {
+        return check_space(folder, 0);
+    };
+
+    let detail = format!("{} MiB free; the budget is {}", space.free_bytes >> 20, budget::describe(found));
+    if space.free_bytes < WRITE_BYTES {
+        return Finding::problem("disk", detail, "free disk space; the node answers pings, but cannot save anything");
+    }
+    if found.bytes == 0 && config.records.keep {
+        return Finding::warning("disk", detail, "free disk space, or set records.keep = \"none\"");
+    }
+    Finding::ok("disk", detail)
 }
 
 fn check_space(folder: &Path, growth: u64) -> Finding {

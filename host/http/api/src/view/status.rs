@@ -293,6 +293,12 @@ pub struct RecordsStatus {
     pub records_incomplete: Option<String>,
     /// Disk space that the stored records use, bytes.
     pub records_bytes: Option<u64>,
+    /// Space that the records may use at the moment, bytes; absent if nothing limits it, or if it is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_budget_bytes: Option<u64>,
+    /// Disk space that a follower keeps free, bytes; absent unless that lowers its budget.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_reserve_bytes: Option<u64>,
     /// The highest stored sequence number of the current incarnation.
     pub last_sequence: Option<u64>,
     /// Log index up to which all sealed records are stored.

@@ -8,7 +8,8 @@ use kernel::policies::decide::Slot;
 use kernel::{ClusterId, Genesis, LogIndex, NodeId};
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
-use net::tasks::infallible;
+use net::tasks::{infallible, run_until};
+use records::budget::{BudgetSource, disk_use};
 use records::feed::SealedFeed;
 use records::retention::{self, Retention};
 use records::stores::{self, RecordStores};
@@ -27,6 +28,9 @@ use crate::role::FollowerView;
 const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// If opening the stored records takes longer, the node reports that it cannot serve them yet.
 const SLOW_OPEN: Duration = Duration::from_secs(2);
+/// Time between two checks whether a full disk has stopped the stores.
+const FULL_DISK_INTERVAL: Duration = Duration::from_secs(1);
+const DISK_IS_FULL: &str = "the disk is full";
 
 /// Starts the tasks for records. The node opens its stores once a super has reported that there are or were validators, or at
 /// once if it has stored records before.
@@ -58,11 +62,13 @@ pub(super) fn start_records(
     let (sync_tx, sync) = watch::channel(None);
     let (open_failure_tx, open_failure) = watch::channel(None);
     let feed = SealedFeed::default();
+    let budget = BudgetSource::of_follower(&config.records, folder);
     let part = RecordsPart {
         cluster,
         ingress,
         sync,
         open_failure,
+        budget: budget.clone(),
         feed: feed.clone(),
         accepts_raw: config.records.raw_open,
         directory: directory_cache.directory(),
@@ -72,37 +78,89 @@ pub(super) fn start_records(
     // Its records may be the last copy, so they must be readable without a super, and after a restore.
     let stored_for = dialer.known.cluster().filter(|_| folder.is_some_and(stores::has_files));
     let folder = folder.map(Path::to_path_buf);
-    let (records_folder, restart) = (folder.clone(), base.options.restart.clone());
+    let restart = base.options.restart.clone();
     let stores_all = config.records.keep;
-    let retention = Retention::new(&config.records, directory_cache.directory());
-    let (directory, stale, spawner) = (directory_cache.directory(), directory_cache.stale(), tasks.clone());
-    tasks.spawn("storing records", async move {
+    let retention = Retention::new(budget, config.records.keep_days, directory_cache.directory());
+    let directory = (directory_cache.directory(), directory_cache.stale());
+    let stop = draining.clone();
+    let storing = async move {
+        if !stores_all && let Some(folder) = &folder {
+            delete_records(folder, "records.keep is none").await;
+        }
+
         let cluster_id = match stored_for {
             Some(cluster_id) => Some(cluster_id),
             None => wait_for_validators(follower_view, &draining).await,
         };
-        let Some(cluster_id) = cluster_id else { return anyhow::Ok(()) };
+        let Some(cluster_id) = cluster_id else { return };
         is_needed_tx.send_replace(true);
         let (mode, given) =
             if stores_all { (SyncMode::Follower, given_disk) } else { (SyncMode::OnRequest, Some(Disk::memory())) };
-        let opened = open_records(given, folder.as_deref(), cluster_id.genesis, retention, &open_failure_tx);
-        let Some((stores, complete_to)) = draining.run_until_cancelled(opened).await else { return Ok(()) };
-        feed.publish([], complete_to);
-        let record_sync = RecordSync::new(mode, dialer, cluster_id.clone(), (directory, stale), stores.clone(), feed);
-        sync_tx.send_replace(Some(record_sync.clone()));
-        cluster_tx.send_replace(Some(cluster_id));
-        open_failure_tx.send_replace(None);
-        if stores_all {
-            let recovering = recovery::keep_open(stores.clone(), records_folder, restart, draining.clone());
-            spawner.spawn("the disk of records", infallible(recovering));
-            spawner.spawn("limiting stored records", infallible(retention::run(stores, draining.clone())));
-            spawner.spawn("following records", infallible(record_sync.run(draining.clone())));
+        let folder = folder.as_deref();
+
+        loop {
+            let (stores, complete_to) =
+                open_records(given.clone(), folder, cluster_id.genesis, retention.clone(), &open_failure_tx).await;
+            feed.start_at(complete_to);
+            let sync =
+                RecordSync::new(mode, dialer.clone(), cluster_id.clone(), directory.clone(), stores, feed.clone());
+            sync_tx.send_replace(Some(sync.clone()));
+            cluster_tx.send_replace(Some(cluster_id.clone()));
+            open_failure_tx.send_replace(None);
+
+            if !stores_all {
+                // The channels must stay open as long as the node runs.
+                return draining.cancelled().await;
+            }
+            let Some(full) = store_until_full(sync, folder, restart.clone(), &draining).await else { return };
+
+            // Deleting single records needs a write, so only deleting the files gives the owner space again.
+            open_failure_tx.send_replace(Some(DISK_IS_FULL.into()));
+            sync_tx.send_replace(None);
+            delete_records(full, DISK_IS_FULL).await;
         }
-        // The channels must stay open as long as the node runs.
-        draining.cancelled().await;
-        Ok(())
-    });
+    };
+    tasks.spawn("storing records", infallible(run_until(stop, Box::pin(storing))));
     part
+}
+
+/// Copies and prunes records. Returns the folder once a write has failed on its full disk, or `None` if the node drains.
+async fn store_until_full<'a>(
+    sync: RecordSync,
+    folder: Option<&'a Path>,
+    restart: Option<CancellationToken>,
+    draining: &CancellationToken,
+) -> Option<&'a Path> {
+    let stores = sync.stores().clone();
+    let filling = async {
+        loop {
+            sleep(FULL_DISK_INTERVAL).await;
+            if stores.failure().is_some() && folder.is_some_and(is_full) {
+                return folder;
+            }
+        }
+    };
+
+    tokio::select! {
+        full = filling => full,
+        () = recovery::keep_open(stores.clone(), folder.map(Path::to_path_buf), restart, draining.clone()) => None,
+        () = retention::run(stores.clone(), draining.clone()) => None,
+        () = sync.run(draining.clone()) => None,
+    }
+}
+
+fn is_full(folder: &Path) -> bool {
+    matches!(disk_use(folder, None), Ok(Some(disk)) if disk.is_full())
+}
+
+async fn delete_records(folder: &Path, why: &'static str) {
+    let path = folder.to_owned();
+    match tokio::task::spawn_blocking(move || stores::files::delete_all(&path)).await {
+        Ok(Ok(0)) => {}
+        Ok(Ok(freed_bytes)) => tracing::info!(freed_bytes, why, "deleted the stored records"),
+        Ok(Err(error)) => tracing::warn!(folder = %folder.display(), %error, "cannot delete the stored records"),
+        Err(error) => tracing::error!(%error, "deleting the stored records panicked"),
+    }
 }
 
 /// Opens the stored records, and retries after an error. The node does not stop, because it can answer pings without
@@ -141,6 +199,12 @@ async fn open_records(
                 %error, disk = folder.map(net::disk_space::describe), retry_in_s = delay.as_secs(),
                 "cannot open the records; this node answers pings, but stores no records"
             );
+        }
+        if is_disk_error
+            && let Some(folder) = folder
+            && is_full(folder)
+        {
+            delete_records(folder, DISK_IS_FULL).await;
         }
         sleep(delay).await;
     }

@@ -95,3 +95,13 @@ fn the_index_never_goes_back() {
     feed.publish([], LogIndex(4));
     assert_eq!(*feed.complete_to().borrow(), LogIndex(5));
 }
+
+#[test]
+fn readers_learn_the_progress_of_a_store_that_replaces_a_deleted_one() {
+    let feed = SealedFeed::default();
+    feed.publish([], LogIndex(9));
+
+    feed.start_at(LogIndex(0));
+    feed.publish([], LogIndex(2));
+    assert_eq!(*feed.complete_to().borrow(), LogIndex(2));
+}

@@ -21,7 +21,7 @@ const ARRIVAL_INTERVAL: Duration = Duration::from_millis(100);
 const GAP_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Export {
-    sync: RecordSync,
+    pub(super) sync: RecordSync,
     /// The result of [`RecordSync::confirm_sealed`].
     elsewhere: RecordSet,
     is_confirmed: bool,

@@ -15,9 +15,9 @@ use store::{Disk, Records, StoreError, segments_folder};
 
 /// Maximum number of retries while another process has locked the file. The previous run of this node may still be
 /// stopping, and gives its connections 5 s to close.
-const TRIES: u32 = 150;
+pub(super) const TRIES: u32 = 150;
 /// Wait between two of these retries.
-const WAIT: Duration = Duration::from_millis(100);
+pub(super) const WAIT: Duration = Duration::from_millis(100);
 
 fn earlier_file(folder: &Path, genesis: Genesis) -> PathBuf {
     folder.join(format!("records-{genesis}.redb"))

@@ -1,9 +1,11 @@
 //! A follower's stream of new batches. After a broken stream, the end of its turn or a restart, the node resumes after
-//! its newest batch. Whatever a validator leaves out becomes a gap, and holds nothing up.
+//! its newest batch, unless it skips its [backlog](super::backlog). Whatever a validator leaves out becomes a gap, and
+//! holds nothing up.
 
 use std::time::Duration;
 
 use config::PeerAddress;
+use kernel::LogIndex;
 use net::retry::RetryDelay;
 use tokio::time::sleep;
 use wire::records::Wanted;
@@ -25,6 +27,7 @@ impl RecordSync {
         // The number of consecutive streams that gave nothing, and whether one of them was at a stream limit.
         let (mut failures, mut was_at_limit) = (0, false);
         loop {
+            self.wait_until_storable().await;
             let validators = self.wait_for_validators().await;
             let Some(to) = validators.get(next % validators.len()) else { continue };
             let end = self.follow_one(&mut reader, to).await;
@@ -48,14 +51,21 @@ impl RecordSync {
     }
 
     async fn follow_one(&self, reader: &mut StreamReader<'_>, to: &PeerAddress) -> StreamEnd {
-        let mut end = StreamEnd::Resized;
-        while end == StreamEnd::Resized {
-            end = match self.stores.current().newest_seal() {
-                Ok(newest) => reader.read(to, &Wanted::After(newest)).await,
-                // The task that reopens the store logs its failure.
-                Err(_) => StreamEnd::Failed,
+        // Log indexes are not signed, so this validator's word counts only for its own stream.
+        let mut skipped_to = LogIndex(0);
+        let end = loop {
+            // The task that reopens the store logs its failure.
+            let Ok(newest) = self.stores.current().newest_seal() else {
+                reader.has_new = false;
+                break StreamEnd::Failed;
             };
-        }
+            match reader.read(to, &Wanted::After(newest.max(skipped_to))).await {
+                StreamEnd::Resized => {}
+                StreamEnd::Skipped(seal) => skipped_to = seal,
+                end => break end,
+            }
+        };
+
         self.state.lock().is_current = false;
         end
     }

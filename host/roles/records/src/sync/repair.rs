@@ -45,6 +45,10 @@ impl RecordSync {
         let mut asked = Vec::new();
         self.directory.clone().wait_for(Option::is_some).await.ok();
         loop {
+            if !is_validator {
+                self.wait_until_storable().await;
+            }
+
             let validators = self.validators();
             let has_gaps = self.repairable().is_ok_and(|wanted| !wanted.is_empty());
             if !has_gaps && attempts_due == 0 || validators != asked {
@@ -80,20 +84,27 @@ impl RecordSync {
         }
     }
 
-    /// The missing records, without those that a follower's stream is still to bring.
+    /// The missing records, without those that a follower's stream is still to bring, or that cannot be stored.
     fn repairable(&self) -> Result<RecordSet, StoreError> {
         let (own, genesis) = (self.stores.holdings()?, self.cluster.genesis);
         let untried = self.stores.deleted_by_unknown_limits()?.intersection(&self.state.lock().offered.stored);
         let mut missing = self.missing(&own).union(&untried);
         if self.mode == SyncMode::Follower && !self.is_current() {
-            let newest = own.stored.within(genesis).ranges().next_back().map_or(0, |(_, range)| *range.end());
+            let state = self.state.lock();
+            let newest = self.last_sequence(&own.stored).max(state.skipped_to.unwrap_or(0));
             missing.remove(genesis, newest.saturating_add(1)..=u64::MAX);
+
+            // Earlier incarnations get only the space that the current one leaves, so they wait for its stream.
+            if state.current_until_ms.is_none() && state.skipped_to.is_none() {
+                missing = missing.within(genesis);
+            }
         }
-        Ok(missing)
+        Ok(missing.ranges().filter(|(genesis, _)| self.can_store(*genesis)).collect())
     }
 
     /// Asks the validators what they store, and copies what is missing here. Returns whether anything was.
     async fn fill_gaps(&self, reader: &mut StreamReader<'_>, validators: &[PeerAddress]) -> bool {
+        let skipped_to = self.state.lock().skipped_to;
         let mut answers: Vec<_> =
             validators.iter().zip(join_all(validators.iter().map(|to| self.holdings_of(to))).await).collect();
         self.note_offers(answers.iter().map(|(_, answer)| answer.as_ref().ok()));
@@ -108,7 +119,7 @@ impl RecordSync {
             match answer {
                 Ok(holdings) => has_copied |= self.copy_from(reader, to, &holdings.stored).await,
                 // Such a validator can only send everything after a seal. A follower's own stream asks for that.
-                Err(AskError::TooOld) if self.mode == SyncMode::Validator => {
+                Err(AskError::TooOld) if self.mode == SyncMode::Validator && self.can_store(self.cluster.genesis) => {
                     let after = *self.feed.complete_to().borrow();
                     if self.stores.current().newest_seal().is_ok_and(|newest| after < newest) || !has_copied {
                         reader.read(to, &Wanted::After(after)).await;
@@ -119,7 +130,11 @@ impl RecordSync {
             }
         }
 
-        self.state.lock().is_current |= self.mode == SyncMode::Validator && is_informed;
+        let mut state = self.state.lock();
+        state.is_current |= self.mode == SyncMode::Validator && is_informed;
+        if state.skipped_to == skipped_to {
+            state.skipped_to = None;
+        }
         has_copied
     }
 
@@ -164,6 +179,11 @@ impl RecordSync {
             let (store, feed) = (Arc::clone(self.stores.current()), self.feed.clone());
             let newest = store.newest_seal();
             sleep(GAP_WAIT).await;
+            // Readers get a backlog in order, although it arrives with its newest batch first.
+            if self.is_copying_backlog() {
+                continue;
+            }
+
             let passed = tokio::task::spawn_blocking(move || {
                 store.skip_to(newest?)?;
                 feed.publish([], store.complete_to()?);

@@ -1,14 +1,19 @@
 //! One stream of sealed batches from a validator.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::FutureExt as _;
+use kernel::records::budget::WRITE_BYTES;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{LogIndex, NodeId};
 use net::call::CallError;
 use net::pace::{Interruption, Window};
+use net::retry::RetryDelay;
+use prost::Message as _;
 use store::SealResult;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, SealedPart, Wanted};
 
@@ -21,6 +26,10 @@ const MAX_BATCHES_PER_WRITE: usize = 16;
 /// A stream has caught up if a batch arrives within this time after its order, ms. A busy validator of an earlier
 /// release gives no other sign of that.
 const RECENT_MS: u64 = 1_000;
+/// A follower that is behind checks its backlog whenever it has downloaded its budget divided by this.
+const BACKLOG_DIVISOR: u64 = 8;
+/// How long a follower avoids a validator whose batches it has rejected. Each attempt downloads them again.
+const REJECTION_DELAY: RetryDelay = RetryDelay::new(Duration::from_millis(250), Duration::from_secs(3_600));
 
 /// Why a stream of sealed batches failed.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +49,8 @@ pub(super) enum StreamEnd {
     Finished,
     /// The window has changed, which takes a new connection.
     Resized,
+    /// The follower has skipped its backlog up to this seal.
+    Skipped(LogIndex),
     /// The validator is at its stream limit.
     AtLimit,
     Failed,
@@ -51,23 +62,39 @@ pub(super) struct StreamReader<'a> {
     window: Window,
     /// Whether the last stream had a batch that was not stored before.
     pub(super) has_new: bool,
+    /// Bytes received since the node was current or has checked its backlog; `None` before the first check.
+    late_bytes: Option<u64>,
+    /// The validators whose last batches were rejected, and when each may be asked again.
+    avoided: BTreeMap<Option<NodeId>, (RetryDelay, Instant)>,
 }
 
 impl<'a> StreamReader<'a> {
     pub(super) const fn new(sync: &'a RecordSync) -> Self {
-        Self { sync, window: sync.first_window(), has_new: false }
+        Self { sync, window: sync.first_window(), has_new: false, late_bytes: None, avoided: BTreeMap::new() }
     }
 
     /// Stores the batches of one stream, and logs why it failed.
     pub(super) async fn read(&mut self, to: &PeerAddress, wanted: &Wanted) -> StreamEnd {
         self.has_new = false;
-        let error = match self.read_to_end(to, wanted).await {
+        if self.avoided.get(&to.key).is_some_and(|(_, until)| Instant::now() < *until) {
+            return StreamEnd::Failed;
+        }
+
+        let result = Box::pin(self.read_to_end(to, wanted)).await;
+        if self.has_new {
+            self.avoided.remove(&to.key);
+        }
+
+        let error = match result {
             Ok(end) => return end,
             Err(error) => error,
         };
         match &error {
+            // The fault is this node's own, and is logged where it occurs.
+            StreamError::Rejected(AcceptError::Store(_)) => {}
             StreamError::Rejected(why) => {
-                tracing::warn!(validator = %to, why = why.to_string(), "sealed batch rejected")
+                tracing::warn!(validator = %to, why = why.to_string(), "sealed batch rejected");
+                self.avoid(to);
             }
             StreamError::Call(error) if error.is_denied() => {
                 if !std::mem::replace(&mut self.sync.state.lock().is_refused, true) {
@@ -81,7 +108,32 @@ impl<'a> StreamReader<'a> {
         StreamEnd::Failed
     }
 
+    fn avoid(&mut self, to: &PeerAddress) {
+        // A validator's other gaps must not wait.
+        if self.sync.mode == SyncMode::Follower {
+            let (delay, until) = self.avoided.entry(to.key).or_insert((REJECTION_DELAY, Instant::now()));
+            *until = Instant::now() + delay.after_failure();
+        }
+    }
+
+    /// The seal up to which a follower skips its backlog. A check costs a connection, so most calls make none.
+    async fn check_backlog(&mut self, to: &PeerAddress, wanted: &Wanted) -> Result<Option<LogIndex>, StreamError> {
+        let budget = self.sync.stores.retention().budget_bytes().unwrap_or(u64::MAX);
+        let is_due = self.late_bytes.is_none_or(|bytes| bytes >= (budget / BACKLOG_DIVISOR).max(WRITE_BYTES));
+        if !is_due || self.sync.mode != SyncMode::Follower || matches!(wanted, Wanted::Only(_)) {
+            return Ok(None);
+        }
+
+        let skipped_to = self.sync.skip_backlog(to).await?;
+        self.late_bytes = Some(0);
+        Ok(skipped_to)
+    }
+
     async fn read_to_end(&mut self, to: &PeerAddress, wanted: &Wanted) -> Result<StreamEnd, StreamError> {
+        if let Some(seal) = self.check_backlog(to, wanted).await? {
+            return Ok(StreamEnd::Skipped(seal));
+        }
+
         let sync = self.sync;
         let (channel, mut download) = sync.dialer.connect_paced(to, self.window).await?;
         if sync.mode == SyncMode::Validator {
@@ -98,9 +150,17 @@ impl<'a> StreamReader<'a> {
                 Err(Interruption::Idle) => return Err(StreamError::Idle),
                 Err(Interruption::Resize(window)) => return Ok(self.resize(window)),
             };
+            if !sync.stores.retention().has_budget() {
+                return Ok(StreamEnd::Failed);
+            }
+
             // Batches that arrived during the last write go into one transaction.
             let (mut batches, mut end, mut has_caught_up) = (Vec::new(), None, false);
+            let mut bytes = 0;
             while let Some(message) = next.take() {
+                if let Ok(Some(part)) = &message {
+                    bytes += part.encoded_len() as u64;
+                }
                 let part = message
                     .map_err(CallError::Status)
                     .and_then(|part| Ok(part.map(records::read_sealed_part).transpose()?));
@@ -111,10 +171,13 @@ impl<'a> StreamReader<'a> {
                     Ok(None) => end = Some(Ok(StreamEnd::Finished)),
                     Err(error) => end = Some(Err(error.into())),
                 }
-                if end.is_none() && batches.len() < MAX_BATCHES_PER_WRITE {
+                let is_large = sync.mode == SyncMode::Follower && bytes >= WRITE_BYTES;
+                if end.is_none() && batches.len() < MAX_BATCHES_PER_WRITE && !is_large {
                     next = parts.message().now_or_never();
                 }
             }
+            self.late_bytes = self.late_bytes.map(|late| late.saturating_add(bytes));
+
             let is_done = match wanted {
                 Wanted::After(_) => self.store_ordered(batches, has_caught_up).await?,
                 // Older batches would be beyond the limits too.
@@ -125,6 +188,9 @@ impl<'a> StreamReader<'a> {
             }
             if is_done {
                 return Ok(StreamEnd::Finished);
+            }
+            if let Some(seal) = self.check_backlog(to, wanted).await? {
+                return Ok(StreamEnd::Skipped(seal));
             }
             if let Some(window) = download.larger_window().filter(|_| self.has_new) {
                 return Ok(self.resize(window));
@@ -157,7 +223,10 @@ impl<'a> StreamReader<'a> {
         if sync.mode == SyncMode::Validator {
             return Ok(is_current);
         }
-        if newest.is_some_and(|(at, _)| *sync.feed.complete_to().borrow() < at) {
+        if is_current {
+            self.late_bytes = Some(0);
+        }
+        if !sync.is_copying_backlog() && newest.is_some_and(|(at, _)| *sync.feed.complete_to().borrow() < at) {
             sync.report_gap();
         }
         let mut state = sync.state.lock();

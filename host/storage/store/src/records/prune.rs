@@ -62,8 +62,13 @@ impl Records {
         self.change(|change| change.forget_pruning())
     }
 
+    /// Deletes the segments that only a few batches keep, if that frees much space.
+    pub fn return_unused_space(&self) -> Result<(), StoreError> {
+        if self.has_much_unused_space()? { self.empty_sparse_segments() } else { Ok(()) }
+    }
+
     /// Whether the unused part of the sparse segments pays for a pass over all batches.
-    pub(super) fn has_much_unused_space(&self) -> Result<bool, StoreError> {
+    fn has_much_unused_space(&self) -> Result<bool, StoreError> {
         self.read(|view| {
             let mut unused = 0;
             for (number, end) in view.segments()?.into_iter().rev().skip(1) {
@@ -77,7 +82,7 @@ impl Records {
     }
 
     /// Moves all batches out of sparse segments, which deletes those. Other writes go between the steps.
-    pub(super) fn empty_sparse_segments(&self) -> Result<(), StoreError> {
+    fn empty_sparse_segments(&self) -> Result<(), StoreError> {
         let (step_bytes, mut next) = (self.tuning.segment_bytes, Some(0));
         while let Some(first) = next {
             next = self.change(|change| change.move_sealed(first, step_bytes))?;

@@ -23,7 +23,7 @@ impl Records {
         while self.change(|change| change.drop_refused_bodies(keep_bytes, older_than_ms, self.tuning.segment_bytes))? {
             has_dropped = true;
         }
-        if has_dropped && self.has_much_unused_space()? { self.empty_sparse_segments() } else { Ok(()) }
+        if has_dropped { self.return_unused_space() } else { Ok(()) }
     }
 }
 
