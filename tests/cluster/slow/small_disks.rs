@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::Command;
 
-use cluster::kit::{Process, Site, get, request, seal_record, start_super, try_get, until};
+use cluster::kit::{Process, Site, get, request, seal_record, start_super, try_get, until, wait_until_paid};
 use net::disk_space::Space;
 use serde_json::Value;
 
@@ -118,5 +118,21 @@ fn a_follower_takes_only_its_budget_and_yields_to_its_owner() {
         home.add_config("[records]\nkeep = \"none\"\n");
         let _running = home.start();
         until("the whole disk", || (free_bytes() > (16 << 20) - 100_000).then_some(()));
+    });
+}
+
+#[test]
+fn a_follower_earns_on_a_full_or_read_only_disk() {
+    with_own_mounts(|site| {
+        for (name, fault) in [("full", "cat /dev/zero >data/photos || true"), ("worn", "mount -o remount,bind,ro data")]
+        {
+            let home = Site::of_follower(site.folder.parent().unwrap(), name, site);
+            mount_small_disk(&home);
+            shell(&home, fault);
+
+            let _running = home.start();
+            wait_until_paid(&site.api, name);
+            assert!(home.run_ok(&["status"]).contains("for records"));
+        }
     });
 }

@@ -71,6 +71,14 @@ pub fn move_over(draft: &Path, path: &Path) -> io::Result<()> {
     sync_parent(path)
 }
 
+/// Whether a write has failed because its disk is full or read-only.
+pub fn is_unwritable(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::ReadOnlyFilesystem
+    )
+}
+
 fn write_draft(path: &Path, bytes: &[u8]) -> io::Result<PathBuf> {
     if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
         create_private_dir(dir)?;

@@ -43,6 +43,8 @@ pub struct KnownPeers {
     time: ClusterTime,
     changes: watch::Sender<()>,
     restart: Option<CancellationToken>,
+    /// See [`Self::without_need_to_save`].
+    must_save: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +83,9 @@ struct KnownData {
     /// Whether the file lacks a change, because writing it failed.
     #[serde(skip)]
     is_unsaved: bool,
+    /// Whether the node restarts once the file is saved. An earlier restart would forget the restored cluster.
+    #[serde(skip)]
+    is_restart_due: bool,
 }
 
 /// The times from which a follower derives its waits, as of its last welcome.
@@ -188,6 +193,7 @@ impl KnownPeers {
             time: ClusterTime::default(),
             changes: watch::Sender::new(()),
             restart: None,
+            must_save: true,
         }
     }
 
@@ -199,13 +205,18 @@ impl KnownPeers {
             Ok(Ok(data)) => data,
             Ok(Err(why)) => {
                 let renamed = data_dir.join(UNREADABLE);
-                std::fs::rename(&path, &renamed).map_err(disk)?;
-                tracing::warn!(
-                    file = %path.display(),
-                    moved_to = %renamed.display(),
-                    why = why.to_string(),
-                    "invalid file renamed; trusting the next key that each super presents"
-                );
+                match std::fs::rename(&path, &renamed) {
+                    Ok(()) => tracing::warn!(
+                        file = %path.display(),
+                        moved_to = %renamed.display(),
+                        why = why.to_string(),
+                        "invalid file renamed; trusting the next key that each super presents"
+                    ),
+                    Err(error) if files::is_unwritable(&error) => {
+                        tracing::warn!(file = %path.display(), why = why.to_string(), %error, "ignoring an invalid file");
+                    }
+                    Err(error) => return Err(disk(error)),
+                }
                 KnownData::default()
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => KnownData::default(),
@@ -230,6 +241,12 @@ impl KnownPeers {
     #[must_use]
     pub fn with_restart(self, restart: Option<CancellationToken>) -> Self {
         Self { restart, ..self }
+    }
+
+    /// Lets every change apply even if it cannot be saved, because a follower must answer pings on any disk.
+    #[must_use]
+    pub fn without_need_to_save(self) -> Self {
+        Self { must_save: false, ..self }
     }
 
     /// Whether the node is about to restart for a restored cluster.
@@ -308,8 +325,16 @@ impl KnownPeers {
         self.data.lock()
     }
 
-    /// Makes a change that applies only once it is on disk.
+    /// Makes a change that applies only once it is on disk, if this node must save it.
     fn change(&self, change: impl FnOnce(&mut KnownData)) -> Result<(), KnownPeersError> {
+        if !self.must_save {
+            self.remember(|data| {
+                change(data);
+                true
+            });
+            return Ok(());
+        }
+
         let mut data = self.lock();
         let mut next = data.clone();
         change(&mut next);
@@ -336,6 +361,17 @@ impl KnownPeers {
             tracing::warn!(error, "cannot store what this node has learned; a restart would lose it");
         }
         self.changes.send_replace(());
+        self.restart_if_due();
+    }
+
+    fn restart_if_due(&self) {
+        let data = self.lock();
+        if data.is_restart_due
+            && !data.is_unsaved
+            && let Some(restart) = &self.restart
+        {
+            restart.cancel();
+        }
     }
 
     fn write(&self, data: &KnownData) -> Result<(), KnownPeersError> {
@@ -413,5 +449,24 @@ mod tests {
         known.set_retired(id(1));
         let known = KnownPeers::open(dir.path()).unwrap();
         assert_eq!((known.timing(), known.is_retired(id(1)), known.is_retired(id(2))), (Some(timing), true, false));
+    }
+
+    #[test]
+    fn a_follower_that_cannot_save_follows_a_restore_and_restarts_later() {
+        let folder = tempfile::tempdir().unwrap();
+        let restart = CancellationToken::new();
+        let known = KnownPeers::open(folder.path()).unwrap().with_restart(Some(restart.clone()));
+        let [old, new] = [1, 2].map(|number| ClusterId { id: "lab".into(), genesis: Genesis([number; 16]) });
+
+        std::fs::create_dir(folder.path().join(FILE)).unwrap();
+        known.pin_cluster(&old).unwrap_err();
+
+        let known = known.without_need_to_save();
+        known.pin_cluster(&old).unwrap();
+        assert!(known.follow_restored(&new, &[old.genesis]).unwrap() && !restart.is_cancelled());
+
+        std::fs::remove_dir(folder.path().join(FILE)).unwrap();
+        known.learn_ancestors(&new, &[old.genesis]);
+        assert!(restart.is_cancelled());
     }
 }

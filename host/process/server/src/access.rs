@@ -41,6 +41,9 @@ impl Access {
             Err(error @ TokenError::Malformed { .. }) if config.role != Role::Super => {
                 tracing::warn!(%error, "running without an admin token");
             }
+            Err(TokenError::File { path, source }) if config.role == Role::Follower => {
+                tracing::warn!(file = %path.display(), error = %source, "running without an admin token; check the disk");
+            }
             token => {
                 self.admin.replace(&token?);
             }

@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use config::{Config, Role, Storage};
-use net::keys::{self, NodeKey};
+use net::files::is_unwritable;
+use net::keys::{self, KeyError, NodeKey};
 use net::listen::capacity::{peer_descriptors, rest_descriptors};
 use net::listen::certificate::ServedCertificate;
 use net::listen::http::serve_https;
@@ -15,6 +16,7 @@ use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible, run_until};
 use notify::Sink;
+use rest::admin_socket::{SocketError, bind_socket};
 use rest::bus::Events;
 use rest::hook_test::{self, HookTest};
 use rest::metrics::Metrics;
@@ -81,7 +83,12 @@ impl Base {
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;
         if has_folder {
             check_role(&config)?;
-            keys::create_data_dir(&config.data_dir)?;
+            match keys::create_data_dir(&config.data_dir) {
+                Err(KeyError::Disk { source, .. }) if config.role == Role::Follower && is_unwritable(&source) => {
+                    tracing::warn!(folder = %config.data_dir.display(), error = %source, "running without a data folder");
+                }
+                created => created?,
+            }
         }
         let key = match &options.key {
             Some(key) => key.clone(),
@@ -169,7 +176,14 @@ impl Base {
         self.access.load_token(&self.config)?;
         let admin = self.access.admin.clone();
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
-        let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
+        let socket = match folder.map(|folder| bind_socket(folder)).transpose() {
+            // A follower needs no disk to answer pings.
+            Err(SocketError::Io { path, source }) if self.config.role == Role::Follower => {
+                tracing::warn!(file = %path.display(), error = %source, "running without an admin socket; check the disk");
+                None
+            }
+            socket => socket?,
+        };
         if let Some(socket) = socket {
             let router = hook_test::add_route(routes.socket.clone(), self.options.hook_test.clone());
             let served = socket.serve(router, self.tasks.draining());

@@ -56,7 +56,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     } else {
         KnownPeers::in_memory_with_token_supers(&config.data_dir)
     };
-    let known = known.with_restart(base.options.restart.clone());
+    let known = known.with_restart(base.options.restart.clone()).without_need_to_save();
     let (node, rest_address) = (base.key.id(), base.rest_address);
     let rest = rest_address.to_string();
     let tasks = base.tasks.clone();

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use config::{Config, PeerAddress, Role};
 use net::dial::host_port;
 use net::files::SOCKET_FILE;
-use rustix::fs::Access;
+use rustix::fs::{Access, StatVfsMountFlags};
 
 use super::{ConnectionOptions, DEFAULT_CONFIG, load};
 use crate::client::{ApiClient, DEFAULT_URL, Secret, Token};
@@ -191,7 +191,7 @@ fn own_node(config: &Config, token: Option<Token>, env: &Environment) -> Result<
     if !is_named {
         let is_denied = rustix::fs::access(config.data_dir.join(SOCKET_FILE), Access::WRITE_OK)
             .is_err_and(|error| error == rustix::io::Errno::ACCESS);
-        if !is_denied {
+        if !is_denied && !may_run_without_socket(config) {
             return Ok(admin_socket(config));
         }
     }
@@ -207,6 +207,17 @@ fn own_node(config: &Config, token: Option<Token>, env: &Environment) -> Result<
         )),
         None => own_port(config),
     }
+}
+
+/// A follower also starts if its disk is too full for the socket, or read-only.
+fn may_run_without_socket(config: &Config) -> bool {
+    if config.role != Role::Follower {
+        return false;
+    }
+
+    let disk = config.data_dir.ancestors().find_map(|folder| rustix::fs::statvfs(folder.join(".")).ok());
+    let is_unwritable = disk.is_some_and(|disk| disk.f_bavail == 0 || disk.f_flag.contains(StatVfsMountFlags::RDONLY));
+    is_unwritable && rest::admin_socket::check_unused(&config.data_dir).is_ok()
 }
 
 pub(crate) fn admin_socket(config: &Config) -> ApiClient {

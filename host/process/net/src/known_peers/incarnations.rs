@@ -70,9 +70,8 @@ impl KnownPeers {
             data.add_ancestors(restored, ancestors);
         })?;
         tracing::info!(%from, to = %restored, "the cluster was restored from a backup; restarting to join it");
-        if let Some(restart) = &self.restart {
-            restart.cancel();
-        }
+        self.lock().is_restart_due = true;
+        self.restart_if_due();
         Ok(true)
     }
 
