@@ -28,8 +28,8 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         StatementUnchecked => validators::a_validator_with_a_broken_disk_checks_again,
         ValidatorsMissing | RecordsFewCopies => validators::a_lost_validator_is_removed_and_its_records_are_imported,
         BatchStuck => validators::all_waiting_batches_get_sealed,
-        // Its hint names a key of the config, and no command.
-        SuperDistant => return None,
+        // Their hints name a key of the config, and no command.
+        SuperDistant | ValidatorDiskLow => return None,
         // These are about policies, config files, checks, history, credentials and notifications.
         MovesHeld | PolicyCannotRun | PolicyFailing | PolicyUnapproved | PayStopped | ConfigNotApplied
         | ConfigNotLoaded | CheckMissing | ChecksVoid | ChecksDisagree | ChecksExcused | CheckFaults | PoolEmpty

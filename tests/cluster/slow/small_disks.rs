@@ -136,3 +136,23 @@ fn a_follower_earns_on_a_full_or_read_only_disk() {
         }
     });
 }
+
+#[test]
+fn a_validator_with_a_low_disk_raises_an_alert_and_deletes_nothing() {
+    with_own_mounts(|site| {
+        let validator = new_validator(site);
+        mount_small_disk(&validator);
+        let _validator = start_validator(site, &validator);
+        let has_alert = |status: &Value| status["alerts"].to_string().contains("validator_disk_low");
+
+        let data = validator.folder.join("data");
+        let bytes = Space::of(&data).unwrap().free_bytes - RESERVE_BYTES / 2;
+        fs::write(data.join("photos"), vec![1; bytes as usize]).unwrap();
+        seal_large(&validator, 2);
+        wait_for_status(site, "the alert", has_alert);
+        assert_eq!(get(&validator.api, "/v1/records")["records"][0]["sequence"], 1);
+
+        fs::remove_file(data.join("photos")).unwrap();
+        wait_for_status(site, "the end of the alert", |status| !has_alert(status));
+    });
+}

@@ -12,6 +12,8 @@ const RESERVE_DIVISOR: u64 = 4;
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
 /// Files return their space in whole segments. So they may exceed their records by a seventh, and by this.
 const UNUSED_BYTES: u64 = 6 * MIB;
+/// A validator wants space for its records divided by this. After a year of steady traffic, that lasts for a month.
+const GROWTH_DIVISOR: u64 = 10;
 
 /// A node's disk at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +59,13 @@ impl DiskUse {
         }
     }
 
+    /// Whether the operator of a validator with this limit should add space.
+    pub fn is_low(self, limit: Option<u64>) -> bool {
+        let allowed = limit.unwrap_or(u64::MAX).saturating_sub(self.record_bytes);
+        let growth = (self.record_bytes / GROWTH_DIVISOR).min(allowed);
+        self.free_bytes < self.reserve_bytes().max(growth)
+    }
+
     /// Whether even the write that deletes a record may fail.
     pub const fn is_full(self) -> bool {
         self.free_bytes < WRITE_BYTES
@@ -78,6 +87,14 @@ mod tests {
         assert_eq!(disk(500_000, 1_000, 0, 0).budget(limit), Budget { bytes: 0, reserve_bytes: Some(1 << 30) });
         assert_eq!(disk(64, 64, 0, 0).budget(None), Budget { bytes: 34 * MIB, reserve_bytes: Some(16 * MIB) });
         assert_eq!(disk(64, 0, 0, 0).budget(Some(0)), Budget::of_limit(0));
+    }
+
+    #[test]
+    fn a_validator_that_grows_is_warned_before_the_reserve() {
+        assert_eq!([16, 15].map(|free| disk(64, free, 1, 1).is_low(None)), [false, true]);
+
+        let archive = disk(100_000, 8_000, 90_000, 90_000);
+        assert_eq!([None, Some(90_000 * MIB)].map(|limit| archive.is_low(limit)), [true, false]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use store::{Disk, KEEP_SIGNED_ROOTS, RecordTotals, Records, SealResult, StoreError};
 use wire::records::{RecordWithProof, record_with_proof};
 
+use crate::budget::disk_use;
 use crate::retention::Retention;
 
 /// The open stores of a node. Clones share them.
@@ -136,6 +137,13 @@ impl RecordStores {
     /// Why records cannot be stored; see [`Records::failure`].
     pub fn failure(&self) -> Option<String> {
         self.all().iter().rev().find_map(|records| records.failure())
+    }
+
+    /// Whether a validator needs more disk space; `None` in memory, or if the disk cannot be measured.
+    pub fn is_disk_low(&self) -> Option<bool> {
+        let record_bytes = self.totals().ok().map(|totals| totals.bytes);
+        let disk = disk_use(self.folder.as_deref()?, record_bytes).ok()??;
+        Some(disk.is_low(self.retention.budget_bytes()))
     }
 
     pub fn holdings(&self) -> Result<Holdings, StoreError> {

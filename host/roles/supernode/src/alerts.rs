@@ -169,6 +169,7 @@ impl Alerts {
         let is_silent =
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
         let (streams, count_copies) = (self.hub.streams(), self.hub.copy_counter());
+        let low_disks = self.hub.low_disks();
         let now_ms = self.group.now_ms();
         let causes = self.suspect_causes();
         let health = self.group.read(|state| {
@@ -179,6 +180,11 @@ impl Alerts {
             Health {
                 settled_ago,
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
+                low_disks: set
+                    .clone()
+                    .filter(|row| low_disks.contains(&row.node))
+                    .map(|row| row.display_name())
+                    .collect(),
                 validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
                 quorum: state.quorum(),
                 copies: CopiesHealth::of(state, &count_copies(state)),

@@ -14,6 +14,8 @@ use wire::records::{FromValidator, write_validator_message};
 
 /// Time between two looks at the stores. Only a change is reported.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// Time between two looks at the disk's free space.
+const DISK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The reports on one stream.
 pub(crate) struct Reports {
@@ -30,7 +32,12 @@ pub(crate) struct Reports {
 
 impl Reports {
     /// Sends reports until the stream ends.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(self) {
+        let disk = report_disk(self.stores.clone(), self.out.clone());
+        tokio::join!(disk, self.report_records());
+    }
+
+    async fn report_records(mut self) {
         let (folder, cluster) = (self.folder.take(), self.cluster.clone());
         let read = tokio::task::spawn_blocking(move || folder.map(|folder| earlier_directories(&folder, &cluster)));
         for envelope in read.await.ok().flatten().unwrap_or_default() {
@@ -63,5 +70,20 @@ impl Reports {
 
     async fn send(&self, message: &FromValidator) {
         let _closed = self.out.send(write_validator_message(message)).await;
+    }
+}
+
+/// Reports when the disk becomes low, and when it no longer is.
+async fn report_disk(stores: RecordStores, out: mpsc::Sender<pb::FromValidator>) {
+    let mut reported = false;
+    while !out.is_closed() {
+        let stores = stores.clone();
+        if let Ok(Some(is_low)) = tokio::task::spawn_blocking(move || stores.is_disk_low()).await
+            && is_low != reported
+        {
+            let _closed = out.send(write_validator_message(&FromValidator::DiskLow(is_low))).await;
+            reported = is_low;
+        }
+        sleep(DISK_INTERVAL).await;
     }
 }

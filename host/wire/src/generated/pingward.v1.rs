@@ -3024,6 +3024,9 @@ pub mod from_validator {
         /// The last directory that the validator received in an earlier incarnation: a DSSE envelope in JSON.
         #[prost(bytes = "vec", optional, tag = "3")]
         pub earlier_directory: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+        /// Whether the validator needs more disk space, after a change. A stream begins with `false`.
+        #[prost(bool, optional, tag = "4")]
+        pub disk_low: ::core::option::Option<bool>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unsealed {

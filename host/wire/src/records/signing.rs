@@ -64,6 +64,8 @@ pub enum FromValidator {
     Holdings(Holdings),
     /// The last directory that the validator received in an earlier incarnation, as its super signed it.
     EarlierDirectory(Vec<u8>),
+    /// Whether the validator needs more disk space.
+    DiskLow(bool),
 }
 
 /// The first message of a validator's stream.
@@ -175,6 +177,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
         FromValidator::EarlierDirectory(envelope) => {
             What::Alive(Alive { earlier_directory: Some(envelope.clone()), ..Alive::default() })
         }
+        FromValidator::DiskLow(is_low) => What::Alive(Alive { disk_low: Some(*is_low), ..Alive::default() }),
         FromValidator::Unsealed(UnsealedBatch { batch, attempt, reason, codes }) => {
             let unsealed = Unsealed {
                 batch: *batch,
@@ -209,6 +212,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
         What::Seal(seal) => FromValidator::Seal(Box::new(decode(&seal, "a certificate that cannot be read")?)),
         What::Alive(Alive { holdings: Some(holdings), .. }) => FromValidator::Holdings(read_holdings(&holdings)?),
         What::Alive(Alive { earlier_directory: Some(envelope), .. }) => FromValidator::EarlierDirectory(envelope),
+        What::Alive(Alive { disk_low: Some(is_low), .. }) => FromValidator::DiskLow(is_low),
         What::Alive(Alive { unsealed: None, .. }) => FromValidator::Alive,
         What::Alive(Alive { unsealed: Some(unsealed), .. }) => {
             let reason = check_error(unsealed.reason)?;

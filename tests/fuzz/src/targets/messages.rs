@@ -126,6 +126,7 @@ fn fuzz_messages_of_validators() {
         FromValidator::Hello(hello),
         FromValidator::StoredUpTo(LogIndex(300)),
         FromValidator::Holdings(holdings),
+        FromValidator::DiskLow(true),
         FromValidator::EarlierDirectory(b"{}".to_vec()),
         FromValidator::PolicyReadiness { policy, error: Some("too large".into()) },
         FromValidator::Unsealed(UnsealedBatch::new(4, 1, "no quorum".into(), Some(vec![0, 2]))),

@@ -75,6 +75,7 @@ alert_codes! {
     PoolOld = "pool_old", Cluster;
     ValidatorsMissing = "validators_missing", Cluster;
     BatchStuck = "batch_stuck", Cluster;
+    ValidatorDiskLow = "validator_disk_low", Cluster;
     RecordsFewCopies = "records_few_copies", Cluster;
     StatementRefused = "statement_refused", Cluster;
     StatementUnchecked = "statement_unchecked", Cluster;

@@ -43,6 +43,8 @@ pub struct Health {
     /// Number of signatures that seal a batch.
     pub quorum: usize,
     pub copies: CopiesHealth,
+    /// The names of the validators that need more disk space.
+    pub low_disks: Vec<String>,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
     /// The cluster's feature level, which decides what an alert can advise.
@@ -181,6 +183,13 @@ impl Health {
                     self.quorum
                 ),
                 "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
+            ));
+        }
+        if self.leads && !self.low_disks.is_empty() {
+            all.push(AlertCode::ValidatorDiskLow.alert(
+                format!("validators are running out of disk space: {}", self.low_disks.join(", ")),
+                "free or add space there, because a validator with a full disk signs nothing. To delete its oldest \
+                 records instead, lower its records.keep_bytes and restart it",
             ));
         }
         all.extend(self.copies.alert().filter(|_| self.leads));

@@ -231,6 +231,7 @@ impl Hub {
             }
             FromValidator::Holdings(holdings) => self.update_report(node, |report| report.holdings = Some(holdings)),
             FromValidator::EarlierDirectory(envelope) => self.receive_directory(node, &envelope),
+            FromValidator::DiskLow(is_low) => self.set_disk_low(node, is_low),
             FromValidator::Alive => {
                 let out = self.attached().get(&node).map(|stream| stream.out.clone());
                 if let Some(out) = out {

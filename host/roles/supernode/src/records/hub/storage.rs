@@ -19,6 +19,7 @@ const FACTS_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct ValidatorStorage {
     report: StorageReport,
+    is_disk_low: bool,
     /// The facts of each directory of an earlier incarnation, with its signer.
     directories: Vec<(NodeId, RecordFacts)>,
 }
@@ -32,13 +33,24 @@ impl Hub {
         let report = StorageReport { holdings, stored_to, connected_at, is_connected: true };
         let mut storage = self.inner.storage.lock();
         storage.retain(|known, _| set.contains(known));
-        storage.insert(node, ValidatorStorage { report, directories: Vec::new() });
+        storage.insert(node, ValidatorStorage { report, is_disk_low: false, directories: Vec::new() });
     }
 
     pub(super) fn update_report(&self, node: NodeId, update: impl FnOnce(&mut StorageReport)) {
         if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
             update(&mut storage.report);
         }
+    }
+
+    pub(super) fn set_disk_low(&self, node: NodeId, is_low: bool) {
+        if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
+            storage.is_disk_low = is_low;
+        }
+    }
+
+    /// The validators that need more disk space, by their last reports.
+    pub fn low_disks(&self) -> Vec<NodeId> {
+        self.inner.storage.lock().iter().filter(|(_, storage)| storage.is_disk_low).map(|(node, _)| *node).collect()
     }
 
     pub(super) fn receive_directory(&self, node: NodeId, envelope: &[u8]) {
