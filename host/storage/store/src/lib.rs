@@ -83,7 +83,7 @@ pub use rows::progress::{Exclusion, Progress};
 use rows::{last_applied, meta};
 pub use since::Since;
 pub use snapshot::Backup;
-pub use spool::{Spool, SpoolLocation};
+pub use spool::{Spool, SpoolLocation, SpoolStream};
 pub use statement_limits::StatementLimits;
 pub use stopped::StoppedSuper;
 pub use usage::TableUsage;

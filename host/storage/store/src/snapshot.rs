@@ -7,6 +7,9 @@
 //! Invariant: a snapshot is installed in a single transaction, which begins only when all bytes were received and their
 //! digest matches. Even after a crash, the store has either the old state or the new one.
 
+mod load;
+mod pack;
+
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
@@ -14,14 +17,15 @@ use std::io::{self, Read};
 use kernel::base::hasher::Hasher;
 use kernel::{ClusterId, FeatureLevel};
 use minicbor::{Decode, Encode};
-use redb::{ReadTransaction, ReadableDatabase as _, TableHandle as _};
+pub(crate) use pack::{SnapshotPacker, SnapshotView};
+use redb::{ReadableDatabase as _, TableHandle as _};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied, LogPosition};
-use crate::rows::{decode, each_bytes_row, each_u64_row, encode, hot, meta};
-use crate::spool::{Spool, SpoolLocation, SpoolReader};
+use crate::rows::{decode, each_bytes_row, each_u64_row, encode, hot};
+use crate::spool::{PIECE_BYTES, Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
     ANSWERED, ATTACHMENTS, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS,
     DICTIONARIES, ENTRIES, ENTRY_PIECES, HOT, KEYFRAME_BLOCKS, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES,
@@ -45,8 +49,6 @@ const KEY_MAX: usize = 256;
 const ROW_MAX: usize = 256 << 20;
 /// Marks the end of the rows. It is written where another row would begin with the position of its table.
 const END: u8 = 0xff;
-/// Number of bytes that are collected before they are written.
-const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
@@ -119,23 +121,15 @@ struct Head {
     history: HistoryBytes,
 }
 
-/// The contents of a store at one moment. As long as a view exists, the file cannot reuse the pages that the view can
-/// read, so commits may make the file larger.
-#[derive(Debug)]
-pub(crate) struct SnapshotView {
-    reader: ReadTransaction,
-    last_applied: LastApplied,
-}
-
 impl Store {
     /// A snapshot of a new checkpoint, and the position of the last applied log entry in it. The snapshot is packed
-    /// only when it is first read.
+    /// only when it is read.
     pub fn snapshot(&self, location: &SpoolLocation) -> Result<(LastApplied, Spool), StoreError> {
         self.checkpoint()?;
         let reader = self.database.begin_read().map_err(disk_error)?;
         let row = last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?;
         let last_applied = row.map(|row| row.last_applied).unwrap_or_default();
-        Ok((last_applied.clone(), location.lazy(SnapshotView { reader, last_applied })))
+        Ok((last_applied.clone(), location.lazy(SnapshotView::new(reader, last_applied, self.disk.clone()))))
     }
 
     /// Checks that a snapshot is complete, belongs to `cluster`, and has `last` as its last applied log entry. Reads
@@ -150,7 +144,7 @@ impl Store {
     }
 
     /// Replaces all data in this store by a snapshot that passes [`Store::check_snapshot`], and stores a keyframe of
-    /// it. On success, the snapshot is on disk. Takes seconds for a large snapshot.
+    /// it. On success, the snapshot is on disk. Takes minutes for a large snapshot.
     ///
     /// # Errors
     /// After [`StoreError::NotASnapshot`] the store is unchanged and usable. After [`StoreError::MustReopen`] it must
@@ -193,19 +187,7 @@ impl Store {
         }
         transaction.delete_table(PROFILE_UPDATES).map_err(disk_error)?;
         crate::tables::create_all(&transaction)?;
-        for_each_row(spool, &mut |table, key, value| {
-            match TABLES.get(table).ok_or_else(unknown_table)? {
-                Table::Numbered(table) => {
-                    let key =
-                        u64::from_be_bytes(key.try_into().map_err(|_| not_a_snapshot("a key has the wrong length"))?);
-                    transaction.open_table(*table).map_err(disk_error)?.insert(key, value).map_err(disk_error)?;
-                }
-                Table::Named(table) => {
-                    transaction.open_table(*table).map_err(disk_error)?.insert(key, value).map_err(disk_error)?;
-                }
-            }
-            Ok(())
-        })?;
+        load::store_rows(&transaction, spool)?;
         file_format::raise_format(&transaction, FeatureLevel(u32::from(head.format - WITHOUT_LEVELS)))?;
         last_applied::write(&transaction, head.last_applied.clone(), false)?;
         file_format::set_history(&transaction, head.history)?;
@@ -322,72 +304,6 @@ fn unknown_table() -> StoreError {
     not_a_snapshot("it has an unknown table")
 }
 
-impl SnapshotView {
-    /// Writes the bytes of the snapshot to `out`, in pieces.
-    pub(crate) fn pack(&self, out: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let meta = meta::read(&self.reader).map_err(io::Error::other)?.unwrap_or_default();
-        let format = WITHOUT_LEVELS.saturating_add(u16::try_from(meta.level.0).unwrap_or(u16::MAX));
-        let cluster = meta.cluster;
-        let history = file_format::read_history_size(&self.reader).map_err(io::Error::other)?;
-        let release = env!("CARGO_PKG_VERSION").to_owned();
-        let head = Head { format, release, cluster, last_applied: self.last_applied.clone(), history };
-        let head = encode(TABLE, &head).map_err(io::Error::other)?;
-        let mut pieces = SnapshotWriter { out, digest: Hasher::default(), piece: Vec::with_capacity(PIECE_BYTES) };
-        pieces.put(MAGIC)?;
-        pieces.put(&(head.len() as u32).to_be_bytes())?;
-        pieces.put(&head)?;
-        let failed = |error: io::Error| disk_error(redb::Error::Io(error));
-        for (table, number) in TABLES.into_iter().zip(0_u8..) {
-            match table {
-                Table::Numbered(table) => each_u64_row(&self.reader, table, |key, value| {
-                    pieces.row(number, &key.to_be_bytes(), value).map_err(failed)
-                }),
-                Table::Named(table) => {
-                    each_bytes_row(&self.reader, table, |key, value| pieces.row(number, key, value).map_err(failed))
-                }
-            }
-            .map_err(io::Error::other)?;
-        }
-        pieces.put(&[END])?;
-        pieces.finish()
-    }
-}
-
-/// Collects bytes and computes their digest.
-struct SnapshotWriter<'a> {
-    out: &'a mut dyn FnMut(&[u8]) -> io::Result<()>,
-    digest: Hasher,
-    piece: Vec<u8>,
-}
-
-impl SnapshotWriter<'_> {
-    fn row(&mut self, table: u8, key: &[u8], value: &[u8]) -> io::Result<()> {
-        self.put(&[table])?;
-        self.put(&(key.len() as u32).to_be_bytes())?;
-        self.put(&(value.len() as u32).to_be_bytes())?;
-        self.put(key)?;
-        self.put(value)
-    }
-
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.piece.extend_from_slice(bytes);
-        if self.piece.len() >= PIECE_BYTES { self.flush() } else { Ok(()) }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.digest.update(&self.piece);
-        (self.out)(&self.piece)?;
-        self.piece.clear();
-        Ok(())
-    }
-
-    fn finish(mut self) -> io::Result<()> {
-        self.flush()?;
-        let digest = self.digest.finish().0;
-        (self.out)(&digest)
-    }
-}
-
 /// The head of a snapshot, if it is complete and the expected one.
 fn check_expected(spool: &Spool, cluster: &ClusterId, last: Option<LogPosition>) -> Result<Head, StoreError> {
     let head = check(spool)?;
@@ -404,8 +320,16 @@ fn check_expected(spool: &Spool, cluster: &ClusterId, last: Option<LogPosition>)
     Ok(head)
 }
 
-/// Reads all bytes and returns the head, if their digest matches.
+/// The head of a snapshot whose digest matches. Only the first call for a spool reads all its bytes.
 fn check(spool: &Spool) -> Result<Head, StoreError> {
+    if !spool.is_verified() {
+        check_digest(spool)?;
+        spool.set_verified();
+    }
+    read_head(&mut SpoolReader::new(spool))
+}
+
+fn check_digest(spool: &Spool) -> Result<(), StoreError> {
     let unreadable = |error: io::Error| not_a_snapshot(error);
     let mut digest = Hasher::default();
     // A snapshot of this replica's store is packed by the first read. Before that, its length is 0.
@@ -426,7 +350,7 @@ fn check(spool: &Spool) -> Result<Head, StoreError> {
     if spool.read(end, 32).map_err(unreadable)? != digest {
         return Err(not_a_snapshot("digest mismatch"));
     }
-    read_head(&mut SpoolReader::new(spool))
+    Ok(())
 }
 
 fn read_head(from: &mut SpoolReader<'_>) -> Result<Head, StoreError> {
@@ -449,7 +373,7 @@ fn read_head(from: &mut SpoolReader<'_>) -> Result<Head, StoreError> {
 }
 
 /// Receives a row: position of its table, key, value.
-type TakeRow<'a> = dyn FnMut(usize, &[u8], &[u8]) -> Result<(), StoreError> + 'a;
+type TakeRow<'a> = dyn FnMut(usize, Vec<u8>, Vec<u8>) -> Result<(), StoreError> + 'a;
 
 /// Passes every row to `take_row`.
 fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreError> {
@@ -462,7 +386,7 @@ fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreEr
         }
         let (key, value) = (read_number(from)?, read_number(from)?);
         let (key, value) = (read_bytes(from, key, KEY_MAX)?, read_bytes(from, value, ROW_MAX)?);
-        take_row(usize::from(table), &key, &value)?;
+        take_row(usize::from(table), key, value)?;
     }
 }
 

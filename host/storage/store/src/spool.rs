@@ -1,8 +1,8 @@
 //! A snapshot in transfer: bytes that are appended once and then read in pieces. They are in a file in the data folder,
 //! or in memory if the store is in memory. They are freed when the last clone of the [`Spool`] is dropped.
 //!
-//! A snapshot of this replica's store starts as a view of the database, which costs nothing. It is packed into bytes
-//! when it is first read.
+//! A snapshot of this replica's store starts as a view of the database, which costs nothing. A [`SpoolStream`] packs
+//! it piece by piece. Only a read at an offset stores all its bytes first.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::snapshot::SnapshotView;
+use crate::snapshot::{SnapshotPacker, SnapshotView};
 
 /// Maximum number of bytes that are read at a time.
-const PIECE_BYTES: usize = 256 << 10;
+pub(crate) const PIECE_BYTES: usize = 256 << 10;
 
 /// Where spools are stored: in a folder, or in memory.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +29,8 @@ pub struct Spool(Arc<Mutex<Inner>>);
 struct Inner {
     bytes: Bytes,
     len: u64,
+    /// Whether the bytes are known to end with their digest.
+    is_verified: bool,
 }
 
 #[derive(Debug)]
@@ -36,7 +38,7 @@ enum Bytes {
     File(File),
     Memory(Vec<u8>),
     /// The view that is packed when the spool is first read, and where to store the bytes.
-    View(Box<SnapshotView>, SpoolLocation),
+    View(Arc<SnapshotView>, SpoolLocation),
 }
 
 impl SpoolLocation {
@@ -52,12 +54,12 @@ impl SpoolLocation {
 
     /// An empty spool.
     pub fn create(&self) -> io::Result<Spool> {
-        Ok(Spool(Arc::new(Mutex::new(Inner { bytes: self.create_bytes()?, len: 0 }))))
+        Ok(Spool(Arc::new(Mutex::new(Inner::new(self.create_bytes()?, 0)))))
     }
 
     /// A spool with the data of a view.
     pub(crate) fn lazy(&self, view: SnapshotView) -> Spool {
-        Spool(Arc::new(Mutex::new(Inner { bytes: Bytes::View(Box::new(view), self.clone()), len: 0 })))
+        Spool(Arc::new(Mutex::new(Inner::new(Bytes::View(Arc::new(view), self.clone()), 0))))
     }
 
     fn create_bytes(&self) -> io::Result<Bytes> {
@@ -85,7 +87,7 @@ impl Spool {
     /// A spool with the bytes of a file.
     pub(crate) fn of_file(file: File) -> io::Result<Self> {
         let len = file.metadata()?.len();
-        Ok(Self(Arc::new(Mutex::new(Inner { bytes: Bytes::File(file), len }))))
+        Ok(Self(Arc::new(Mutex::new(Inner::new(Bytes::File(file), len)))))
     }
 
     /// Number of bytes written so far; 0 for a snapshot of this replica's store that was not read yet.
@@ -103,14 +105,34 @@ impl Spool {
         self.0.lock().append(piece)
     }
 
+    pub(crate) fn is_verified(&self) -> bool {
+        self.0.lock().is_verified
+    }
+
+    pub(crate) fn set_verified(&self) {
+        self.0.lock().is_verified = true;
+    }
+
+    /// Reads the bytes in order. For a store's snapshot, this needs no disk space.
+    pub fn into_stream(self) -> SpoolStream {
+        if let Bytes::View(view, _) = &self.0.lock().bytes {
+            return SpoolStream::of_view(view);
+        }
+        SpoolStream(Source::Stored { spool: self, offset: 0 })
+    }
+
     /// Reads at most `max` bytes from an offset on, and blocks until they are read. The result is empty at the end. The
-    /// first read of a store's snapshot packs it, which takes seconds for a large one.
+    /// first read of a store's snapshot packs it, which takes minutes for a large one.
     pub fn read(&self, offset: u64, max: usize) -> io::Result<Vec<u8>> {
         let mut inner = self.0.lock();
         if let Bytes::View(view, location) = &inner.bytes {
             // The view is replaced only after it is packed, so that no later read returns a part of the snapshot.
-            let mut packed = Inner { bytes: location.create_bytes()?, len: 0 };
-            view.pack(&mut |piece| packed.append(piece))?;
+            let mut packed = Inner::new(location.create_bytes()?, 0);
+            let mut stream = SpoolStream::of_view(view);
+            while let Some((piece, rest)) = stream.next_piece()? {
+                packed.append(&piece)?;
+                stream = rest;
+            }
             *inner = packed;
         }
         let left = usize::try_from(inner.len.saturating_sub(offset)).unwrap_or(usize::MAX);
@@ -129,6 +151,10 @@ impl Spool {
 }
 
 impl Inner {
+    const fn new(bytes: Bytes, len: u64) -> Self {
+        Self { bytes, len, is_verified: false }
+    }
+
     fn append(&mut self, piece: &[u8]) -> io::Result<()> {
         match &mut self.bytes {
             Bytes::File(file) => file.write_all_at(piece, self.len)?,
@@ -136,7 +162,36 @@ impl Inner {
             Bytes::View(..) => return Err(io::ErrorKind::Unsupported.into()),
         }
         self.len += piece.len() as u64;
+        self.is_verified = false;
         Ok(())
+    }
+}
+
+/// The bytes of a snapshot that are not sent yet.
+pub struct SpoolStream(Source);
+
+enum Source {
+    View(Box<SnapshotPacker>),
+    Stored { spool: Spool, offset: u64 },
+}
+
+impl SpoolStream {
+    fn of_view(view: &Arc<SnapshotView>) -> Self {
+        Self(Source::View(Box::new(SnapshotPacker::new(Arc::clone(view)))))
+    }
+
+    /// Blocks until the next piece of at most 256 KiB is read, and returns it with the rest; `None` at the end. An error
+    /// consumes the stream, because it could otherwise continue after a missing row.
+    pub fn next_piece(mut self) -> io::Result<Option<(Vec<u8>, Self)>> {
+        let piece = match &mut self.0 {
+            Source::View(packer) => packer.next_piece()?,
+            Source::Stored { spool, offset } => {
+                let piece = spool.read(*offset, PIECE_BYTES)?;
+                *offset += piece.len() as u64;
+                piece
+            }
+        };
+        if piece.is_empty() { Ok(None) } else { Ok(Some((piece, self))) }
     }
 }
 

@@ -51,6 +51,8 @@ mod settlement;
 pub(crate) mod subtotal;
 pub(crate) mod sums;
 
+use std::collections::BTreeMap;
+
 use kernel::RowWrite;
 pub(crate) use kernel::base::format::hex;
 use minicbor::{Decode, Encode};
@@ -124,13 +126,23 @@ pub(crate) fn each_bytes_row(
     table: BytesTable,
     mut take_row: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let read_updates = || profile_updates::latest(&reader.open_table(PROFILE_UPDATES).map_err(disk_error)?);
-    let updates = (table.name() == PROFILES.name()).then(read_updates).transpose()?.unwrap_or_default();
+    let updates = updated_rows(reader, table)?;
     for entry in reader.open_table(table).map_err(disk_error)?.iter().map_err(disk_error)? {
         let (key, value) = entry.map_err(disk_error)?;
         take_row(key.value(), updates.get(key.value()).map_or(value.value(), Vec::as_slice))?;
     }
     Ok(())
+}
+
+/// The values that replace those in a table, by key. Only profiles have such [updates](profile_updates).
+pub(crate) fn updated_rows(
+    reader: &ReadTransaction,
+    table: BytesTable,
+) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreError> {
+    if table.name() != PROFILES.name() {
+        return Ok(BTreeMap::new());
+    }
+    profile_updates::latest(&reader.open_table(PROFILE_UPDATES).map_err(disk_error)?)
 }
 
 #[cfg(test)]

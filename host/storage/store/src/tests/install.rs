@@ -199,6 +199,43 @@ fn an_empty_snapshot_installs_an_empty_state() {
 }
 
 #[test]
+fn a_streamed_snapshot_needs_no_disk_space_and_is_installed_into_full_pages() {
+    use crate::tables::{ENTRY_PIECES, PAST_COMPONENTS};
+
+    let (from, mut player) = store_with_history(2, 3);
+    let transaction = crate::commit::begin(&from.database).unwrap();
+    crate::rows::pieces::split(&transaction, ENTRY_PIECES, FeatureLevel::NEWEST, vec![7; 3 << 20]).unwrap();
+    crate::history::put_named(&transaction, PAST_COMPONENTS, &[0xff; 40], &vec![8; 600_000]).unwrap();
+    transaction.commit().unwrap();
+    let state = player.state.clone();
+    let before = from.table_usage().unwrap();
+
+    let (expected, packed) = from.snapshot(&SpoolLocation::folder("/nowhere/at/all")).unwrap();
+    let received = spool(&[]);
+    let mut stream = packed.into_stream();
+    while let Some((piece, rest)) = stream.next_piece().unwrap() {
+        assert!(piece.len() <= 256 << 10);
+        received.append(&piece).unwrap();
+        stream = rest;
+
+        let step = player.step();
+        commit_steps(&from, &[step], &last_applied(2, player.state.meta.applied.0)).unwrap();
+    }
+
+    let to = Store::open(&Disk::memory(), PLENTY).unwrap();
+    to.install(&received, &state.meta.cluster, expected.applied).unwrap();
+    assert_eq!(to.load().unwrap(), state, "later commits are not in the snapshot");
+
+    let after = to.table_usage().unwrap();
+    let pieces = &after["70 entry pieces"];
+    assert_eq!(pieces.row_bytes, before["70 entry pieces"].row_bytes);
+    assert!(pieces.page_bytes < pieces.row_bytes * 11 / 10, "{pieces:?}");
+
+    received.append(b"more").unwrap();
+    assert!(to.check_snapshot(&received, &state.meta.cluster, expected.applied).is_err());
+}
+
+#[test]
 fn a_snapshot_is_packed_when_it_is_first_read() {
     let (from, _) = store_with_history(2, 3);
     let (expected, packed) = from.snapshot(&SpoolLocation::folder("/nowhere/at/all")).unwrap();
