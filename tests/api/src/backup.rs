@@ -20,10 +20,7 @@ async fn backup(rig: &Rig) -> Vec<u8> {
         (StatusCode::OK, &"application/octet-stream".parse::<http::HeaderValue>().unwrap())
     );
     assert!(response.headers()["pingward-read"].to_str().unwrap().starts_with("linearizable; applied="));
-    let len: usize = response.headers()["content-length"].to_str().unwrap().parse().unwrap();
-    let bytes = axum::body::to_bytes(response.into_body(), 64 << 20).await.unwrap();
-    assert_eq!(bytes.len(), len);
-    bytes.into()
+    axum::body::to_bytes(response.into_body(), 64 << 20).await.unwrap().into()
 }
 
 fn config(dir: &Path) -> Config {

@@ -10,12 +10,13 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
+use futures_util::stream::{self, StreamExt as _};
 use kernel::supers::backup::RecordBackup;
 use kernel::{Command, Feature, LogIndex};
 use rest::capacity::blocking;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::store_failed;
-use store::Spool;
+use store::SpoolStream;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,8 +24,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::App;
 use crate::response::ChangeResponse;
 
-/// Bytes per read. Only a few such chunks are in memory at a time.
-const CHUNK_BYTES: usize = 256 << 10;
 /// Timeout after which a client that accepts no chunk is disconnected.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Shortest time between two recorded backups, ms, so that an auditor cannot fill the log.
@@ -46,24 +45,16 @@ pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<Read
         return Err(Problem::new(Code::NotInGroup, why.to_string()).hint("take the backup on another super"));
     }
     let (group, store) = (part.group.clone(), part.store.clone());
-    let packed = blocking(move || {
+    let snapshot = blocking(move || {
         let (mark, spool) = store.snapshot(group.spool_location()).map_err(store_failed)?;
         let applied = mark.applied.ok_or_else(|| Problem::of(Code::ClusterNotCreated))?;
-        // The first read packs the backup. Only then is its length known, which the response header needs.
-        spool.read(0, 1).map_err(|error| {
-            tracing::error!(%error, "cannot pack the backup");
-            Problem::of(Code::StoreFailed)
-        })?;
-        Ok::<_, Problem>((LogIndex(applied.index), spool))
+        Ok::<_, Problem>((LogIndex(applied.index), spool.into_stream()))
     });
-    let (applied, spool) = packed.await??;
-    let len = spool.len();
-    let (sender, chunks) = mpsc::channel(1);
-    tokio::spawn(send(spool, sender, permit));
-    let mut response = Response::new(Body::from_stream(ReceiverStream::new(chunks)));
+    let (applied, backup) = snapshot.await??;
+
+    let mut response = Response::new(body(backup, permit));
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(len));
     freshness.set_header(applied, &mut response);
     Ok(response)
 }
@@ -93,23 +84,54 @@ pub async fn report(
     Ok(ChangeResponse(StatusCode::OK, Changed::new(is_due.into())))
 }
 
+/// The backup is packed while it is sent, so its length is unknown. An incomplete body therefore ends with an error.
+fn body(backup: SpoolStream, permit: OwnedSemaphorePermit) -> Body {
+    let (sender, chunks) = mpsc::channel(1);
+    // Unlike the body, a task also runs while the client reads nothing, and so can free the permit and the snapshot.
+    let sending = tokio::spawn(send(backup, sender, permit));
+
+    let failure = stream::once(sending).filter_map(|ended| async move {
+        let error = ended.unwrap_or_else(|panic| Err(io::Error::other(panic))).err()?;
+        Some(Err(error))
+    });
+    Body::from_stream(ReceiverStream::new(chunks).map(Ok::<Bytes, io::Error>).chain(failure))
+}
+
 /// Sends the bytes as fast as the client accepts them.
-async fn send(spool: Spool, sender: mpsc::Sender<io::Result<Bytes>>, permit: OwnedSemaphorePermit) {
-    let mut offset = 0;
+async fn send(mut backup: SpoolStream, sender: mpsc::Sender<Bytes>, _permit: OwnedSemaphorePermit) -> io::Result<()> {
     loop {
-        let source = spool.clone();
-        let chunk = match blocking(move || source.read(offset, CHUNK_BYTES)).await {
-            Ok(Ok(chunk)) if chunk.is_empty() => break,
-            Ok(Ok(chunk)) => Ok(Bytes::from(chunk)),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(io::Error::other("the node is stopping")),
-        };
-        offset += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
-        let has_failed = chunk.is_err();
-        if !matches!(timeout(READ_TIMEOUT, sender.send(chunk)).await, Ok(Ok(()))) || has_failed {
-            tracing::debug!(at = offset, "backup download ended early");
-            break;
+        let read = blocking(move || backup.next_piece()).await.map_err(|_| io::Error::other("the node is stopping"))?;
+        let next = read.inspect_err(|error| tracing::error!(%error, "cannot pack the backup"))?;
+        let Some((chunk, rest)) = next else { return Ok(()) };
+        backup = rest;
+
+        if !matches!(timeout(READ_TIMEOUT, sender.send(chunk.into())).await, Ok(Ok(()))) {
+            tracing::debug!("backup download ended early");
+            return Err(io::Error::other("the client has stopped reading"));
         }
     }
-    drop(permit);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use store::SpoolLocation;
+    use tokio::sync::Semaphore;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_stops_reading_frees_the_capacity_and_gets_an_error() {
+        let spool = SpoolLocation::memory().create().unwrap();
+        spool.append(&vec![7; 1 << 20]).unwrap();
+        let capacity = Arc::new(Semaphore::new(1));
+        let download = async || body(spool.clone().into_stream(), Arc::clone(&capacity).acquire_owned().await.unwrap());
+
+        let unread = download().await;
+        let next = download().await;
+
+        assert_eq!(axum::body::to_bytes(next, usize::MAX).await.unwrap().len(), 1 << 20);
+        assert!(axum::body::to_bytes(unread, usize::MAX).await.is_err());
+    }
 }
