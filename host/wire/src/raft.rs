@@ -21,8 +21,6 @@ pub const FORWARD_BYTES: usize = 1 << 20;
 /// Maximum size of a piece of a snapshot, in bytes. Pieces are small so that they do not delay other messages on the
 /// connection.
 pub const PIECE_BYTES: usize = 256 << 10;
-/// Maximum size of a whole snapshot, in bytes: the state of a million members with memory of 4 KiB each.
-pub const SNAPSHOT_BYTES: u64 = 8 << 30;
 /// Maximum size of the last applied entry in a snapshot's head, in bytes. Most of these bytes are the members of the
 /// group and their addresses.
 pub const LAST_APPLIED_BYTES: usize = 64 << 10;

@@ -53,7 +53,7 @@ mod standby;
 mod stop;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 /// A group of supers, seen from one of them. Clones share the same replica.
 #[derive(Clone, Debug)]

@@ -326,7 +326,8 @@ impl RaftStateMachine<Types> for Machine {
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Spool) -> Result<(), io::Error> {
         let (shared, meta) = (Arc::clone(&self.shared), meta.clone());
         shared.log.wait_until_all_flushed().await?;
-        self.shared.blocking.run(move || shared.count_write(|| shared.install(&meta, &snapshot))).await
+        // This write is not counted, because it takes minutes on a healthy disk.
+        self.shared.blocking.run(move || shared.install(&meta, &snapshot)).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {

@@ -389,7 +389,9 @@ impl Editor<'_> {
             let Some(member) = find_member(&now) else {
                 return refuse(RefusalCode::UnknownMember, format!("replica {id} is no longer a member of the group"));
             };
-            let is_behind = member.reachable != Some(true) || member.lag.is_none_or(|lag| lag > MAX_LAG);
+            // A learner without any entry may need a large snapshot, however short the log is.
+            let lag = member.lag.filter(|lag| Some(*lag) <= now.last_log_index);
+            let is_behind = member.reachable != Some(true) || lag.is_none_or(|lag| lag > MAX_LAG);
             if is_behind && Instant::now() < deadline {
                 match timeout_at(deadline, metrics.changed()).await {
                     Ok(Err(_)) => return Err(GroupError::Stopped.into()),
@@ -397,12 +399,21 @@ impl Editor<'_> {
                 }
                 continue;
             }
+            // A learner answers no heartbeats while it installs a snapshot.
+            if is_behind && let Some(bytes) = self.core.network.transfers().sent_bytes(id) {
+                let detail = format!(
+                    "{} is still copying the leader's state and history, and has received {} MiB; retry later",
+                    member.address,
+                    bytes >> 20
+                );
+                return refuse(RefusalCode::NotCaughtUp, detail);
+            }
             if member.reachable != Some(true) {
                 let why = member.problem.map_or_else(String::new, |problem| format!(": {problem}"));
                 return refuse(RefusalCode::Unreachable, format!("{} does not answer{why}", member.address));
             }
-            if member.lag.is_none_or(|lag| lag > MAX_LAG) {
-                let lacks = member.lag.map_or_else(|| "all".to_owned(), |lag| lag.to_string());
+            if lag.is_none_or(|lag| lag > MAX_LAG) {
+                let lacks = lag.map_or_else(|| "all".to_owned(), |lag| lag.to_string());
                 let detail =
                     format!("{} lacks {lacks} entries of the log, {MAX_LAG} are allowed; retry later", member.address);
                 return refuse(RefusalCode::NotCaughtUp, detail);

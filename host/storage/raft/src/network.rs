@@ -36,9 +36,11 @@ mod append;
 mod calls;
 mod rivals;
 mod snapshot;
+mod transfers;
 
 pub(crate) use calls::{CallError, Calls};
 use rivals::Rivals;
+use transfers::Transfers;
 
 /// Maximum number of received bytes in flight, in each stream and in each connection. The server sets its own limit for
 /// the other direction.
@@ -49,6 +51,8 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// Time for the answer to that ping.
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(2);
+/// The same for snapshots. The ping waits behind a full window of pieces, and a broken transfer starts from the beginning.
+const SNAPSHOT_KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(30);
 /// Maximum number of calls that wait for a connection.
 const WAITING: usize = 64;
 /// Maximum number of stored connections. It is enough for all lanes to all replicas, even during a membership change.
@@ -103,6 +107,7 @@ struct Inner {
     channels: Mutex<BTreeMap<(u64, Lane), (Replica, Channel)>>,
     addresses: ReplicaAddresses,
     rivals: Rivals,
+    transfers: Transfers,
 }
 
 /// The replicas with their current addresses, by replica id. openraft keeps a client for a leader's whole term, and the
@@ -118,7 +123,13 @@ impl Network {
     ) -> Self {
         let (channels, addresses) = (Mutex::default(), ReplicaAddresses::default());
         let rivals = Rivals::default();
-        Self { inner: Arc::new(Inner { dialer, introducer, state_check, blocking, channels, addresses, rivals }) }
+        let transfers = Transfers::default();
+        let inner = Inner { dialer, introducer, state_check, blocking, channels, addresses, rivals, transfers };
+        Self { inner: Arc::new(inner) }
+    }
+
+    pub(crate) fn transfers(&self) -> &Transfers {
+        &self.inner.transfers
     }
 
     pub(crate) fn rivals(&self) -> &Rivals {
@@ -161,7 +172,17 @@ impl Network {
         let route = introducer.route(to);
         let state_check = Arc::clone(&self.inner.state_check);
         let rivals = self.inner.rivals.clone();
-        Peer { route, key: replica.key, client, blocking: self.inner.blocking, introducer, state_check, rivals }
+        Peer {
+            route,
+            key: replica.key,
+            client,
+            blocking: self.inner.blocking,
+            introducer,
+            state_check,
+            rivals,
+            transfers: self.inner.transfers.clone(),
+            failed_snapshots: 0,
+        }
     }
 }
 
@@ -178,7 +199,12 @@ fn lazy_channel(dialer: Dialer, addresses: ReplicaAddresses, id: u64, to: &Repli
         let dialer = dialer.clone();
         Box::pin(async move { dialer.dial(&to, lane).await })
     };
-    endpoint().buffer_size(WAITING).connect_with_connector_lazy(tonic_connector(Box::new(dial)))
+
+    let mut endpoint = endpoint();
+    if lane == Lane::Snapshots {
+        endpoint = endpoint.keep_alive_timeout(SNAPSHOT_KEEP_ALIVE_ANSWER);
+    }
+    endpoint.buffer_size(WAITING).connect_with_connector_lazy(tonic_connector(Box::new(dial)))
 }
 
 fn endpoint() -> Endpoint {
@@ -219,6 +245,9 @@ pub(crate) struct Peer {
     introducer: Arc<Introducer>,
     state_check: Arc<SharedCheck>,
     rivals: Rivals,
+    transfers: Transfers,
+    /// openraft uses one client for all attempts to send a snapshot.
+    failed_snapshots: u32,
 }
 
 impl RaftNetworkFactory<Types> for Network {

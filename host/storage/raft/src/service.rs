@@ -15,7 +15,7 @@ use store::{LastApplied, Spool};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 use wire::pb::{self, Route};
-use wire::raft::{MESSAGE_BYTES, SNAPSHOT_BYTES};
+use wire::raft::MESSAGE_BYTES;
 
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
@@ -247,7 +247,7 @@ impl RaftService {
         let head = messages::read_snapshot_head(inbound.message().await?.unwrap_or_default())?;
         let vote = messages::read_vote(head.vote)?;
         let core = self.check_caller(caller, read_route(head.route)?).await?;
-        let Ok(_guard) = self.receiving.try_acquire() else {
+        let Ok(permit) = Arc::clone(&self.receiving).try_acquire_owned() else {
             return Err(Status::resource_exhausted("this replica is already receiving a snapshot"));
         };
         let spool = receive(&self.inner, &mut inbound).await?;
@@ -260,7 +260,13 @@ impl RaftService {
         let checked = core.machine.check_snapshot(&meta, &spool).await;
         checked.map_err(|error| Status::invalid_argument(format!("invalid snapshot: {error}")))?;
         let snapshot = Snapshot { meta, snapshot: spool };
-        let answer = core.raft.install_full_snapshot(vote, snapshot).await;
+        // The installation continues if the caller disconnects, so the permit must outlive this call too.
+        let raft = core.raft.clone();
+        let installing = tokio::spawn(async move {
+            let _permit = permit;
+            raft.install_full_snapshot(vote, snapshot).await
+        });
+        let answer = installing.await.map_err(|error| stopping(&error))?;
         let answer = answer.map_err(|error| stopping(&error))?;
         // openraft answers at once if the log already has the snapshot's entries, even if they are not on disk yet. The
         // leader counts them as stored.
@@ -367,20 +373,20 @@ impl AppendReader {
     }
 }
 
-/// Stores the pieces of a snapshot. A failed write stops this super like any other failed write. Otherwise it would
-/// answer heartbeats and look healthy, while the leader sends the snapshot again and again.
+/// Stores the pieces of a snapshot. Only the disk limits its size, which depends on the leader's history.
+///
+/// A failed write stops this super like any other failed write. Otherwise it would answer heartbeats and look healthy,
+/// while the leader sends the snapshot again and again.
 async fn receive(inner: &Inner, inbound: &mut Streaming<pb::SnapshotPart>) -> Result<Spool, Status> {
     let fail = |error: std::io::Error| {
         let why = format!("the leader's snapshot cannot be written: {error}");
         let _has_failed_before = inner.disk_failure.set(why.clone());
         Status::internal(why)
     };
+    tracing::info!("receiving a snapshot from the leader");
     let spool = inner.spool_location.create().map_err(fail)?;
     while let Some(part) = inbound.message().await? {
         let piece = messages::read_snapshot_piece(part)?;
-        if spool.len() + piece.len() as u64 > SNAPSHOT_BYTES {
-            return Err(Status::invalid_argument(format!("the snapshot is longer than {SNAPSHOT_BYTES} bytes")));
-        }
         let spool = spool.clone();
         inner.blocking.run(move || spool.append(&piece)).await.map_err(fail)?;
     }

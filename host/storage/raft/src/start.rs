@@ -43,7 +43,7 @@ const PURGED_ENTRIES: u64 = 512;
 const LOG_BYTES: u64 = 256 << 20;
 /// Commands that may wait to enter the log. When this many wait, further proposers are delayed.
 const WAITING: u64 = 4_096;
-/// A snapshot without progress for this long is restarted: packing and installing a large one takes seconds.
+/// The transfer of a snapshot fails if the receiver accepts no piece for this long.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for a super that creates a cluster, or for the only voter of a group, to become leader.
 const LEAD_WITHIN: Duration = Duration::from_secs(30);
@@ -352,8 +352,8 @@ fn config(timing: Timing, log_retention: LogRetention) -> Result<Arc<Config>, St
         enable_leader_restore: Some(false),
         max_payload_entries: APPEND_ENTRIES as u64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(log_retention.snapshot_entries),
-        max_in_snapshot_log_to_keep: log_retention.kept_entries,
-        purge_batch_size: log_retention.purged_entries,
+        // Only `Inner::watch_log` purges.
+        max_in_snapshot_log_to_keep: u64::MAX,
         // A replica that lacks more entries than are kept gets a snapshot.
         replication_lag_threshold: log_retention.snapshot_entries.saturating_add(log_retention.kept_entries),
         install_snapshot_timeout: ms(SNAPSHOT_TIMEOUT),

@@ -30,6 +30,10 @@ impl Inner {
                 let leader = inner.leadership.borrow().leader;
                 let metrics = core.raft.metrics().borrow_watched().clone();
                 let mut members = status::members(&inner, core, &metrics);
+                // A new super learns the members only from its snapshot, which can take long.
+                if members.is_empty() {
+                    continue;
+                }
                 if metrics.state.is_leader() {
                     core.introducer.set_health(members.iter().map(health).collect());
                 } else {

@@ -23,4 +23,5 @@ mod one;
 mod quorum_loss;
 mod repeat;
 pub(crate) mod rig;
+mod snapshots;
 mod tcp;

@@ -30,7 +30,10 @@ impl Shared {
     pub(super) fn install(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
         let began = Instant::now();
         let failed = |error: store::StoreError| io::Error::other(error_chain(&error));
-        let mut update = self.state.update();
+        tracing::info!(bytes = spool.len(), "installing the leader's snapshot");
+
+        // Readers must not wait for minutes: they would block all tasks, and a watchdog would end the process.
+        let mut update = self.state.update_copy();
         let last = meta.last_log_id.as_ref().map(place);
         let last_applied = self.store.install(spool, &self.identity.cluster, last).map_err(failed)?;
         *update.state() = self.store.load().map_err(failed)?;
@@ -38,6 +41,7 @@ impl Shared {
         self.early_replies().clear();
         let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
         self.publish(&applied);
+        tracing::info!(seconds = began.elapsed().as_secs(), "installed the leader's snapshot");
         Ok(())
     }
 
@@ -72,5 +76,38 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.shared.snapshot().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::storage::RaftStateMachine as _;
+    use store::Disk;
+    use store::lossy::{LossyDisk, Power};
+
+    use super::*;
+    use crate::BlockingMode;
+    use crate::group::tests::rig::{Node, SuperSetup, in_time};
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn the_state_stays_readable_while_a_snapshot_is_installed() {
+        let power = Arc::new(Power::default());
+        let setup = SuperSetup { state: Disk::lossy(&LossyDisk::new(&power)), ..SuperSetup::new(0) };
+        let node =
+            Node::start_with(&Arc::default(), &setup, true, |options| options.blocking = BlockingMode::OnThreads).await;
+        let mut machine = node.group.inner.core().unwrap().machine.clone();
+        let shared = Arc::clone(&machine.shared);
+        let Snapshot { meta, snapshot } = shared.snapshot().await.unwrap();
+
+        power.freeze();
+        let installing = tokio::spawn(async move { machine.install_snapshot(&meta, snapshot).await });
+        while shared.state.try_update().is_some() && !installing.is_finished() {
+            tokio::task::yield_now().await;
+        }
+        let is_readable = shared.state.try_read().is_some();
+        power.thaw();
+
+        assert!(is_readable);
+        in_time(installing).await.unwrap().unwrap();
     }
 }

@@ -1,28 +1,48 @@
-//! Sends a snapshot of the state, in pieces.
+//! Sends a snapshot of the state, in pieces. It includes history, so no limit here assumes a size.
 
-use std::future::Future;
-use std::pin::pin;
+use std::future::{Future, pending};
+use std::io;
 use std::time::Duration;
 
-use futures_util::stream;
-use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Timeout, Unreachable};
-use openraft::network::RPCTypes;
+use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
-use store::Spool;
-use tokio::sync::watch;
-use tokio::time::timeout;
+use store::SpoolStream;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+use wire::message::Malformed;
 use wire::pb::SnapshotPart;
 use wire::pb::snapshot_part::{Head, What};
-use wire::raft::PIECE_BYTES;
 
 use super::Peer;
-use crate::blocking::BlockingMode;
+use super::transfers::RunningTransfer;
 use crate::messages;
 use crate::types::{self, RaftVote, Snapshot, Types};
 
-/// Sends a snapshot and waits until it is installed. Fails after `within` without progress.
+/// The receiver gets a second more to install a snapshot for each of these. If it dies, the connection fails earlier.
+const INSTALLED_BYTES_PER_SECOND: u64 = 1 << 20;
+/// The pause after the first failed transfer has a millisecond for each of these that were sent: ten seconds for a GiB.
+const BYTES_PER_PAUSE_MS: u64 = 100 << 10;
+const MAX_PAUSE: Duration = Duration::from_secs(3_600);
+
+#[derive(Debug, thiserror::Error)]
+enum TransferError {
+    #[error("the snapshot cannot be read: {0}")]
+    Read(io::Error),
+    #[error("{}", .0.message())]
+    Call(#[from] Status),
+    #[error(transparent)]
+    Answer(#[from] Malformed),
+    #[error("the receiver has accepted no data for {} s", .0.as_secs())]
+    Stalled(Duration),
+    #[error("the receiver has not installed the snapshot within {} s", .0.as_secs())]
+    NotInstalled(Duration),
+}
+
+/// Sends a snapshot and waits until it is installed. Fails if a piece is not accepted `within` this time.
 pub(super) async fn send(
-    peer: &Peer,
+    peer: &mut Peer,
     vote: RaftVote,
     snapshot: Snapshot,
     cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
@@ -32,93 +52,129 @@ pub(super) async fn send(
         let error = NetworkError::<Types>::from_string("no majority confirms the state of this super");
         return Err(StreamingError::Unreachable(Unreachable::new(&error)));
     }
+
+    tokio::select! {
+        biased;
+        closed = cancel => Err(StreamingError::Closed(closed)),
+        sent = send_or_pause(peer, vote, snapshot, within) => match sent {
+            Ok(vote) => Ok(SnapshotResponse::new(vote)),
+            Err(error) => Err(StreamingError::Unreachable(Unreachable::new(&error))),
+        },
+    }
+}
+
+/// Returns an error only after a pause, because openraft starts the next attempt within a second.
+async fn send_or_pause(
+    peer: &mut Peer,
+    vote: RaftVote,
+    snapshot: Snapshot,
+    within: Duration,
+) -> Result<RaftVote, TransferError> {
+    let began = Instant::now();
+    let index = snapshot.meta.last_log_id.as_ref().map_or(0, |last| last.index);
+    let mut transfer = peer.transfers.begin(peer.route.to, index);
+
+    let answer = call(peer, vote, snapshot, &mut transfer, within).await;
+    let bytes = transfer.sent_bytes();
+    let Err(error) = &answer else {
+        transfer.finish();
+        tracing::info!(to = %peer.key, bytes, seconds = began.elapsed().as_secs(), "sent a snapshot");
+        return answer;
+    };
+    drop(transfer);
+
+    // An attempt to reach a super that is down costs nothing, and must not delay its return.
+    if bytes > 0 || matches!(error, TransferError::Read(_)) {
+        let pause = pause_after(bytes, peer.failed_snapshots);
+        peer.failed_snapshots = peer.failed_snapshots.saturating_add(1);
+        tracing::warn!(to = %peer.key, bytes, %error, retry_in_s = pause.as_secs(), "sending a snapshot failed");
+        sleep(pause).await;
+    }
+    answer
+}
+
+/// The pause grows with the bytes that were sent in vain, and doubles with each failure.
+fn pause_after(sent_bytes: u64, earlier_failures: u32) -> Duration {
+    let first = Duration::from_millis(1 + sent_bytes / BYTES_PER_PAUSE_MS);
+    first.saturating_mul(2_u32.saturating_pow(earlier_failures)).min(MAX_PAUSE)
+}
+
+/// Returns the receiver's vote. After a failure the stream ends early, which the receiver detects by the digest.
+async fn call(
+    peer: &Peer,
+    vote: RaftVote,
+    snapshot: Snapshot,
+    transfer: &mut RunningTransfer<'_>,
+    within: Duration,
+) -> Result<RaftVote, TransferError> {
     let last_applied = types::last_applied(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership);
-    let last_applied = last_applied.to_bytes().map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-    let head = Head { route: Some(peer.route), vote: Some(messages::write_vote(vote)), mark: last_applied };
-    let (progress, mut progressed) = watch::channel(0_u64);
-    let pieces = SnapshotParts { head: Some(head), spool: snapshot.snapshot, at: 0, blocking: peer.blocking, progress };
-    let parts = stream::unfold(pieces, |mut pieces| async move {
-        let part = pieces.next().await?;
-        Some((SnapshotPart { what: Some(part) }, pieces))
-    });
+    let mark = last_applied.to_bytes().map_err(|error| TransferError::Read(io::Error::other(error)))?;
+    let head = Head { route: Some(peer.route), vote: Some(messages::write_vote(vote)), mark };
+
+    let (sender, parts) = mpsc::channel(1);
+    let failure = async {
+        if let Err(error) = send_parts(peer, head, snapshot.snapshot.into_stream(), sender, transfer, within).await {
+            return error;
+        }
+
+        let limit = within + Duration::from_secs(transfer.sent_bytes() / INSTALLED_BYTES_PER_SECOND);
+        sleep(limit).await;
+        TransferError::NotInstalled(limit)
+    };
+
     let mut client = peer.client.clone();
-    let mut sending = pin!(client.snapshot(Box::pin(parts)));
-    let mut cancel = pin!(cancel);
-    let answer = loop {
-        let step = async {
-            tokio::select! {
-                biased;
-                closed = &mut cancel => Step::Closed(closed),
-                answer = &mut sending => Step::Answer(answer),
-                Ok(()) = progressed.changed() => {
-                    if *progressed.borrow() == READ_FAILED { Step::ReadFailed } else { Step::Progressed }
-                }
-            }
-        };
-        match timeout(within, step).await {
-            Ok(Step::Progressed) => {}
-            Ok(Step::ReadFailed) => {
-                let error = NetworkError::from_string("the snapshot cannot be read");
-                return Err(StreamingError::Network(error));
-            }
-            Ok(Step::Answer(Ok(answer))) => break answer.into_inner(),
-            Ok(Step::Answer(Err(status))) => return Err(StreamingError::Unreachable(Unreachable::new(&status))),
-            Ok(Step::Closed(closed)) => return Err(StreamingError::Closed(closed)),
-            Err(_) => {
-                let (id, target) = (peer.route.from, peer.route.to);
-                return Err(StreamingError::Timeout(Timeout {
-                    action: RPCTypes::InstallSnapshot,
-                    id,
-                    target,
-                    timeout: within,
-                }));
-            }
+    tokio::select! {
+        biased;
+        answer = client.snapshot(ReceiverStream::new(parts)) => Ok(messages::read_vote(answer?.into_inner().vote)?),
+        error = failure => Err(error),
+    }
+}
+
+async fn send_parts(
+    peer: &Peer,
+    head: Head,
+    mut pieces: SpoolStream,
+    sender: mpsc::Sender<SnapshotPart>,
+    transfer: &mut RunningTransfer<'_>,
+    within: Duration,
+) -> Result<(), TransferError> {
+    reserve(&sender, within).await?.send(SnapshotPart { what: Some(What::Head(head)) });
+
+    loop {
+        // Nothing is read until a connection has taken the head.
+        let slot = reserve(&sender, within).await?;
+        let next = peer.blocking.run(move || pieces.next_piece()).await.map_err(TransferError::Read)?;
+        let Some((piece, rest)) = next else { return Ok(()) };
+
+        pieces = rest;
+        transfer.add_piece(piece.len());
+        slot.send(SnapshotPart { what: Some(What::Piece(piece)) });
+    }
+}
+
+/// Waits until the connection can take another part.
+async fn reserve(
+    sender: &mpsc::Sender<SnapshotPart>,
+    within: Duration,
+) -> Result<mpsc::Permit<'_, SnapshotPart>, TransferError> {
+    let slot = async {
+        match sender.reserve().await {
+            Ok(slot) => slot,
+            // The call has ended, and its answer will name the reason.
+            Err(_) => pending().await,
         }
     };
-    let vote = messages::read_vote(answer.vote).map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-    Ok(SnapshotResponse::new(vote))
+    timeout(within, slot).await.map_err(|_| TransferError::Stalled(within))
 }
 
-enum Step<T> {
-    Closed(ReplicationClosed),
-    Answer(T),
-    Progressed,
-    ReadFailed,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Reported as the progress if the snapshot cannot be read.
-const READ_FAILED: u64 = u64::MAX;
-
-/// The parts of a snapshot to send, in order.
-struct SnapshotParts {
-    head: Option<Head>,
-    spool: Spool,
-    at: u64,
-    blocking: BlockingMode,
-    progress: watch::Sender<u64>,
-}
-
-impl SnapshotParts {
-    /// The next part; `None` at the end. After a disk error this never returns: the other side must not take an
-    /// incomplete snapshot for a complete one.
-    async fn next(&mut self) -> Option<What> {
-        if let Some(head) = self.head.take() {
-            return Some(What::Head(head));
-        }
-        let (spool, at) = (self.spool.clone(), self.at);
-        let piece = match self.blocking.run(move || spool.read(at, PIECE_BYTES)).await {
-            Ok(piece) => piece,
-            Err(error) => {
-                tracing::error!(%error, at, "a snapshot cannot be read");
-                self.progress.send_replace(READ_FAILED);
-                return std::future::pending().await;
-            }
-        };
-        if piece.is_empty() {
-            return None;
-        }
-        self.at += piece.len() as u64;
-        self.progress.send_replace(self.at);
-        Some(What::Piece(piece))
+    #[test]
+    fn the_pause_grows_with_the_wasted_bytes_and_the_failures() {
+        assert!(pause_after(1 << 20, 0) < Duration::from_secs(1));
+        assert_eq!([0, 1, 2, 9].map(|failures| pause_after(1 << 30, failures).as_secs()), [10, 20, 41, 3_600]);
+        assert_eq!([0, u64::MAX].map(|bytes| pause_after(bytes, u32::MAX)), [MAX_PAUSE; 2]);
     }
 }

@@ -6,7 +6,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use super::*;
 
 /// A large command. The kernel rejects it, but it is in the log.
-fn large(n: u16) -> Command {
+pub(super) fn large(n: u16) -> Command {
     let Command::Join(mut join) = join(n) else { panic!("a join") };
     join.name = "n".repeat(8 << 10);
     Command::Join(join)

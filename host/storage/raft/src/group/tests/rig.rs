@@ -58,6 +58,8 @@ pub(crate) struct TestNetwork {
     delay: Mutex<Option<(NodeId, Duration)>>,
     /// What the latest connection from one replica to another has measured. The next one deletes it.
     pub(crate) round_trips: Mutex<BTreeMap<(NodeId, NodeId), Duration>>,
+    /// Delays only the connections for snapshots.
+    pub(crate) snapshot_delay: Mutex<Duration>,
     /// Replaces the short timeouts of these tests.
     timing: Option<Timing>,
     /// Addresses that the config files of all supers name.
@@ -82,7 +84,11 @@ impl TestNetwork {
         *self.delay.lock().unwrap() = Some((node, delay));
     }
 
-    fn delay(&self, a: NodeId, b: NodeId) -> Duration {
+    fn delay(&self, a: NodeId, b: NodeId, lane: Lane) -> Duration {
+        let snapshot_delay = *self.snapshot_delay.lock().unwrap();
+        if lane == Lane::Snapshots && !snapshot_delay.is_zero() {
+            return snapshot_delay;
+        }
         self.delay.lock().unwrap().filter(|(node, _)| [a, b].contains(node)).map_or(Duration::ZERO, |(_, delay)| delay)
     }
 
@@ -101,7 +107,7 @@ async fn copy_bytes(
     mut from: ReadHalf<DuplexStream>,
     mut to: WriteHalf<DuplexStream>,
     network: Arc<TestNetwork>,
-    (a, b): (NodeId, NodeId),
+    (a, b, lane): (NodeId, NodeId, Lane),
     closed: CancellationToken,
 ) {
     let _ends = closed.clone().drop_guard();
@@ -109,7 +115,7 @@ async fn copy_bytes(
     let read = async {
         let mut buffer = vec![0; 16 << 10];
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
-            let due = Instant::now() + network.delay(a, b);
+            let due = Instant::now() + network.delay(a, b, lane);
             if sender.send((due, buffer[..count].to_vec())).await.is_err() {
                 break;
             }
@@ -154,7 +160,7 @@ impl Connector for TestConnector {
             network.connections.lock().unwrap().push((me, to.key, lane, closed.clone()));
             let ((from_a, to_a), (from_b, to_b)) = (tokio::io::split(a), tokio::io::split(b));
             for (from, into) in [(from_a, to_b), (from_b, to_a)] {
-                let copying = copy_bytes(from, into, Arc::clone(&network), (me, to.key), closed.clone());
+                let copying = copy_bytes(from, into, Arc::clone(&network), (me, to.key, lane), closed.clone());
                 tokio::spawn(copying);
             }
             let connection = TestConnection { caller: Caller(me), io: Box::new(theirs) };
