@@ -82,6 +82,8 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     assert!(failure.to_string().contains("already contains a cluster"), "{failure}");
     assert_eq!(std::fs::read(config.data_dir.join("super.redb")).unwrap(), state, "the data is unchanged");
 
+    assert!(config.data_dir.join("super.checksums").exists(), "the first start need not read the whole file");
+
     let mut new = Rig::on(&Disks::folder(&config.data_dir), false).await;
     for path in ["/v1/rewards", "/v1/bans", "/v1/rounds", "/v1/accounts/treasury"] {
         assert_eq!(new.read(path).await, old.read(path).await, "{path}");

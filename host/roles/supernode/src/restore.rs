@@ -20,7 +20,7 @@ use kernel::{
 use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::NodeKey;
 use net::{files, keys};
-use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError};
+use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError, checksums_file};
 
 mod error;
 mod old_folders;
@@ -64,7 +64,7 @@ pub struct Restored {
     /// The only super of the new group.
     pub node: NodeId,
     pub report: Option<RestoreView>,
-    /// Why files of the previous data folder were not used or not moved.
+    /// Why files of the previous data folder were not used or not moved, and whether history exceeds its limit.
     pub warnings: Vec<String>,
     /// The new path of the old data folder that an earlier restore had left.
     pub archived: Option<PathBuf>,
@@ -162,10 +162,17 @@ fn write_cluster(
 
     let draft = state.with_added_extension(DRAFT);
     let failed = |source: StoreError| RestoreError::Write { draft: draft.clone(), source };
-    let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
+    let store = Store::open(&Disk::large_file(&draft), config.history_max_bytes).map_err(failed)?;
     let store =
         store.with_statement_limits(StatementLimits { days: config.statement_days, max_bytes: config.statement_bytes });
     let last_applied = store.restore_backup(backup).map_err(failed)?;
+    if let Some(needed) = store.needed_history_limit().map_err(failed)? {
+        warnings.push(format!(
+            "the restored history exceeds history.max_bytes; set at least {needed} in {} before the start, which deletes the surplus",
+            config.file.display()
+        ));
+    }
+
     let mut cluster = store.load().map_err(failed)?;
     for entries in logged.chunks(COMMIT_ENTRIES) {
         let writes: Vec<_> =
@@ -209,7 +216,10 @@ fn write_cluster(
     });
     // Close the store before its file is renamed. The data is already on disk.
     drop(store);
-    let discard_draft = |_: &RestoreError| drop(std::fs::remove_file(&draft));
+    let discard_draft = |_: &RestoreError| {
+        drop(std::fs::remove_file(&draft));
+        drop(std::fs::remove_file(checksums_file(&draft)));
+    };
     let other_supers = written.inspect_err(discard_draft)?;
     let replaced = is_occupied.then(|| old_folders::move_away(&config.data_dir)).transpose();
     let replaced = replaced
@@ -224,6 +234,8 @@ fn write_cluster(
             RestoreError::Rename { file: state.clone(), source }
         }
     })?;
+    // Without the checksums, the first start reads the whole file, which can outlast the time limit of a service.
+    let _best_effort = std::fs::rename(checksums_file(&draft), checksums_file(&state));
     server::write_identity(&config.data_dir, &cluster.meta.cluster, key.id());
     let archived = old_folders::rotate(&config.data_dir).unwrap_or_else(|error| {
         let old = config.data_dir.with_added_extension("old");

@@ -76,7 +76,7 @@ impl fmt::Display for Disk {
 }
 
 /// The file in which the checksums of a file's pages are saved.
-pub(crate) fn checksums_file(path: &Path) -> PathBuf {
+pub fn checksums_file(path: &Path) -> PathBuf {
     path.with_extension("checksums")
 }
 

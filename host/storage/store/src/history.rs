@@ -65,6 +65,17 @@ impl Store {
     pub const fn history_max_bytes(&self) -> u64 {
         self.history_max_bytes
     }
+
+    /// The limit that the stored history needs, if that is clearly more than this store has. History from a snapshot or
+    /// a backup has grown under the limit of another config.
+    pub fn needed_history_limit(&self) -> Result<Option<u64>, StoreError> {
+        let bytes = crate::rows::file_format::read_history_size(&self.reader()?)?;
+        let needed = bytes.span.div_ceil(AUDIT_DIVISOR - 1).max(bytes.audit).saturating_mul(AUDIT_DIVISOR);
+
+        // A new keyframe can exceed the limit until the next commits have made room.
+        let tolerated = self.history_max_bytes.saturating_add(self.history_max_bytes / 8);
+        if needed > tolerated { Ok(Some(needed)) } else { Ok(None) }
+    }
 }
 
 /// The space that a row takes in the file, in bytes. A large row has pages of its own, and their number is a power of

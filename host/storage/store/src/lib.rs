@@ -58,7 +58,7 @@ use parking_lot::Mutex;
 pub use account::{AccountLine, signed_points};
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use damage::{Damage, FileKind};
-pub use disk::{Disk, Verification, segments_folder};
+pub use disk::{Disk, Verification, checksums_file, segments_folder};
 pub use earnings::{Caveat, Earner, Earnings, EarningsReader, Income};
 pub use error::StoreError;
 use error::disk_error;

@@ -73,7 +73,7 @@ impl StoppedSuper {
             return Ok(());
         }
 
-        let checksums = crate::disk::checksums_file(state_file);
+        let checksums = crate::checksums_file(state_file);
         if checksums.exists() {
             std::fs::remove_file(checksums)?;
         }

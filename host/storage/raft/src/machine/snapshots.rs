@@ -42,6 +42,13 @@ impl Shared {
         let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
         self.publish(&applied);
         tracing::info!(seconds = began.elapsed().as_secs(), "installed the leader's snapshot");
+
+        if let Some(needed) = self.store.needed_history_limit().map_err(failed)? {
+            tracing::warn!(
+                needed,
+                "the leader's history exceeds history.max_bytes; raise it and restart, or this super deletes the oldest part"
+            );
+        }
         Ok(())
     }
 

@@ -236,6 +236,18 @@ fn a_streamed_snapshot_needs_no_disk_space_and_is_installed_into_full_pages() {
 }
 
 #[test]
+fn a_store_names_the_limit_that_the_history_of_another_config_needs() {
+    let disk = Disk::memory();
+    commit(&Store::open(&disk, PLENTY).unwrap(), &Player::with_members(1, 20).1).unwrap();
+    let needed = Store::open(&disk, 1).unwrap().needed_history_limit().unwrap().unwrap();
+
+    let mut store = Store::open(&disk, needed).unwrap();
+    let before = store.history_bytes().unwrap();
+    store.shrink().unwrap();
+    assert_eq!((store.needed_history_limit().unwrap(), store.history_bytes().unwrap()), (None, before));
+}
+
+#[test]
 fn a_snapshot_is_packed_when_it_is_first_read() {
     let (from, _) = store_with_history(2, 3);
     let (expected, packed) = from.snapshot(&SpoolLocation::folder("/nowhere/at/all")).unwrap();
