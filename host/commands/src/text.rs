@@ -16,22 +16,34 @@ pub use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::base::plain;
 use serde_json::Value;
 pub use table::Columns;
+use terminal_size::{Height, Width};
 
 use crate::failure::Failure;
 use crate::renaming;
 
-/// The width of the terminal at standard output. Empty for pipes and files, and in tests.
-static TERMINAL_WIDTH: OnceLock<usize> = OnceLock::new();
+/// The size of the terminal at standard output. Empty for pipes and files, and in tests.
+static TERMINAL_SIZE: OnceLock<(Width, Height)> = OnceLock::new();
 
 /// From now on, outputs fit the terminal at standard output, if there is one.
 pub(crate) fn fit_terminal() {
-    if let Some((terminal_size::Width(width), _)) = terminal_size::terminal_size_of(std::io::stdout()) {
-        TERMINAL_WIDTH.get_or_init(|| width.into());
+    if let Some(size) = terminal_size::terminal_size_of(std::io::stdout()) {
+        TERMINAL_SIZE.get_or_init(|| size);
     }
 }
 
 pub(crate) fn terminal_width() -> Option<usize> {
-    TERMINAL_WIDTH.get().copied()
+    TERMINAL_SIZE.get().map(|(width, _)| usize::from(width.0))
+}
+
+/// Whether the terminal shows the whole text between the command and the next prompt. Any text fits a pipe.
+pub(crate) fn fits_screen(text: &str) -> bool {
+    let Some(&(Width(width), Height(height))) = TERMINAL_SIZE.get() else { return true };
+    screen_lines(text, width.into()) + 2 <= usize::from(height)
+}
+
+/// The terminal itself breaks the lines that are too long, such as commands.
+fn screen_lines(text: &str, width: usize) -> usize {
+    text.lines().map(|line| wrap::text_width(line).div_ceil(width.max(1)).max(1)).sum()
 }
 
 /// One line of prose, with its line break. In a terminal it is broken between words, and continues with this indentation.
@@ -271,6 +283,11 @@ mod tests {
         for width in [None, Some(0), Some(20)] {
             assert_eq!(sentence_within(line, 2, width), format!("{line}\n"));
         }
+    }
+
+    #[test]
+    fn a_long_line_takes_several_lines_of_the_screen() {
+        assert_eq!(screen_lines("1234\n\n12345\n", 4), 4);
     }
 
     #[test]

@@ -11,15 +11,12 @@ use serde_json::Value;
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::source::ReadOptions;
-use crate::text::{field, sentence};
+use crate::text::{field, fits_screen, sentence};
 use crate::{block_on, renaming};
 
 /// The options with which the commands in a super's advice find the cluster: for a follower, and for a node from a list.
 const FOLLOWER_OPTIONS: &str = " --config node.toml";
 const LISTED_OPTIONS: &str = " --api URL";
-
-/// A terminal has 24 lines, and the command and the next prompt need two.
-const SCREEN_LINES: usize = 22;
 
 /// The first line of the help. `pingward` has the same help, and more options.
 pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what to do";
@@ -104,7 +101,7 @@ fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence:
     loop {
         let mut text = join(&shown);
         text.extend(left_out.map(|what| format!("\nFor {what} of round {}, add --evidence.\n", explanation.round)));
-        if text.lines().count() <= SCREEN_LINES || !shorten(&mut shown, &explanation.advice) {
+        if fits_screen(&text) || !shorten(&mut shown, &explanation.advice) {
             return text;
         }
         left_out = Some("more, and the evidence");

@@ -14,8 +14,26 @@ use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::records::budget;
-use crate::text::{NONE, duration_text, field, format_duration, pairs, pluralize, rounds, short, time};
+use crate::text::{
+    NONE, duration_text, field, fits_screen, format_duration, pairs, pluralize, rounds, sentence, short, time,
+};
 use crate::{block_on, renaming};
+
+/// The rows that a short terminal leaves out, in this order.
+const ROUTINE_ROWS: [&str; 12] = [
+    "queue",
+    "up for",
+    "history",
+    "role",
+    "cluster",
+    "version",
+    "followers",
+    "public URL",
+    "node",
+    "pool",
+    "round",
+    "leader",
+];
 
 /// Show how a running node is doing
 ///
@@ -41,17 +59,32 @@ impl Status {
         let output = self.source.output;
         if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {
             let Network { opening, pay } = Network::read(&api).await;
-            return output.show(&status, |status| format!("{opening}{}", rows_text(status, &pay)));
+            return output.show(&status, |status| fitted_text(&opening, status_rows(status, &pay), fits_screen));
         }
         output.show(&status, status_text)
     }
 }
 
 pub fn status_text(status: &view::Status) -> String {
-    rows_text(status, &[])
+    pairs(&status_rows(status, &[]))
 }
 
-fn rows_text(status: &view::Status, pay: &[(&'static str, String)]) -> String {
+/// Leaves out routine rows while they would push the opening, which says who is not working, off the screen.
+fn fitted_text(opening: &str, mut rows: Rows, fits: impl Fn(&str) -> bool) -> String {
+    let mut text = format!("{opening}{}", pairs(&rows));
+    let remark = sentence("(some rows are not shown; enlarge the window, or add `| cat`)", 1);
+
+    for routine in ROUTINE_ROWS {
+        if fits(&text) {
+            break;
+        }
+        rows.retain(|(name, _)| *name != routine);
+        text = format!("{opening}{}{remark}", pairs(&rows));
+    }
+    text
+}
+
+fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
     let leads = status.leader.as_ref() == Some(&status.node);
     let mut rows = vec![
         ("node", field(&status.node)),
@@ -89,7 +122,7 @@ fn rows_text(status: &view::Status, pay: &[(&'static str, String)]) -> String {
         rows.extend(records.records_incomplete.as_ref().map(|why| ("incomplete", field(why))));
         rows.extend(records.records_refusal.as_ref().map(|why| ("no new records", field(why))));
     }
-    pairs(&rows)
+    rows
 }
 
 type Rows = Vec<(&'static str, String)>;
@@ -305,6 +338,20 @@ scheduled       from round 22 on (in 12 rounds, about 2 min), because the active
 ban policy      -
 signing policy  -",
     );
+    }
+
+    #[test]
+    fn a_short_terminal_loses_only_routine_rows() {
+        let first_words = |max_lines: usize| {
+            let rows = ["node", "up for", "queue", "alert"].map(|name| (name, String::from("1")));
+            let text = fitted_text("Down.\n", rows.to_vec(), |text| text.lines().count() <= max_lines);
+            let words: Vec<&str> = text.lines().filter_map(|line| line.split(' ').next()).collect();
+            words.join(" ")
+        };
+
+        assert_eq!(first_words(5), "Down. node up queue alert");
+        assert_eq!(first_words(4), "Down. node alert (some");
+        assert_eq!(first_words(0), "Down. alert (some");
     }
 
     #[test]
