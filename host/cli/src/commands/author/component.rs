@@ -65,7 +65,7 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
     if let Some(name) = file.to_str().and_then(|text| text.strip_prefix("builtin:")) {
         return builtin::find(name).map(|builtin| builtin.component.to_vec()).ok_or_else(|| {
             let hint = builtin::unknown_name_hint(name);
-            Failure::new("there is no such builtin", hint).at(file.display().to_string())
+            Failure::new(format!("there is no such builtin: `{name}`"), hint).at(file.display().to_string())
         });
     }
     input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
