@@ -22,6 +22,8 @@ fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
     ] {
         tab.see(".decided li", decision);
     }
+    // The row of a node that is back keeps the cause of its outage.
+    tab.see(".node-rows li:has([data-standing=banned]) p.muted", ", it ");
     tab.wait_for(
         "[...document.querySelectorAll('.totals strong')].filter(e => parseInt(e.textContent) > 0).length === 4",
     );
@@ -57,6 +59,8 @@ fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
     tab.see(".card:first-of-type td", "reward-table");
 
     tab.use_phone();
+    tab.see_without_overflow(&api, "nodes/follower-8", ".large-strip button", "");
+    tab.wait_for("document.querySelector('.large-strip .presence').getBoundingClientRect().left > 0");
     tab.see("header nav > a", "Policies");
     tab.click("header nav > a", "Records");
     tab.click("td a.mono", "");

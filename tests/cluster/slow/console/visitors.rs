@@ -30,7 +30,9 @@ fn console_shows_a_list_to_visitors() {
     nodes_are_filtered(&mut tab, &site.api);
     a_good_node_is_found_on_a_phone(&mut tab, &site.api);
     outages_are_filtered(&mut tab, &site.api);
+    a_cause_has_the_time_of_the_browser(&mut tab);
     tab.assert_no_problems(&[]);
+    the_banner_stays_without_the_list(&mut tab, &site.api);
 }
 
 fn sync(site: &Site, list: &str, rows: &[Value]) {
@@ -95,6 +97,20 @@ fn a_band_covers_only_the_rounds_of_its_standing(tab: &mut Tab) {
         [{ round: 2, from: 'good', to: 'warned' }, { round: 3, to: 'banned', until_round: 4 }, { round: 6, to: 'probation' }],
     ).map(round => round.standing))";
     assert_eq!(tab.0.evaluate(standings).unwrap(), json!(["good", "warned", "banned", "banned", null, "probation"]));
+}
+
+fn a_cause_has_the_time_of_the_browser(tab: &mut Tab) {
+    tab.call("Emulation.setTimezoneOverride", &json!({ "timezoneId": "Asia/Tokyo" }));
+    let title = "import('./console/parts/node-state.js').then(({ stateTitle }) =>
+        stateTitle('a', { state_cause: 'is banned until 2020-01-31 20:00:00Z' }))";
+    assert_eq!(tab.0.evaluate(title).unwrap(), "a is banned until 2020-02-01 05:00:00");
+}
+
+fn the_banner_stays_without_the_list(tab: &mut Tab, api: &str) {
+    tab.call("Network.setBlockedURLs", &json!({ "urls": ["*/v1/page/nodes*"] }));
+    tab.open(api, "");
+    tab.see("main [role=alert]", "");
+    tab.see(".health", "3 of 3 nodes are up");
 }
 
 fn a_nodes_page_is_short(tab: &mut Tab) {

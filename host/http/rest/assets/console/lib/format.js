@@ -46,6 +46,13 @@ export const time = optional((ms) => {
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${clock(ms)}`;
 });
 
+/** The API writes the times within its sentences in UTC. This shows them like all other times. */
+export const withLocalTimes = (text) =>
+  text?.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\dZ)/g, (utc, day, hour) => {
+    const ms = Date.parse(`${day}T${hour}`);
+    return Number.isNaN(ms) ? utc : time(ms);
+  });
+
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
 /** A duration as the command line writes it: rounded down to two units; below a minute, to a tenth of a second. */

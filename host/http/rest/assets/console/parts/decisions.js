@@ -70,7 +70,7 @@ function PolicyTile({ policy, records }) {
   const decided = lines(policy, records);
   return html`<div>
     <h3>${job}: <a href="#/policies/${policy.slot}">${policy.name ?? "unnamed"}</a></h3>
-    <p class="muted">${decided.length > 0 ? `${when}:` : "No decision yet."}</p>
+    <p class="muted">${when}:${decided.length === 0 && " no decision"}</p>
     <ul class="decided">${decided.map((line) => html`<li>${line}</li>`)}</ul>
   </div>`;
 }

@@ -1,7 +1,7 @@
 // What the pages of a node, on a super and on the node itself, say about its state and its plans.
 
 import { html } from "../vendor/preact.js";
-import { capitalize, time } from "../lib/format.js";
+import { capitalize, time, withLocalTimes } from "../lib/format.js";
 import { hasLeft, stateWord } from "../lib/states.js";
 import { Notice, Stat, badge } from "./basics.js";
 
@@ -10,7 +10,7 @@ export const causeOf = ({ cause, reason }, needsCure) =>
   cause ? html`${capitalize(cause.text)}${needsCure && `. ${cause.cure}`}<div class="muted">${reason}</div>` : reason;
 
 /** `subject` is the node's name. */
-export const stateTitle = (subject, { state, state_cause: cause }) => (cause ? `${subject} ${cause}` : `${subject}: ${stateWord(state)}`);
+export const stateTitle = (subject, { state, state_cause: cause }) => (cause ? `${subject} ${withLocalTimes(cause)}` : `${subject}: ${stateWord(state)}`);
 
 /** The reason for a standing, unless the cause of the state has it already. */
 export const standingReason = (node) => node.standing !== "good" && !hasLeft(node) && !node.state_cause?.includes(node.reason) && node.reason;

@@ -1,7 +1,7 @@
 // Who is not working, and why: the nodes of the first page, each with the strip of its latest rounds.
 
 import { html } from "../vendor/preact.js";
-import { capitalize, compareTexts, count, nodeName, number, time } from "../lib/format.js";
+import { capitalize, compareTexts, count, duration, nodeName, number, time, withLocalTimes } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Failure, Loaded, badge, nodeLink } from "./basics.js";
 import { StripLegend, StripPicture, withStandings } from "./strip.js";
@@ -19,7 +19,15 @@ function roundsOf(node, history) {
   return withStandings(rounds, strip.moves, strip.standing);
 }
 
-const hadTrouble = (node) => node.rounds.some(({ state }) => ["down", "absent"].includes(state));
+const hadTrouble = (node) => node.rounds.some(({ state }) => ["down", "doubtful", "absent"].includes(state));
+
+/** Why a node that is back was not up. `recent` is the answer of `/v1/page/outages`, which can lack the node. */
+function pastCause(node, recent) {
+  const isInStrip = (outage) => outage.node === node.node && outage.until_ms >= node.rounds[0].time_ms;
+  const outages = (recent?.groups ?? []).flatMap((group) => group.outages).filter(isInStrip);
+  const [latest] = outages.sort((a, b) => b.until_ms - a.until_ms);
+  return latest && `For ${duration(latest.duration_ms)}, it ${latest.cause.text}`;
+}
 
 function row(node) {
   const since = node.state_since_ms && `since ${time(node.state_since_ms)}`;
@@ -27,15 +35,15 @@ function row(node) {
   return html`<li key=${node.node}>
     <div>
       <div class="node-title">${nodeLink(node)}${node.group && html`<small>${node.group}</small>`}${badge(node.state)}<small>${when}</small></div>
-      ${node.state_cause && html`<p>${capitalize(node.state_cause)}</p>`}
+      ${node.state_cause ? html`<p>${capitalize(withLocalTimes(node.state_cause))}</p>` : html`<p class="muted">${node.pastCause}</p>`}
     </div>
-    <${StripPicture} rounds=${node.rounds} />
+    <${StripPicture} rounds=${node.rounds} span=${node.span} />
   </li>`;
 }
 
 const tile = (node) => html`<li key=${node.node}>
   <div class="node-title" title=${node.state_cause}>${nodeLink(node)}${badge(node.state)}</div>
-  <${StripPicture} rounds=${node.rounds} />
+  <${StripPicture} rounds=${node.rounds} span=${node.span} />
 </li>`;
 
 /** `filter` is the state by which the screen Nodes finds all `total` nodes. */
@@ -52,16 +60,17 @@ function Rows({ verbs: [one, many], nodes, total = nodes.length, filter }) {
 }
 
 /** Sorts the answer of `/v1/page/nodes` into the sections of the page, and adds each node's rounds. */
-function sectionsOf(nodes, history) {
+function sectionsOf(nodes, history, outages) {
   const limit = nodes.others ? Infinity : SHOWN_NODES;
-  const withRounds = (list) => (list ?? []).slice(0, limit).map((node) => ({ ...node, rounds: roundsOf(node, history) }));
+  const span = history?.rounds.length;
+  const withRounds = (list) => (list ?? []).slice(0, limit).map((node) => ({ ...node, span, rounds: roundsOf(node, history) }));
   const others = withRounds(nodes.others).sort((a, b) => compareTexts(nodeName(a), nodeName(b)));
 
   return {
     notUp: withRounds(nodes.not_up),
     idle: withRounds(nodes.idle),
     // A node stays near the top while its strip shows an outage.
-    returned: others.filter(hadTrouble),
+    returned: others.filter(hadTrouble).map((node) => ({ ...node, pastCause: pastCause(node, outages) })),
     steady: others.filter((node) => !hadTrouble(node)),
   };
 }
@@ -77,11 +86,11 @@ function Key({ nodes, history }) {
 /**
  * Shows the troubled nodes, then the children, then the other nodes of a small network.
  *
- * `nodes` is the resource `/v1/page/nodes`. `isUnknown` means that the network has no recent results.
+ * `nodes` and `outages` are the resources below `/v1/page`. `isUnknown` means that the network has no recent results.
  */
-export function NodeStrips({ nodes, isUnknown, children }) {
+export function NodeStrips({ nodes, outages, isUnknown, children }) {
   const history = useResource("v1/page/rounds");
-  const { notUp, idle, returned, steady } = sectionsOf(nodes.data ?? {}, history.data);
+  const { notUp, idle, returned, steady } = sectionsOf(nodes.data ?? {}, history.data, outages.data);
   const troubled = [...notUp, ...idle, ...returned];
   // Old data cannot show that all is well.
   const isOld = isUnknown || Boolean(nodes.error);

@@ -1,7 +1,7 @@
 // The table of nodes: its columns and orders. Only the rows in view are in the document.
 
 import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
-import { NONE, compareTexts, nodeName, number, percent, roundTrip, short } from "../lib/format.js";
+import { NONE, compareTexts, nodeName, number, percent, roundTrip, short, withLocalTimes } from "../lib/format.js";
 import { useFreshRows } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
 import { STATES, STATE_TONES, hasLeft } from "../lib/states.js";
@@ -21,7 +21,8 @@ const labelsText = ({ labels }) => Object.entries(labels).map(([key, value]) => 
 const titled = (text, style) => (text ? html`<span class=${style} title=${text}>${text}</span>` : NONE);
 
 /** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
-function checkCell({ check, state_cause: cause }) {
+function checkCell({ check, state_cause: stateCause }) {
+  const cause = withLocalTimes(stateCause);
   if (check?.outcome === "failed") return titled(check.text ?? check.outcome, "problem");
   if (check?.outcome === "unknown") return titled(cause ?? check.text);
   return titled([check?.text ?? check?.outcome, cause].filter(Boolean).join("; "));
@@ -54,7 +55,7 @@ const COLUMNS = {
     tieBreaker: (a, b) => b.check.value - a.check.value,
     cell: checkCell,
   },
-  cause: field("Cause", "state_cause", titled, "grows"),
+  cause: field("Cause", "state_cause", (cause) => titled(withLocalTimes(cause)), "grows"),
   labels: {
     title: "Labels",
     style: "optional grows",

@@ -2,7 +2,6 @@
 
 import { html } from "../vendor/preact.js";
 import { capitalize, count, duration, number, time } from "../lib/format.js";
-import { useResource } from "../lib/resource.js";
 import { Card, Loaded, badge, empty, nodeLink } from "./basics.js";
 import { Table } from "./table.js";
 
@@ -51,9 +50,8 @@ function groupCause(group) {
 
 const GROUP_COLUMNS = { From: (group) => time(group.from_ms), Nodes: groupNodes, Length: groupLength, Cause: groupCause };
 
-/** One line for all outages that began together. */
-export function RecentOutages({ nowMs }) {
-  const recent = useResource("v1/page/outages", { gapMs: 5_000 });
+/** One line for all outages that began together. `recent` is the resource `/v1/page/outages`. */
+export function RecentOutages({ recent, nowMs }) {
   function content({ groups, groups_total: total, since_ms: sinceMs }) {
     if (total === 0) return empty("No outage began or ended in this time.");
     const others = count(total - groups.length, "smaller one");

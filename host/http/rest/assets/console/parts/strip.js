@@ -3,10 +3,12 @@
 import { html, useState } from "../vendor/preact.js";
 import { count, time } from "../lib/format.js";
 import { STATES, stateWord } from "../lib/states.js";
-import { STANDINGS, empty, toneOf } from "./basics.js";
+import { empty, toneOf } from "./basics.js";
 
-/** A young node's strip begins with blank cells, so that all strips of a page share one time axis. */
-const MIN_CELLS = 50;
+/** A young node's strip begins with blank cells, so that its first rounds stay narrow. */
+const MIN_CELLS = 25;
+/** In the order in which a node passes through them. */
+const BANDS = ["warned", "suspended", "banned", "probation"];
 /** History has other names for two states. */
 const CONDITION_STATES = { unobserved: "unknown", out: "absent" };
 
@@ -31,7 +33,8 @@ export function withStandings(rounds, moves, current) {
 export const presenceMark = (state) => html`<i class="presence ${toneOf(state)}" data-is=${state}></i>`;
 
 function describe(round) {
-  const points = round.points != null && count(round.points, "point");
+  // A network that pays nothing must not mention points.
+  const points = round.points && count(round.points, "point");
   const cause = round.observation === "failed_check" && "failed its check";
   const standing = round.standing !== "good" && round.standing;
   const facts = [stateWord(round.state), cause, standing, points, round.suspect && "suspect round"];
@@ -55,8 +58,8 @@ const bandsOf = (rounds) => runsOf(rounds, "standing").filter(({ value }) => val
 const band = (standing, style) => html`<i class="standing ${toneOf(standing)}" data-standing=${standing}
   data-initial=${standing[0].toUpperCase()} title=${standing} style=${style} aria-hidden="true"></i>`;
 
-function Cells({ rounds, cell, ...attributes }) {
-  const blanks = Math.max(0, MIN_CELLS - rounds.length);
+function Cells({ rounds, span = 0, cell, ...attributes }) {
+  const blanks = Math.max(MIN_CELLS, span, rounds.length) - rounds.length;
   return html`<div class="strip" style=${{ "--cells": String(blanks + rounds.length) }} ...${attributes}>
     ${Array.from({ length: blanks }, () => html`<i class="presence blank"></i>`)}
     ${rounds.map(cell)}
@@ -67,7 +70,7 @@ function Cells({ rounds, cell, ...attributes }) {
 /** Names the marks that these rounds have. */
 export function StripLegend({ rounds }) {
   const states = STATES.filter((state) => rounds.some((round) => round.state === state));
-  const standings = STANDINGS.filter((word) => word !== "good" && rounds.some((round) => round.standing === word));
+  const standings = BANDS.filter((word) => rounds.some((round) => round.standing === word));
   return html`<div class="legend" aria-hidden="true">
     ${states.map((state) => html`<span>${presenceMark(state)}${stateWord(state)}</span>`)}
     ${standings.map((word) => html`<span>${band(word)}${word}</span>`)}
@@ -75,13 +78,13 @@ export function StripLegend({ rounds }) {
   </div>`;
 }
 
-/** A strip without controls, for a page that has many. */
-export function StripPicture({ rounds }) {
+/** A strip without controls, for a page that has many. They share a time axis of `span` rounds. */
+export function StripPicture({ rounds, span }) {
   const phrases = (runs) => runs.map(({ value, length }) => `${value} for ${count(length, "round")}`).join(", then ");
   const label = [phrases(runsOf(rounds, "state")), phrases(bandsOf(rounds))].filter(Boolean).join("; ");
   const cell = (round) =>
     html`<i key=${round.round} class="presence ${toneOf(round.state)}" data-is=${round.state} title=${describe(round)}></i>`;
-  return html`<${Cells} rounds=${rounds} cell=${cell} role="img" aria-label=${label || "No rounds to show"} />`;
+  return html`<${Cells} rounds=${rounds} span=${span} cell=${cell} role="img" aria-label=${label || "No rounds to show"} />`;
 }
 
 /** The strip is one stop for the Tab key. Arrow keys move within it. */

@@ -16,7 +16,7 @@ import { Strip } from "../parts/strip.js";
 
 const ROUNDS = 100;
 const POINTS = [
-  { label: "Balance", color: "good", value: (round) => round.earned },
+  { label: "Unclaimed", color: "good", value: (round) => round.earned },
   { label: "Wallet", color: "plain", value: (round) => round.wallet },
 ];
 const STANDING_TEXTS = {
@@ -147,8 +147,8 @@ export default function Follower({ status }) {
     ${maintenanceNotice(status.maintenance)}
     <div class="stats">
       <${StateStat} node=${status} notes=${[notableStanding(status), status.round > 0 && `after round ${status.round}`]} />
-      <${Stat} label="Balance today" value=${number(status.earned)} note="points" />
-      <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
+      <${Stat} label="Unclaimed points" value=${number(status.earned)} />
+      <${Stat} label="Points in the wallet" value=${number(status.wallet)} />
     </div>
     <${LatestOutages} outages=${status.outages ?? []} evidence=${evidence} all=${superLink(status, `outages?node=${status.node}`, "All outages")} />
     ${status.checks && html`<${Service} status=${status} />`}

@@ -59,7 +59,7 @@ function NodeTable({ earnings, states, onRemove }) {
       [UPTIME]: (row) => (state(row) ? html`<${Uptime} node=${row.node} />` : NONE),
     }),
     ...amounts,
-    "Balance today": (row) => number(row.earned),
+    Unclaimed: (row) => number(row.earned),
     "Payout address": (row) =>
       state(row)
         ? state(row).payout_address
@@ -71,11 +71,11 @@ function NodeTable({ earnings, states, onRemove }) {
   const total = {
     Node: "Total",
     ...totalsOf(amounts, earnings),
-    "Balance today": number(sum(earnings.nodes.map((row) => row.earned))),
+    Unclaimed: number(sum(earnings.nodes.map((row) => row.earned))),
   };
   return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
     essential=${["Node", "State", "Points", "List"]}
-    numbers=${[UPTIME, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
+    numbers=${[UPTIME, ...Object.keys(amounts), "Unclaimed"]} none="This owner has no nodes." />`;
 }
 
 function PeriodTable({ earnings }) {
@@ -108,7 +108,7 @@ function Report({ earnings, selection, period, path, onRemove }) {
     ${isDoubtful && html`<${Notice} tone="warn" title="Some sums are ${status}" hint=${notes.join(" ")} />`}
     <div class="stats">
       <${Stat} label="Points earned" value=${number(total.points)} note=${html`<span class="nowrap">${span[0]}</span> ${span[1] && html`<span class="nowrap">to ${span[1]}</span>`}`} />
-      <${Stat} label="Balance today" value=${number(sum(nodes.map((row) => row.earned)))} note="of all periods; not yet claimed or paid out" />
+      <${Stat} label="Unclaimed points" value=${number(sum(nodes.map((row) => row.earned)))} note="of all periods, and not paid out" />
       <${Stat} label="Nodes up" value="${number(up)} of ${number(nodes.filter((row) => !row.former).length)}"
         note=${troubled > 0 && `${count(troubled, "node")} not in good standing`} />
     </div>

@@ -81,7 +81,7 @@ const Uptime = ({ days: { days, total } = {} }) =>
 function Pay({ node }) {
   const others = Object.entries({ "paid out": node.paid_out, "in its wallet": node.wallet }).filter(([, points]) => points);
   const note = others.map(([place, points]) => `${number(points)} ${place}`).join(", ");
-  return html`<${Stat} label="Balance today" value=${number(node.earned)} note=${note ? `points; also ${note}` : "points"} />`;
+  return html`<${Stat} label="Unclaimed points" value=${number(node.earned)} note=${note && `also ${note}`} />`;
 }
 
 const CLAIM_COLUMNS = {

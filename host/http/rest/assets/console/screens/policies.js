@@ -16,12 +16,7 @@ import { activate, decidesRounds, rollBack, shadow, slotOf, stage } from "../par
 import { ConfigKeys, Reasons } from "../parts/policy-config.js";
 import { Table } from "../parts/table.js";
 
-const SLOTS = {
-  ban: "who is warned, suspended and banned",
-  reward: "points and fees",
-  signing: "which records validators sign",
-  check: "whether the service of a node works",
-};
+const SLOTS = ["ban", "reward", "signing", "check"];
 /** What too few approvals mean for a policy that is no candidate. */
 const UNAPPROVED = {
   active: "It stays active, but once it is replaced, no rollback can return to it.",
@@ -152,14 +147,14 @@ function SlotLink({ slot, view, isCurrent }) {
 }
 
 export default function Policies({ status, item, query }) {
-  const slot = Object.hasOwn(SLOTS, item) ? item : "ban";
+  const slot = SLOTS.includes(item) ? item : "ban";
   const policies = useResource("v1/policies", { gapMs: 500 });
   const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), slot === "check" ? "" : "primary");
-  return html`<${Page} title="Policies" about="The ${slot} policy decides ${SLOTS[slot]}." actions=${actions}>
+  return html`<${Page} title="Policies" actions=${actions}>
     <${Loaded} from=${policies}>
       ${(data) => html`
         <nav class="slots" aria-label="Slots">
-          ${Object.keys(SLOTS).map((name) => html`<${SlotLink} slot=${name} view=${slotOf(data, name)} isCurrent=${name === slot} />`)}
+          ${SLOTS.map((name) => html`<${SlotLink} slot=${name} view=${slotOf(data, name)} isCurrent=${name === slot} />`)}
         </nav>
         <${Slot} slot=${slot} view=${slotOf(data, slot)} status=${status} query=${query} />`}
     <//>

@@ -31,14 +31,18 @@ function Groups({ groups, groups_total: total, group_by: label }) {
 
 /** The banner and the list below it are read together, so that their numbers change together. */
 function useHealthAndNodes() {
-  const load = (path) => Promise.all([get("v1/followers/summary"), get(path)]);
-  const { data: [summary, nodes] = [], error } = useResource("v1/page/nodes", { load });
-  return { summary: { data: summary, error }, nodes: { data: nodes, error } };
+  // Each has its own error, so that the banner stays if only the list fails.
+  const read = (path, known) => get(path).then((data) => ({ data }), (error) => ({ ...known, error }));
+  const load = (path, [summary, nodes] = []) => Promise.all([read("v1/followers/summary", summary), read(path, nodes)]);
+
+  const [summary, nodes] = useResource("v1/page/nodes", { load }).data ?? [{}, {}];
+  return { summary, nodes };
 }
 
 export default function Status({ status, page }) {
   const isSignedIn = useRole("auditor");
   const { summary, nodes } = useHealthAndNodes();
+  const outages = useResource("v1/page/outages", { gapMs: 5_000 });
   const { title, text, notice, notice_ms: noticeMs } = page.data ?? {};
   const fallback = status.cluster ? `Status of ${status.cluster.split("#")[0]}` : "Status";
   // The fallback must not show for a moment before the network's own title.
@@ -55,7 +59,7 @@ export default function Status({ status, page }) {
       </section>`
     }
     <${Health} summary=${summary} isPlain=${!isSignedIn} />
-    <${NodeStrips} nodes=${nodes} isUnknown=${summary.data?.health.state === "unknown"}>
+    <${NodeStrips} nodes=${nodes} outages=${outages} isUnknown=${summary.data?.health.state === "unknown"}>
       ${isSignedIn && html`<${Attention} status=${status} />`}
     <//>
     ${text && html`<p class="own-text">${text}</p>`}
@@ -63,7 +67,7 @@ export default function Status({ status, page }) {
     ${isWholeSystem && decisions}
     ${nodes.data?.groups.length > 0 && html`<${Groups} ...${nodes.data} />`}
     <${NetworkDays} />
-    <${RecentOutages} nowMs=${status.settled_ms} />
+    <${RecentOutages} recent=${outages} nowMs=${status.settled_ms} />
     ${isSignedIn && summary.data && !isWholeSystem && decisions}
   <//>`;
 }
