@@ -85,14 +85,13 @@ fn fitted_text(opening: &str, mut rows: Rows, fits: impl Fn(&str) -> bool) -> St
 }
 
 fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
-    let leads = status.leader.as_ref() == Some(&status.node);
     let mut rows = vec![
         ("node", field(&status.node)),
         ("name", field(&status.name)),
         ("role", field(&status.role)),
         ("version", field(&status.version)),
         ("cluster", field(&status.cluster)),
-        ("leader", if leads { "this super".into() } else { short(&status.leader) }),
+        ("leader", leader_text(status)),
         ("round", field(&status.round)),
     ];
     rows.extend((status.suspect == Some(true)).then(|| ("suspect", field(&status.suspect))));
@@ -123,6 +122,18 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
         rows.extend(records.records_refusal.as_ref().map(|why| ("no new records", field(why))));
     }
     rows
+}
+
+fn leader_text(status: &view::Status) -> String {
+    if status.leader.as_ref() != Some(&status.node) {
+        return short(&status.leader);
+    }
+
+    // Raft lets a leader keep its role until it learns of another one.
+    match status.group.as_ref().and_then(|group| group.voters_answering.zip(group.voters)) {
+        Some((answering, voters)) if answering <= voters / 2 => "none: this super has lost its majority".into(),
+        _ => "this super".into(),
+    }
 }
 
 type Rows = Vec<(&'static str, String)>;
@@ -166,7 +177,7 @@ fn super_rows(group: &GroupStatus) -> Rows {
     let mut rows = vec![
         ("supers", group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters)),
         ("queue", pluralize(&group.queue, "node", "nodes")),
-        ("followers", format!("{} connected", group.connected)),
+        ("followers", format!("{} connected to this super", group.connected)),
     ];
     rows.extend((group.storage != "disk").then(|| ("storage", field(&group.storage))));
     rows.extend((!group.held.is_empty()).then(|| ("paused slots", field(&group.held))));
@@ -352,6 +363,19 @@ signing policy  -",
         assert_eq!(first_words(5), "Down. node up queue alert");
         assert_eq!(first_words(4), "Down. node alert (some");
         assert_eq!(first_words(0), "Down. alert (some");
+    }
+
+    #[test]
+    fn a_super_without_a_majority_is_not_called_the_leader() {
+        let text = |answering: usize| {
+            let group = GroupStatus { voters: Some(3), voters_answering: Some(answering), ..GroupStatus::default() };
+            let mut status = view::Status { group: Some(group), ..view::Status::default() };
+            status.leader = Some(status.node.clone());
+            leader_text(&status)
+        };
+
+        assert_eq!(text(2), "this super");
+        assert_eq!(text(1), "none: this super has lost its majority");
     }
 
     #[test]
