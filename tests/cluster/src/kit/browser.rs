@@ -16,6 +16,13 @@ use super::{find_program, try_until};
 /// The only host that the browser reaches. It stands for 127.0.0.1, but pages get none of the privileges of loopback.
 pub const HOST: &str = "node.test";
 const TIMEOUT: Duration = Duration::from_secs(90);
+/// Starts Chromium, which reads commands from descriptor 3, and answers on descriptor 4. As root, it would raise its
+/// priority above that of the nodes, and make their rounds suspect. So it loses that capability where possible.
+const LAUNCHER: &str = r#"
+    limited="setpriv --bounding-set -sys_nice --inh-caps -sys_nice"
+    $limited true 2>/dev/null || limited=
+    exec $limited "$0" "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1
+"#;
 
 /// The path of Chromium, if it is installed.
 pub fn find_chromium() -> Option<PathBuf> {
@@ -37,8 +44,7 @@ impl Browser {
     pub fn start(chromium: &Path) -> Result<Self> {
         let profile = tempfile::tempdir()?;
         let mut child = Command::new("sh")
-            // Chromium reads commands from descriptor 3, and answers on descriptor 4.
-            .args(["-c", r#"exec "$0" "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1"#])
+            .args(["-c", LAUNCHER])
             .arg(chromium)
             .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run"])
             .args(["--disable-background-networking", "--disable-component-update", "--disable-sync"])
