@@ -94,6 +94,7 @@ impl HistoryDemand {
         let need = |(purpose, rounds): (Purpose, Option<u64>)| {
             Some(Need { purpose, rounds: rounds?.saturating_add(keyframe_rounds) })
         };
+
         let mut needs: Vec<Need> = periods.into_iter().filter_map(need).collect();
         needs.sort_by_key(|need| core::cmp::Reverse(need.rounds));
         needs
@@ -102,8 +103,10 @@ impl HistoryDemand {
 
 /// The longer of the usual payout period and the open one.
 fn payout_rounds(state: &State) -> Option<u64> {
-    let (meta, settings) = (&state.meta, &state.meta.settings);
+    let meta = &state.meta;
+    let settings = &state.meta.settings;
     let assumed = settings.rounds_in_days(ASSUMED_PERIOD_DAYS);
+
     let period = |(later, earlier): (&Payout, &Payout)| {
         let [end_ms, start_ms] = [later, earlier].map(|payout| meta.ordered_ms(payout.index, payout.time_ms));
         // The time is too long after an outage or a jump of the clock; the count, if rounds have become longer since.
@@ -112,12 +115,14 @@ fn payout_rounds(state: &State) -> Option<u64> {
     };
     let newest_first = || state.payouts.values().rev();
     let usual = newest_first().zip(newest_first().skip(1)).take(RECENT_PERIODS).map(period).max().unwrap_or(assumed);
+
     // No limit would be enough for a cluster that has stopped paying.
     let abandoned_after = settings.rounds_in_days(PAYOUT_WAIT_DAYS).max(usual.saturating_mul(2));
     let open = newest_first().next().map(|last| meta.settled.0.saturating_sub(last.round.0));
     match open.filter(|open| *open <= abandoned_after) {
         Some(open) => Some(usual.max(open)),
-        None => most_members_expect_payouts(state).then_some(assumed),
+        None if most_members_expect_payouts(state) => Some(assumed),
+        None => None,
     }
 }
 
@@ -184,7 +189,9 @@ impl Reach {
         let needs = demand.needs(usage.keyframe_rounds);
         let rounds = demand.settled.max(usage.newest).next().0.saturating_sub(usage.oldest.0);
         let space = max_bytes.saturating_mul(usage.share_percent) / 100;
-        let (round_bytes, is_complete) = (usage.round_bytes(), usage.is_complete());
+
+        let round_bytes = usage.round_bytes();
+        let is_complete = usage.is_complete();
         let capacity_rounds = round_bytes.map(|bytes| space / bytes);
         let sufficient_max_bytes = round_bytes.zip(needs.first()).and_then(|(bytes, largest)| {
             let needed = with_margin(largest.rounds, RESERVE_DIVISOR).saturating_mul(bytes);
@@ -195,13 +202,20 @@ impl Reach {
         // Without a rate, deleted rounds mean that not even one round fits.
         let capacity = capacity_rounds.unwrap_or(if is_complete { u64::MAX } else { 0 });
         let threshold = |rounds| if was_too_low { with_margin(rounds, HYSTERESIS_DIVISOR) } else { rounds };
-        let unmet = |is_unmet: &dyn Fn(u64) -> bool| {
-            let unmet: Vec<Need> = needs.iter().copied().filter(|need| is_unmet(need.rounds)).collect();
-            (!unmet.is_empty()).then_some(unmet)
+
+        let unmet = |is_unmet: &dyn Fn(u64) -> bool| -> Vec<Need> {
+            needs.iter().copied().filter(|need| is_unmet(need.rounds)).collect()
         };
-        let shortfall = unmet(&|needed| !is_young && capacity < threshold(needed))
-            .map(Shortfall::LimitTooLow)
-            .or_else(|| unmet(&|needed| !is_complete && rounds < needed).map(Shortfall::Refilling));
+        let over_limit = unmet(&|needed| !is_young && capacity < threshold(needed));
+        let refilling = unmet(&|needed| !is_complete && rounds < needed);
+        let shortfall = if !over_limit.is_empty() {
+            Some(Shortfall::LimitTooLow(over_limit))
+        } else if !refilling.is_empty() {
+            Some(Shortfall::Refilling(refilling))
+        } else {
+            None
+        };
+
         Self {
             since: usage.oldest_ms.map(|time_ms| (usage.oldest, time_ms)),
             rounds,

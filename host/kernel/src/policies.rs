@@ -290,6 +290,7 @@ impl State {
                 "emergency: the setting guardrails.notice_always allows none; leave it out, or change the setting";
             return Err(Rejection::Malformed { what: what.into() });
         }
+
         // An empty slot needs no notice period: no active policy is replaced.
         let notice = if emergency || self.slot(slot).row.active.is_none() { 0 } else { settings.notice_rounds };
         Ok(self.meta.settled.plus(notice.max(NOTICE_ROUNDS)))
@@ -299,11 +300,13 @@ impl State {
     pub fn check_ready(&self, slot: Slot, policy: Digest) -> Result<(), Rejection> {
         let row = self.policies.get(&policy).filter(|row| row.slot == slot).ok_or(Rejection::UnknownPolicy)?;
         self.check_approved(&policy)?;
+
         let seats = &self.meta.seats;
         let missing: Vec<Seat> = seats.iter().map(|s| s.seat).filter(|seat| !row.ready_seats.contains(seat)).collect();
         if (seats.len() - missing.len()) * 2 <= seats.len() {
             return Err(Rejection::NotReady { missing });
         }
+
         let ready_validators = row.ready_validators.iter().filter(|node| self.validators.get(node).is_some()).count();
         if slot == Slot::Signing && ready_validators < self.quorum() {
             return Err(Rejection::ValidatorsNotReady { ready: ready_validators as u32, needed: self.quorum() as u32 });
@@ -318,21 +321,28 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_ready(slot, policy)?;
+
         // The founder's policies must decide the first round. They need no notice, because no settlement with another
         // policy can be in flight before the first round is settled.
         let next = self.meta.settled.next();
         let is_initial = next == RoundId(1) && self.slot(slot).row.active.is_none();
         let earliest = self.earliest_activation(slot, emergency)?;
         let earliest = if is_initial { next } else { earliest };
+
         // A repeated request must not start the notice period again.
         let is_repeated = |s: &ScheduledActivation| {
-            let has_round = round.map_or(s.round <= earliest, |round| round == s.round);
+            let has_round = match round {
+                Some(round) => round == s.round,
+                None => s.round <= earliest,
+            };
             self.has(Feature::IdempotentOperations) && s.policy == Some(policy) && !s.is_rollback && has_round
         };
-        let (memory_empty, strikes_reset) = (self.memory_empty(slot, policy), self.strikes_reset(slot, policy));
+        let memory_empty = self.memory_empty(slot, policy);
+        let strikes_reset = self.strikes_reset(slot, policy);
         if let Some(first) = self.slot(slot).row.scheduled.filter(is_repeated) {
             return Ok(Reply::From { round: first.round, memory_empty, strikes_reset });
         }
+
         let round = round.unwrap_or(earliest);
         if round < earliest {
             return Err(Rejection::TooEarly { earliest });
@@ -342,6 +352,7 @@ impl State {
             let what = alloc::format!("round: the automatic rollback to {} takes effect earlier", name_of(back.policy));
             return Err(Rejection::OutOfBounds { what, min: earliest.0, max: back.round.0 });
         }
+
         self.schedule(
             slot,
             ScheduledActivation { emergency, ..ScheduledActivation::activation(round, policy) },
@@ -369,6 +380,7 @@ impl State {
             row.last_rollback = row.completed_rollback().cloned();
         }
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+
         if let Some(cancelled) = cancelled.filter(|cancelled| *cancelled != scheduled) {
             fx.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });
             self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() }, fx);
@@ -376,6 +388,7 @@ impl State {
                 self.reopen_file_edit(slot, cancelled.policy);
             }
         }
+
         fx.events.push(ClusterEvent::Policy {
             slot,
             policy: scheduled.policy,
@@ -392,14 +405,17 @@ impl State {
         let leader = self.meta.leader.filter(|_| self.has(Feature::DeadlineLeaders));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
         let continues_series = fault.is_some() && self.has(Feature::FaultSeries);
+
         let row = &self.slot(slot).row;
         let may_return = |digest: &Digest| Some(*digest) != row.active && self.check_approved(digest).is_ok();
         let target = row.rollback_target().filter(may_return).or(row.builtin.filter(may_return));
+
         let row = &mut self.slot_mut(slot).row;
         let before = row.clone();
         row.faults_in_a_row = continues_series.then(|| before.faults_in_a_row.unwrap_or(0).saturating_add(1));
         row.limiting_setting = limit.map(String::from);
         row.faults.retain(|at| round.since(*at) < FAULT_WINDOW_ROUNDS);
+
         let Some(fault) = fault else {
             row.deadline_faults = 0;
             row.deadline_leaders = None;
@@ -408,6 +424,7 @@ impl State {
             }
             return;
         };
+
         row.faults_total = row.faults_total.saturating_add(1);
         let mut detail = fault.to_string();
         if let Some(limit) = limit {
@@ -416,6 +433,7 @@ impl State {
             let effect = if fault.kind.is_deterministic() { "the policy stays active, because " } else { "" };
             detail = alloc::format!("{detail}; {effect}{limit} was lowered");
         }
+
         if fault.kind.is_deterministic() {
             // A fault that a lowered limit causes does not count towards a rollback.
             if limit.is_none() {
@@ -433,12 +451,14 @@ impl State {
                 detail = alloc::format!("{} times in a row: {detail}", row.deadline_faults);
             }
         }
+
         // A scheduled automatic rollback stays, and so does an operator's activation that replaces the policy in time.
         let replaced = row.scheduled.is_some_and(|s| s.is_rollback || s.round <= round.plus(NOTICE_ROUNDS));
         let must_roll_back = (row.faults.len() >= max_faults || row.is_too_slow()) && !replaced;
         if must_roll_back {
             row.faults.clear();
         }
+
         let policy = row.active;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         self.note_failure(slot, Some(fault.kind), must_roll_back, fx);
@@ -449,6 +469,7 @@ impl State {
             round,
             detail: detail.clone(),
         });
+
         if must_roll_back {
             let from = round.plus(NOTICE_ROUNDS);
             let subject = ChangeSubject::Policy(slot, PolicyStep::Returned(from));
@@ -488,7 +509,8 @@ impl SlotRow {
 
     /// All policies that the slot refers to. The same policy may occur twice.
     pub(crate) fn policies(&self) -> impl Iterator<Item = Digest> {
-        let (scheduled, shadow) = (self.scheduled.and_then(|s| s.policy), self.shadow.map(|s| s.policy));
+        let scheduled = self.scheduled.and_then(|s| s.policy);
+        let shadow = self.shadow.map(|s| s.policy);
         [self.active, self.previous, self.builtin, scheduled, shadow].into_iter().flatten()
     }
 }

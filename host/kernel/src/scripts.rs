@@ -31,6 +31,7 @@ fn scripts_print_the_expected_output() {
         test_support::assert_snapshot("transcripts", &path, &replay(&text, &path, &mut levels));
         count += 1;
     }
+
     assert!(count >= 25, "{count} scripts");
     for level in (0..=FeatureLevel::NEWEST.0).map(FeatureLevel) {
         assert!(
@@ -43,11 +44,13 @@ fn scripts_print_the_expected_output() {
 /// Runs a script, and returns it with the output of its commands. Adds the feature levels at which they ran to `levels`.
 fn replay(text: &str, path: &Path, levels: &mut BTreeSet<FeatureLevel>) -> String {
     assert!(text.starts_with("# "), "{}: the first line must explain the purpose", path.display());
+
     let mut cluster = run::ScriptRunner::default();
     let mut printed = Vec::new();
     for block in text.trim_end().split("\n\n") {
         let commands = block.lines().take_while(|line| *line != "---");
         let (comments, commands): (Vec<&str>, Vec<&str>) = commands.partition(|line| line.starts_with('#'));
+
         let mut lines: Vec<String> = comments.iter().chain(&commands).map(|line| (*line).to_string()).collect();
         if !commands.is_empty() {
             lines.push("---".into());

@@ -91,10 +91,14 @@ impl Proof {
         if !(1..=APPROVERS).contains(&self.signatures.len()) || self.signers().enumerate().any(is_repeated) {
             return Err(ProofError::Signers("one signature of each key that signs it"));
         }
+
         let is_invalid =
             |(signer, signature): &&(NodeId, Signature)| !verify(signer, payload_type, &self.payload, signature);
         self.verified.or_verify(Digest::of(&cbor::to_bytes((payload_type, self))), || {
-            self.signatures.iter().find(is_invalid).map_or(Ok(()), |(signer, _)| Err(ProofError::Signature(*signer)))
+            match self.signatures.iter().find(is_invalid) {
+                Some((signer, _)) => Err(ProofError::Signature(*signer)),
+                None => Ok(()),
+            }
         })
     }
 

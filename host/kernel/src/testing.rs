@@ -96,12 +96,14 @@ pub fn join(node: NodeId, name: &str, now_ms: u64) -> Join {
 
 /// A claim to the node's own wallet. Like the next two requests, it has no proof, which feature level 5 requires.
 pub fn claim(node: NodeId, sequence: u64, amount: Amount, now_ms: u64) -> Claim {
-    let (expires_ms, digest) = (now_ms.saturating_add(VALID_MS), Digest::of(&sequence.to_be_bytes()));
+    let expires_ms = now_ms.saturating_add(VALID_MS);
+    let digest = Digest::of(&sequence.to_be_bytes());
     Claim { node, sequence, expires_ms, amount, to: node, digest, now_ms, key: None, proof: None, via: None }
 }
 
 pub fn transfer(from: NodeId, to: NodeId, sequence: u64, amount: u64, now_ms: u64) -> Transfer {
-    let (expires_ms, digest) = (now_ms.saturating_add(VALID_MS), Digest::of(&sequence.to_be_bytes()));
+    let expires_ms = now_ms.saturating_add(VALID_MS);
+    let digest = Digest::of(&sequence.to_be_bytes());
     Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key: None, proof: None, via: None }
 }
 
@@ -139,7 +141,8 @@ impl PolicyUpload {
 
     /// Uploads the component.
     pub fn chunks(&self) -> Vec<Command> {
-        let (component, size) = (Digest::of(&self.component), self.component.len() as u32);
+        let component = Digest::of(&self.component);
+        let size = self.component.len() as u32;
         let pieces = self.component.chunks(CHUNK_BYTES).zip((0..).step_by(CHUNK_BYTES));
         pieces.map(|(bytes, offset)| Command::Chunk(Chunk { component, size, offset, bytes: bytes.into() })).collect()
     }
@@ -152,7 +155,8 @@ impl PolicyUpload {
 
     /// Uploads and stages the policy, and reports it as ready on these seats.
     pub fn staging(&self, seats: &[u8], now_ms: u64) -> Vec<Command> {
-        let (mut commands, policy) = (self.chunks(), self.digest());
+        let mut commands = self.chunks();
+        let policy = self.digest();
         commands.push(self.stage(now_ms));
         commands.extend(seats.iter().map(|seat| Command::Ready(Ready { seat: Seat(*seat), policy })));
         commands

@@ -244,6 +244,7 @@ impl State {
             let minutes = to_ms.abs_diff(true_ms) / 60_000;
             return refuse(&format!("the supers' clocks differ from it by {minutes} min; set them, or correct it"));
         }
+
         self.jump_to(to_ms, fx);
         let time = self.correct_time(fx);
         time.clocks = ClockOffsets::default();
@@ -259,6 +260,7 @@ impl State {
             let what = "the time: it is ahead of the supers' clocks; set the clocks, or rewind the time";
             return Err(Rejection::Malformed { what: what.into() });
         }
+
         let count = self.meta.jumps().len() as u64;
         if count > 0 {
             self.correct_time(fx).jumps.clear();
@@ -289,13 +291,16 @@ impl State {
         if size_ms == 0 {
             return;
         }
+
         if size_ms < 0 {
             self.rewind_rows(Rewind { index: fx.index, from_ms, to_ms }, fx);
         }
         self.meta.stamp_ms = to_ms;
+
         let jumps = &mut self.correct_time(fx).jumps;
         jumps.iter_mut().for_each(|jump| jump.at_ms = jump.at_ms.saturating_add_signed(size_ms));
         jumps.push(Jump { size_ms, at_ms: to_ms, is_checked: false });
+
         // Dropping the oldest jump would confirm it, so it becomes part of the next one.
         if jumps.len() > UNCONFIRMED_JUMPS {
             let oldest = jumps.remove(0);
@@ -312,6 +317,7 @@ impl State {
         if let Some(time_ms) = self.meta.last_backup_ms.as_mut().filter(|time_ms| **time_ms > to_ms) {
             *time_ms = time_ms.saturating_sub(size_ms);
         }
+
         self.rewind_failures(to_ms, fx);
         self.drop_expired_permits();
         for permit in self.meta.permits.iter_mut().flatten() {
@@ -320,6 +326,7 @@ impl State {
         if let Some(calendar) = &mut self.meta.calendar {
             calendar.rewind(to_ms);
         }
+
         for (node, member) in self.members.iter_mut() {
             let profile = &mut *member.profile;
             let objection = profile.owner.as_mut().and_then(|owner| owner.objection.as_mut());
@@ -334,6 +341,7 @@ impl State {
                 fx.store_profile(*node, member);
             }
         }
+
         let rewinds = &mut self.correct_time(fx).rewinds;
         rewinds.retain(|earlier| earlier.to_ms < to_ms);
         rewinds.push(rewind);
@@ -342,6 +350,7 @@ impl State {
 }
 
 fn describe(from_ms: u64, to_ms: u64) -> String {
-    let (minutes, direction) = (to_ms.abs_diff(from_ms) / 60_000, if to_ms < from_ms { "back" } else { "forward" });
+    let minutes = to_ms.abs_diff(from_ms) / 60_000;
+    let direction = if to_ms < from_ms { "back" } else { "forward" };
     format!("{direction} by {} h {} min", minutes / 60, minutes % 60)
 }

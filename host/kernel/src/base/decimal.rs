@@ -35,6 +35,7 @@ impl Decimal {
         if exponent.is_some() && !is_digits(grouped) {
             return None;
         }
+
         let mut digits = ungroup(grouped)?;
         let point = digits.len() as i64 + i64::from(exponent.unwrap_or(0));
         digits.push_str(fraction);

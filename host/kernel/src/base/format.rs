@@ -22,6 +22,7 @@ pub fn exact_duration(ms: u128) -> String {
     if (1..1_000).contains(&ms) {
         return format!("{ms} ms");
     }
+
     let whole = [(ms / 86_400_000, "d"), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min")];
     let mut parts: Vec<String> =
         whole.into_iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}")).collect();
@@ -33,7 +34,8 @@ pub fn exact_duration(ms: u128) -> String {
 
 /// The number with its last digits as a fraction, without trailing zeros.
 pub fn decimal(number: u128, digits: u32) -> String {
-    let (scale, width) = (10_u128.pow(digits), digits as usize);
+    let scale = 10_u128.pow(digits);
+    let width = digits as usize;
     format!("{}.{:0width$}", number / scale, number % scale).trim_end_matches('0').trim_end_matches('.').into()
 }
 
@@ -52,12 +54,18 @@ pub fn rounds(count: u64) -> String {
 /// A time (ms since 1970) in UTC; `-` beyond the year 9999.
 pub fn format_utc(ms: u64) -> String {
     // Years are counted from March, so that a leap day is the last day. 400 years have 146,097 days.
-    let (days, seconds) = (ms / 86_400_000 + 719_468, ms / 1000 % 86_400);
-    let (era, day) = (days / 146_097, days % 146_097);
+    let days = ms / 86_400_000 + 719_468;
+    let seconds = ms / 1000 % 86_400;
+    let era = days / 146_097;
+    let day = days % 146_097;
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
     let day = day - (365 * year + year / 4 - year / 100);
     let month = (5 * day + 2) / 153;
-    let (year, month, day) = (400 * era + year + month / 10, (month + 2) % 12 + 1, day - (153 * month + 2) / 5 + 1);
+
+    let year = 400 * era + year + month / 10;
+    let day = day - (153 * month + 2) / 5 + 1;
+    let month = (month + 2) % 12 + 1;
+
     if year > 9999 {
         return "-".into();
     }

@@ -76,6 +76,7 @@ fn from_hex<const N: usize>(text: &str) -> Result<[u8; N], ParseIdError> {
     if digits.len() != 2 * N {
         return Err(ParseIdError::Length { expected: 2 * N, found: text.chars().count() });
     }
+
     let mut bytes = [0; N];
     for (i, (byte, pair)) in bytes.iter_mut().zip(digits.chunks_exact(2)).enumerate() {
         for (j, digit) in pair.iter().enumerate() {

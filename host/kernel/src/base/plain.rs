@@ -99,6 +99,7 @@ fn filter(text: &str, replacement: impl Fn(char) -> Option<char>) -> Cow<'_, str
     if !text.contains(changes_layout) {
         return Cow::Borrowed(text);
     }
+
     let mut filtered = String::with_capacity(text.len());
     for c in text.chars() {
         match if changes_layout(c) { replacement(c) } else { Some(c) } {

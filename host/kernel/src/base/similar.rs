@@ -13,6 +13,7 @@ pub fn nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
 fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
+
     for (i, x) in a.chars().enumerate() {
         let mut diagonal = i;
         let mut left = i + 1;
@@ -26,6 +27,7 @@ fn edit_distance(a: &str, b: &str) -> usize {
             *first = i + 1;
         }
     }
+
     row.last().copied().unwrap_or_default()
 }
 

@@ -76,12 +76,14 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     if matches!(bytes, [b'B', b'Z', b'h', _, block @ ..] if block.starts_with(b"1AY&SY")) {
         return Err(DecodeError::Compressed("bzip2"));
     }
+
     if let Some(rest) = bytes.strip_prefix(b"\xff\xfe") {
         return decode_utf16(rest, u16::from_le_bytes).map(Cow::Owned);
     }
     if let Some(rest) = bytes.strip_prefix(b"\xfe\xff") {
         return decode_utf16(rest, u16::from_be_bytes).map(Cow::Owned);
     }
+
     if bytes.contains(&0) {
         return Err(DecodeError::ZeroBytes);
     }
@@ -97,6 +99,7 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Decode
     if !pairs.remainder().is_empty() {
         return Err(DecodeError::BrokenUtf16);
     }
+
     let units = pairs.map(|pair| unit(<[u8; 2]>::try_from(pair).unwrap_or_default()));
     // Allocate once: the text may be a private key, and a string that grows would leave copies of it in memory. Two
     // bytes of UTF-16 are at most three of UTF-8.
@@ -186,10 +189,12 @@ pub fn lookalike_in_line(text: &str, at: usize) -> Option<Lookalike> {
     let before = text.as_bytes().get(..at).unwrap_or(text.as_bytes());
     let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
     let line = text.get(start..)?.lines().next()?;
+
     let mut quote = None;
     let mut is_escaped = false;
     // The first curly quote since the last opening quote: `"lab”` begins with a straight quote and ends with a curly one.
     let mut in_open_quotes = None;
+
     for (offset, found) in line.char_indices() {
         let lookalike = Kind::of(found).map(|kind| Lookalike { at: start + offset, found, kind });
         match quote {
@@ -205,6 +210,7 @@ pub fn lookalike_in_line(text: &str, at: usize) -> Option<Lookalike> {
             None => {}
         }
     }
+
     in_open_quotes
 }
 

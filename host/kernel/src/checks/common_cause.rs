@@ -134,6 +134,7 @@ impl<'a> Evidence<'a> {
         let knows_passes = state.queued().any(|(_, member)| has_passed_before(member));
         let mut evidence =
             Self { state, checks, reasons, knows_passes, views: BTreeMap::new(), working: 0, unanswered: 0 };
+
         if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
             let members = state.queued().map(|(_, member)| member).enumerate();
             let working: Vec<usize> =
@@ -141,11 +142,13 @@ impl<'a> Evidence<'a> {
             let is_unanswered = |at: usize| checks.outcome(at) == CheckOutcome::Failed && !evidence.has_reply(at);
             evidence.unanswered = working.iter().filter(|at| is_unanswered(**at)).count();
             evidence.working = working.len();
+
             for (seat, columns) in &checks.seats {
                 let view = evidence.view_of(working.iter().filter_map(|at| columns.get(*at)));
                 evidence.views.insert(*seat, view);
             }
         }
+
         evidence
     }
 
@@ -157,11 +160,13 @@ impl<'a> Evidence<'a> {
             CheckOutcome::Unknown => return stored,
             CheckOutcome::Failed => {}
         }
+
         let round = self.state.meta.settled.next();
         let mut failure = stored.unwrap_or(Failure::new(round));
         let settings = &self.state.meta.settings;
         let value_us = self.deciding_failures(at, member).next().and_then(|(_, result)| self.value_us(result));
         let measured_ms = value_us.unwrap_or(0).unsigned_abs() / 1_000;
+
         match self.comparison(at, member) {
             Comparison::Shared => failure.add_shared(round, measured_ms, self.has_reply(at)),
             // The origin may have returned just before this first failure, so the member gets the time to catch up.
@@ -206,11 +211,13 @@ impl<'a> Evidence<'a> {
         if let Some(comparison) = self.deciding_failures(at, member).filter_map(at_seat).min() {
             return comparison;
         }
+
         // No origin explains a silence, and the link to the only member has a test of its own.
         let is_silent_alone = self.working == 1 && self.was_working(member) && !self.has_reply(at);
         if is_silent_alone && member.is_listed() && self.state.is_only_working_member(at) {
             return Comparison::Lone;
         }
+
         let Some((_, result)) = self.deciding_failures(at, member).next() else { return Comparison::Lone };
         let mut all = Resemblance::default();
         for seat in self.views.keys() {
@@ -221,6 +228,7 @@ impl<'a> Evidence<'a> {
             // Several supers may have checked the same mirror.
             all.fresh = all.fresh.max(one.fresh);
         }
+
         // If the only service that was working fails, then all do. So do all that reply, if the only one is behind.
         let left_out = if matches!(self.symptom(result), Symptom::Behind(_)) { self.unanswered } else { 0 };
         let is_only_one = self.working - left_out == 1 && self.was_working(member) && has_passed_before(member);
@@ -238,6 +246,7 @@ impl<'a> Evidence<'a> {
         let all = self.compare(view, usual, failed);
         let own_result = self.checks.result_of(seat, at).filter(|_| self.was_working(member));
         let own = self.compare(&self.view_of(own_result), usual, failed);
+
         Resemblance {
             others: all.others - own.others,
             failing: all.failing - own.failing,
@@ -252,6 +261,7 @@ impl<'a> Evidence<'a> {
         if failed.verdict.is_by_component() {
             resemblance.others -= view.failed.get(&Symptom::NoReply).map_or(0, Vec::len);
         }
+
         let measured = |measure| view.measured.get(&measure).map_or(&[][..], Vec::as_slice);
         if let Some(value_us) = self.value_us(failed) {
             let values = measured(Measure::Value(failed.verdict.reason));
@@ -286,6 +296,7 @@ impl<'a> Evidence<'a> {
                 view.failed.entry(self.symptom(result)).or_default().push(value_us.unwrap_or(0));
             }
         }
+
         for times in view.measured.values_mut().chain(view.failed.values_mut()) {
             times.sort_unstable();
         }
@@ -316,6 +327,7 @@ impl<'a> Evidence<'a> {
             let before = meta.usual_times.iter().flatten().find(|usual| usual.seat == seat).copied();
             let columns = self.checks.seats.iter().find(|(other, _)| *other == seat);
             let now = columns.and_then(|(_, columns)| self.medians(seat, columns));
+
             if let Some(before) = before
                 && let Some(now) = now
             {
@@ -338,6 +350,7 @@ impl<'a> Evidence<'a> {
             }
             durations.push(result.duration_us.into());
         }
+
         let duration_us = median(&mut durations)?.unsigned_abs();
         Some(UsualTimes { seat, value_us: median(&mut values).unwrap_or(0).unsigned_abs(), duration_us })
     }

@@ -34,6 +34,7 @@ impl Damping {
         if before.is_failing {
             return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, ..Self::default() });
         }
+
         let steady_rounds = if meta.level.has(Feature::FittedPeriods) {
             meta.settings.period_rounds(STEADY_ROUNDS)
         } else {

@@ -78,12 +78,14 @@ impl Request {
         if self.reply_bytes > REPLY_BYTES {
             return Some(format!("reply-bytes is above {REPLY_BYTES}"));
         }
+
         if !transport.is_http() {
             if texts > 0 {
                 return Some("only HTTP and HTTPS have a method, a path and headers".into());
             }
             return None;
         }
+
         if !["GET", "HEAD", "POST"].contains(&self.method.as_str()) {
             return Some("the method must be GET, HEAD or POST".into());
         }
@@ -93,6 +95,7 @@ impl Request {
         if !is_path(&self.path) {
             return Some("the path must begin with `/`, and be percent-encoded".into());
         }
+
         self.headers.iter().find_map(|(name, value)| {
             let is_name = !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
             if !is_name || !crate::members::is_printable(value, REQUEST_BYTES) {
@@ -193,6 +196,7 @@ pub fn judge_each(check: &dyn Policy, config: &str, replies: &[Reply], mut has_t
         Ok(verdicts) => return Judged { verdicts, ..judged },
         Err(fault) => fault,
     };
+
     for reply in replies.chunks(1) {
         let result = match replies.len() {
             1 => Err(batch_fault.clone()),
@@ -225,11 +229,13 @@ pub fn void_failures_by_clock(
             received_us: shift(reply.received_us),
             ..reply.clone()
         };
+
         let failed = verdicts.iter_mut().zip(replies).filter(|(verdict, _)| verdict.outcome == CheckOutcome::Failed);
         let (failed, replies): (Vec<_>, Vec<_>) = failed.map(|(verdict, reply)| (verdict, shifted(reply))).unzip();
         if failed.is_empty() {
             return;
         }
+
         for (verdict, again) in failed.into_iter().zip(judge(check, config, &replies).result.unwrap_or_default()) {
             if again.outcome == CheckOutcome::Passed {
                 *verdict = HostReason::TimeJumped.into();

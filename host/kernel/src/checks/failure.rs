@@ -77,6 +77,7 @@ impl Failure {
             let catch_up_rounds = measured_ms.max(lasted_ms).min(MAX_CATCH_UP_MS) / interval_ms;
             self.cause = Some(CommonCause::Ended { until: round.plus(catch_up_rounds.saturating_sub(1)) });
         }
+
         if !self.has_common_cause(round) && round.since(self.since) >= PATIENCE_ROUNDS.into() {
             self.is_own = true;
         }

@@ -99,6 +99,7 @@ impl Filter {
         if is_special && !self.networks.iter().any(|network| network.contains(ip)) {
             return Err(HostReason::AddressNotAllowed.into());
         }
+
         if !self.ports.iter().any(|ports| ports.contains(&port)) {
             return Err(HostReason::PortNotAllowed.with(port.into()));
         }
@@ -122,6 +123,7 @@ mod tests {
             64:ff9b:1::1 100::1 2001::1 2001:db8::1 2002:a00:1::1 3fff::1 fc00::1 fd00:ec2::254 fe80::1 fec0::1 ff02::1";
         let public = "1.0.0.0 9.255.255.255 11.0.0.0 100.63.255.255 100.128.0.0 126.255.255.255 128.0.0.0 169.253.255.255 \
             172.15.255.255 172.32.0.0 192.167.255.255 198.20.0.0 223.255.255.255 ::ffff:11.0.0.0 2001:200::1 2003::1 2a00::1";
+
         for (addresses, expected) in [(special, false), (public, true)] {
             for ip in addresses.split_whitespace() {
                 assert_eq!(permits(&Filter::default(), ip), expected, "{ip}");

@@ -31,6 +31,7 @@ impl Finding {
     pub(super) fn of(report: &Report, evidence: &Evidence<'_>, at: usize, member: &Member) -> Self {
         let Some(checks) = report.checks.as_deref() else { return Self::NoResult };
         let Some(data) = member.profile.service.as_deref() else { return Self::Gone };
+
         let outcome = checks.outcome(at);
         if outcome == CheckOutcome::Failed
             && !checks.is_doubted(at)
@@ -48,18 +49,21 @@ impl Finding {
             {
                 return Self::Shared(evidence.symptom(result));
             }
+
             let has_reply = evidence.has_reply(at);
             if failure.is_explained(report.round, has_reply) && !failure.is_own {
                 return Self::CatchingUp { has_reply };
             }
             return Self::Failed { has_reply };
         }
+
         if report.presence(at) == Presence::Down && !report.guard_result.is_suspect() {
             return Self::Failed { has_reply: false };
         }
         if outcome != CheckOutcome::Passed {
             return Self::NoResult;
         }
+
         let Some(ip) = pool_address(member, data, checks, at) else {
             // The pass may be too early for a new endpoint, or at an address that the supers did not report. A failure
             // beside it counts only at the published address, because another super may use another address family.
@@ -71,6 +75,7 @@ impl Finding {
                 data.place.is_some_and(|place| failures.any(|(seat, _)| was_tried_at(checks, seat, at, place.ip)));
             return if has_failed { Self::Failed { has_reply: true } } else { Self::NoResult };
         };
+
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
         let is_wrong_there = |(seat, result): (Seat, CheckResult)| {
             (result.verdict.is_by_component() || is_wrong_at_other_address(checks, seat, at, data))
@@ -119,6 +124,7 @@ pub(crate) fn pool_address(member: &Member, data: &ServiceData, checks: &CheckRe
         Presence::Unknown => has_place,
         Presence::Down => false,
     };
+
     // The round may have opened before the endpoint changed. A member loses its place with any change other than
     // a move of that place.
     let is_same_endpoint = data.since < checks.base;

@@ -80,6 +80,7 @@ impl Hop {
         } else {
             format!("{}{}", service.path, request.path)
         };
+
         let first = Self {
             transport: endpoint.transport(check),
             endpoint: endpoint.clone(),
@@ -88,6 +89,7 @@ impl Hop {
             has_left_host: false,
             followed: 0,
         };
+
         let second = instructions.second_path.map(|path| {
             let mut second = first.clone();
             second.request.path = format!("{}{path}", service.path);
@@ -110,6 +112,7 @@ impl Hop {
     /// The hop to which a redirect leads. The secret must be hidden in `reply`.
     pub fn follow(&self, reply: &Reply) -> Result<Self, NotFollowed> {
         let mut next = reply.header("location").and_then(|location| self.at(location)).ok_or(NotFollowed::Invalid)?;
+
         if self.transport.has_tls() && !next.transport.has_tls() {
             return Err(NotFollowed::LeavesTls);
         }
@@ -123,6 +126,7 @@ impl Hop {
         if self.followed == MAX_REDIRECTS {
             return Err(NotFollowed::TooMany);
         }
+
         next.followed += 1;
         // Clients repeat a POST only after 307 and 308.
         if self.request.method == "POST" && reply.status <= 303 {
@@ -143,6 +147,7 @@ impl Hop {
         if location.is_empty() || location.len() > LOCATION_BYTES {
             return None;
         }
+
         let mut next = self.clone();
         let mut rest = location;
         if let Some((scheme, after)) = location.split_once(':')
@@ -154,10 +159,12 @@ impl Hop {
             }
             rest = after;
         }
+
         let Some(rest) = rest.strip_prefix("//") else {
             next.request.path = resolve_path(&self.request.path, rest);
             return Some(next);
         };
+
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let target = Endpoint::parse_url(&format!("{}://{authority}", next.transport), "").ok()?;
         next.request.path = resolve_path("/", path);
@@ -183,6 +190,7 @@ fn resolve_path(base: &str, reference: &str) -> String {
     } else {
         format!("{}{path}", base.trim_end_matches(|c| c != '/'))
     };
+
     let mut segments = Vec::new();
     for segment in joined.split('/').skip(1) {
         if segment == ".." {
@@ -194,6 +202,7 @@ fn resolve_path(base: &str, reference: &str) -> String {
     if joined.ends_with("/.") || joined.ends_with("/..") {
         segments.push("");
     }
+
     percent_encode(&format!("/{}{query}", segments.join("/")), is_path_byte)
 }
 

@@ -37,6 +37,7 @@ impl Ipv6Results {
         if conclusion.is_ipv6_silent {
             self.silent.set(at);
         }
+
         let Some(ip) = super::addresses::preferred_ipv6(conclusion.passed.iter().copied(), known) else { return };
         self.passed.set(at);
         if Some(ip) != known

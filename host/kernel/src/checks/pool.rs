@@ -160,6 +160,7 @@ impl State {
             let Some(endpoint) = member.profile.endpoint() else { continue };
             let path = member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
             let path = path.filter(|_| self.has(Feature::SharedAddresses)).unwrap_or_default();
+
             if addresses.insert((endpoint.host.clone(), endpoint.service.port, path)) {
                 let is_old = self.is_old_in_pool(member);
                 let address = match endpoint.host {
@@ -230,12 +231,14 @@ impl State {
         let round = record.round;
         let field = self.field(findings, round);
         let is_interrupted = is_after_outage || self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
+
         let mut keeps_failure = false;
         let mut keeps_unchecked = false;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let damping = finding.damping(data.damping, round, &self.meta);
             let is_steady = Damping::is_steady(damping, &self.meta.settings, round);
+
             let last_place = match finding {
                 Finding::Passed(ip) => Some(PoolPlace::current(*ip)),
                 Finding::Shared(_)
@@ -244,6 +247,7 @@ impl State {
                 | Finding::Gone
                 | Finding::NoResult => data.last_place(),
             };
+
             let place = match finding {
                 // A few steady members must not get the traffic of many.
                 Finding::Passed(_) if is_steady || field.steady < field.waiting => last_place,
@@ -262,10 +266,12 @@ impl State {
                 | Finding::Gone => None,
             };
             let withdrawn = if place.is_some() { None } else { last_place.map(|place| PoolPlace::current(place.ip)) };
+
             if let Some(place) = place {
                 keeps_failure |= matches!(finding, Finding::Shared(_));
                 keeps_unchecked |= place.is_old && *finding == Finding::NoResult;
             }
+
             if (data.place, data.withdrawn, data.damping) != (place, withdrawn, damping) {
                 // With a spot check that agrees, the change has happened already.
                 let had_place = data.spot.map_or(data.place.is_some(), |spot| spot.outcome() == CheckOutcome::Passed);
@@ -274,6 +280,7 @@ impl State {
                     let start_ms = record.now_ms.saturating_sub(self.meta.settings.interval_ms);
                     member.note_restriction_change(self.meta.level, start_ms);
                 }
+
                 member.profile.move_place(self.meta.settled, |data| {
                     data.place = place;
                     data.withdrawn = withdrawn;
@@ -282,6 +289,7 @@ impl State {
                 fx.store_profile(*node, member);
             }
         }
+
         if field.has_pass && !keeps_failure && !keeps_unchecked {
             self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
         } else if let Some(renewal) = &mut self.meta.pool_renewal {
@@ -302,6 +310,7 @@ impl State {
             field.has_content |= passes || matches!(finding, Finding::Shared(Symptom::Behind(_)));
             field.has_working |= passes || matches!(finding, Finding::Shared(symptom) if *symptom != Symptom::NoReply);
             field.has_reply |= finding.has_reply();
+
             if !passes || !self.may_serve(member) {
                 continue;
             }
@@ -317,6 +326,7 @@ impl State {
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
     pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
         self.forget_spot_checks(fx);
+
         let marks_old_places = self.has(Feature::OldPoolPlaces);
         for (node, member) in self.members.iter_mut() {
             if member.profile.place().is_none() || member.keeps_place() {
@@ -329,6 +339,7 @@ impl State {
             }
             fx.store_profile(*node, member);
         }
+
         if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.missed = Some(OldCause::Restored);
             renewal.is_interrupted = marks_old_places;

@@ -79,6 +79,7 @@ impl CheckColumns {
                 *entry = value;
             }
         }
+
         set(&mut self.outcomes, at, verdict.outcome.code());
         set(&mut self.reasons, at, verdict.reason);
         set(&mut self.values, at, verdict.value);
@@ -111,6 +112,7 @@ impl CheckColumns {
                 columns.addresses.get_or_insert_default().push(Indexed { index: at as u32, value });
             }
         }
+
         columns.ipv6 = self.ipv6.as_ref().map(|ipv6| ipv6.select(len, &source));
         columns
     }
@@ -215,6 +217,7 @@ impl CheckReport {
         if mode == CheckMode::Off {
             return None;
         }
+
         let len = state.queue.len();
         let policy = state.slot(Slot::Check).row.active;
         let mut report = Self {
@@ -228,6 +231,7 @@ impl CheckReport {
             level: if state.has(Feature::FailureOutweighsUnknown) { state.meta.level } else { FeatureLevel::default() },
             doubted: None,
         };
+
         for partial in partials {
             let Some(checks) = &partial.checks else { continue };
             let is_current = Some(checks.policy) == policy;
@@ -239,12 +243,14 @@ impl CheckReport {
                     }
                 }
             }
+
             if !is_current || !state.has(Feature::TriedAddresses) {
                 columns.addresses = None;
             }
             if !is_current || !state.has(Feature::Ipv6Results) {
                 columns.ipv6 = None;
             }
+
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
             let has_passed = |at| columns.get(at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Passed);
@@ -253,11 +259,13 @@ impl CheckReport {
                     report.confirmed.set(at);
                 }
             }
+
             if is_current && let Some(fault) = &checks.fault {
                 report.fault.get_or_insert_with(|| Fault::new(fault.kind, &fault.message));
             }
             report.seats.push((partial.seat, columns));
         }
+
         if report.fault.is_some() && !report.is_mostly_faults() {
             report.fault = None;
         }
@@ -278,6 +286,7 @@ impl CheckReport {
         if doubting.is_empty() {
             return;
         }
+
         let round = state.meta.settled.next();
         for (at, (_, member)) in state.queued().enumerate() {
             let Some(seats) = to_base(at).and_then(|position| doubting.get(&position)) else { continue };
@@ -393,6 +402,7 @@ impl CheckReport {
             }
             selected
         };
+
         let confirmed = select_bits(&self.confirmed);
         let excused = select_bits(&self.excused);
         let seats = self.seats.iter().map(|(seat, columns)| (*seat, columns.select(len, &source))).collect();

@@ -81,6 +81,7 @@ impl Verdict {
         let Some(template) = HostReason::from_code(self.reason).map(HostReason::template).or_else(own) else {
             return if self.reason == 0 { String::new() } else { format!("reason {}", self.reason) };
         };
+
         let value = i128::from(self.value);
         template
             .replace("{number}", &value.to_string())
@@ -112,6 +113,7 @@ fn duration(us: i128) -> String {
         (1_000, 1_000, "ms"),
         (1, 1, "µs"),
     ];
+
     let sign = if us < 0 { "-" } else { "" };
     let us = us.unsigned_abs();
     let Some((_, size, unit)) = UNITS.into_iter().find(|(from, ..)| us >= *from) else { return "0 s".into() };

@@ -60,6 +60,7 @@ impl Secret {
         if !crate::members::is_printable(text, MAX_BYTES) {
             return Err(SecretError::NotPrintable);
         }
+
         Ok(Self { text: text.into(), percent_encoded: percent_encode(text, is_unreserved) })
     }
 
@@ -80,6 +81,7 @@ impl Secret {
             let hidden = replace(text.as_bytes(), |rest| self.strip_echo(rest, false), PLACEHOLDER);
             *text = String::from_utf8_lossy(&hidden).into();
         }
+
         let may_be_cut = reply.truncated || !request.reply_end.is_empty();
         reply.body = replace(&reply.body, |rest| self.strip_echo(rest, may_be_cut), PLACEHOLDER);
         // The placeholder can be longer than what it replaces.
@@ -94,6 +96,7 @@ impl Secret {
         if let Some(rest) = bytes.strip_prefix(self.text.as_bytes()) {
             return Some(rest);
         }
+
         for (matched, byte) in self.text.bytes().enumerate() {
             let Some(rest) = strip_byte(bytes, byte) else {
                 // The cut can be inside an escape sequence.

@@ -193,15 +193,18 @@ impl Endpoint {
         if text.contains("://") {
             return Self::parse_url(text, name);
         }
+
         let (address, path) = text.split_once('/').unwrap_or((text, ""));
         let (host, port) = address.rsplit_once(':').ok_or(ServiceError::Endpoint)?;
         let port = port.parse().map_err(|_| ServiceError::Port)?;
         let mut service = Service::new(port, path, name)?;
+
         let has_path = !service.path.is_empty();
         let has_final_dot = host.ends_with('.');
         if has_path || has_final_dot {
             service.spelling = Some(Spelling { has_final_slash: has_path && path.ends_with('/'), has_final_dot });
         }
+
         let host = match address.parse::<SocketAddr>() {
             Ok(address) => Host::Ip(address.ip().into()),
             Err(_) => Host::Name(normal_name(host)),
@@ -218,12 +221,14 @@ impl Endpoint {
         if rest.contains(['@', '?', '#']) || rest.contains("://") {
             return Err(ServiceError::Url);
         }
+
         let (address, path) = rest.split_once('/').unwrap_or((rest, ""));
         let address = match usual_port {
             _ if address.contains(':') && !address.ends_with(']') => address.into(),
             Some(port) => format!("{address}:{port}"),
             None => return Err(ServiceError::Port),
         };
+
         let as_url_error = |error| if error == ServiceError::Endpoint { ServiceError::Url } else { error };
         let mut endpoint = Self::parse(&format!("{address}/{path}"), name).map_err(as_url_error)?;
         endpoint.service.scheme = Some(*transport);
@@ -320,6 +325,7 @@ impl fmt::Display for Endpoint {
         if let Some(scheme) = self.scheme_of_usual_port().or(self.service.scheme.map(Transport::name)) {
             write!(f, "{scheme}://")?;
         }
+
         let spelling = self.service.spelling.unwrap_or_default();
         write!(f, "{}{}", self.host, if spelling.has_final_dot { "." } else { "" })?;
         if self.scheme_of_usual_port().is_none() {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::addresses;
 use super::common_cause::Evidence;
 use super::damping::Damping;
+use super::failure::Failure;
 use super::finding::Finding;
 use super::report::{CheckReport, CheckedRound};
 use super::result::CheckOutcome;
@@ -23,10 +24,12 @@ impl State {
         let Some(checks) = report.checks.as_deref() else { return };
         let is_suspect = report.guard_result.is_suspect();
         record.checks = Some(checks.counts());
+
         let failed = record.members.iter().zip(&report.facts).filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
         let mut failed: Vec<_> = failed.map(|(number, _)| *number).collect();
         failed.sort_unstable();
         record.failed_checks = if failed.is_empty() { None } else { Some(failed) };
+
         record.slots.push(SlotRecord {
             slot: Slot::Check,
             policy: checks.policy,
@@ -35,12 +38,14 @@ impl State {
             called: checks.policy.is_some() && !checks.seats.is_empty(),
             fuel: 0,
         });
+
         self.store_answers(report, fx);
         if self.has(Feature::OwnFailures) {
             self.store_checks(report, checks, record, fx);
         } else {
             self.store_legacy_checks(checks, record, fx);
         }
+
         if fx.mode == Mode::Stored {
             let queue = self.queue.clone();
             let checked = CheckedRound { round: report.round, queue, is_suspect, checks: checks.clone() };
@@ -62,11 +67,23 @@ impl State {
             }
             findings.push(if member.keeps_place() { finding } else { Finding::Gone });
         }
+
         let usual_times = evidence.usual_times();
         self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
         self.renew_pool(&findings, record, SuperOutage::of(report, &self.meta).is_some(), fx);
         self.review_spot_checks(&findings, checks.base, fx);
 
+        self.store_member_results(report, checks, &failures, fx);
+    }
+
+    /// Stores the failure, the used patience and the addresses of each queued member. `failures` is in queue order.
+    fn store_member_results(
+        &mut self,
+        report: &Report,
+        checks: &CheckReport,
+        failures: &[Option<Failure>],
+        fx: &mut Effects,
+    ) {
         let has_ipv6_pass = addresses::has_ipv6_pass(checks);
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
@@ -78,6 +95,7 @@ impl State {
             if report.excuse(at, false).is_some_and(|excuse| excuse.kind == ExcuseKind::Patience) {
                 patience_used = patience_used.saturating_add(1);
             }
+
             if checks.outcome(at) == CheckOutcome::Passed {
                 let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
                 member.hot.passed_by = passes.fold(0, |seats, (seat, _)| seats | bit(seat));
@@ -90,6 +108,7 @@ impl State {
                     patience_used = 0;
                 }
             }
+
             let has_moved = data.resolved != resolved || data.resolved_ipv6 != resolved_ipv6;
             if (data.failure != failure || data.patience_used != patience_used || has_moved)
                 && let Some(data) = &mut member.profile.service
@@ -148,6 +167,7 @@ impl State {
         if !self.has(Feature::OwnFailures) {
             return self.forget_legacy_checks(fx);
         }
+
         for (node, member) in self.members.iter_mut() {
             if member.profile.service.is_some() || member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = None;

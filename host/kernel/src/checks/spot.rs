@@ -154,12 +154,14 @@ impl State {
         if !member.is_listed() && self.check_mode() != CheckMode::Enforce {
             return None;
         }
+
         let spot = self.latest_spot_check(member)?;
         let observation = match spot.outcome() {
             CheckOutcome::Passed => Observation::Served,
             CheckOutcome::Failed => Observation::FailedCheck,
             CheckOutcome::Unknown => Observation::Unobserved,
         };
+
         // Only rounds test the super's link.
         let is_doubtful = spot.result.verdict.is_silence();
         let condition = Condition::of(observation, None, is_doubtful, self.is_in_maintenance(member, spot.time_ms));
@@ -211,9 +213,11 @@ impl State {
         if checks.results.len() > SPOT_BATCH || !are_sorted {
             return Err(Rejection::Malformed { what: "the results of the spot checks".into() });
         }
+
         let seat = self.meta.seats.iter().find(|row| Some(row.holder.node) == checks.via).map(|row| row.seat);
         let is_current = self.running_check().is_some() && self.slot(Slot::Check).row.active == Some(checks.policy);
         let Some(seat) = seat.filter(|_| is_current) else { return Ok(Reply::Changed { count: 0 }) };
+
         let time_ms = self.advance_time(checks.now_ms);
         let mut count = 0;
         for checked in &checks.results {
@@ -222,6 +226,7 @@ impl State {
             if !self.accepts_spot_check(member) || member.profile.endpoint().as_ref() != Some(endpoint) {
                 continue;
             }
+
             let disputed = member.stored_spot_check().filter(|spot| spot.status == Status::Disputed);
             let repetitions = disputed.map_or(0, |spot| spot.repetitions.saturating_add(1));
             let is_retried =
@@ -235,6 +240,7 @@ impl State {
                 policy: checks.policy,
                 result: *result,
             };
+
             if self.counts_spot_check(node, member, &spot) {
                 self.note_spot_addresses(checked);
                 self.set_spot_check(*node, Some(spot), fx);
@@ -244,6 +250,7 @@ impl State {
                 self.set_spot_check(*node, None, fx);
             }
         }
+
         self.meta.spot_checked = Some(fx.index);
         Ok(Reply::Changed { count })
     }
@@ -300,6 +307,7 @@ impl State {
                 changes.push((*node, after));
             }
         }
+
         for (node, spot) in changes {
             self.set_spot_check(node, spot, fx);
         }

@@ -74,6 +74,7 @@ impl Targets {
                 services.push(None);
             }
         }
+
         claims.sort_unstable();
         let mut holders = BTreeMap::new();
         for (_, position) in claims {
@@ -81,6 +82,7 @@ impl Targets {
                 holders.entry((endpoint.host.clone(), endpoint.service.port)).or_insert(position);
             }
         }
+
         let tried = if state.has(Feature::TriedAddresses) { Some(alloc::vec![None; queue.len()]) } else { None };
         let ipv6 = if state.has(Feature::Ipv6Results) { Some(Ipv6Results::new(queue.len())) } else { None };
         Self { services, holders, tried, ipv6, controls: Controls::of(state, queue) }
@@ -104,6 +106,7 @@ impl Targets {
         {
             ipv6.add(position, conclusion, service.resolved_ipv6);
         }
+
         let passed = addresses::preferred(conclusion.passed.iter().copied(), service.resolved.flatten());
         if let Some(ip) = passed.or(conclusion.address.map(|address| address.ip().into())) {
             self.note_tried(position, ip);
@@ -132,6 +135,7 @@ impl Targets {
                 CheckOutcome::Unknown => None,
             }
         };
+
         let mut found = Vec::new();
         for (at, tried) in self.tried.as_deref()?.iter().enumerate() {
             if let Some(ip) = *tried
@@ -143,6 +147,7 @@ impl Targets {
         if found.is_empty() {
             return None;
         }
+
         found.sort_unstable();
         found.truncate(REPORT_ADDRESSES);
         found.sort_unstable_by_key(|(_, index, _)| *index);
@@ -161,11 +166,13 @@ impl Targets {
         if *is_approved {
             return Ok(Target { is_published: true, endpoint: published.clone() });
         }
+
         let host = Host::Ip(source.ok_or(HostReason::NoService)?.into());
         let holder = self.holders.get(&(host.clone(), published.service.port));
         if holder.is_some_and(|holder| *holder != position) {
             return Err(HostReason::EndpointTaken.into());
         }
+
         Ok(Target { is_published: host == published.host, endpoint: Endpoint { host, ..published.clone() } })
     }
 }
@@ -188,6 +195,7 @@ impl State {
         if let Some(approved) = member.profile.approved_endpoint() {
             return Ok(approved.clone());
         }
+
         let endpoint = declared().ok_or(HostReason::NoService)?;
         let has_it = |member: &Member| member.profile.endpoint().is_some_and(|own| own.shares_address(&endpoint));
         let others = self.queued().filter(|(other, member)| *other != node && has_it(member));

@@ -55,6 +55,7 @@ pub(crate) fn checked(seat: u8, letters: &str) -> PartialReport {
             _ => {}
         }
     }
+
     let fault = letters.contains('t').then(|| Fault::new(FaultKind::Trap, "unreachable"));
     let unconfirmed = letters.chars().zip(0..).filter(|(letter, _)| *letter == 'u').map(|(_, at)| at).collect();
     let checks = PartialChecks { policy: policy("check"), columns, unpublished: Vec::new(), fault, unconfirmed };
@@ -86,6 +87,7 @@ impl World {
         settings.set("checks.mode", mode).unwrap();
         let mut world = Self::at_level(level, settings, &["flat", "strikes"]);
         world.activate_check("check");
+
         for (member, port) in members.chars().zip(8_000..) {
             world.declare(&member.to_string(), service(port)).reply.unwrap();
         }
@@ -123,10 +125,14 @@ impl World {
             let members = self.state.queue.iter().enumerate();
             members.filter(|(at, _)| report.presence(*at) == presence).map(|(_, node)| *node).collect()
         };
-        let (down, unknown, causes) = (having(Presence::Down), having(Presence::Unknown), report.guard_result.causes);
+        let down = having(Presence::Down);
+        let unknown = having(Presence::Unknown);
+        let causes = report.guard_result.causes;
+
         self.now_ms += self.state.meta.settings.interval_ms;
         let mut settle = self.settlement(&SimulatedRound { down, unknown, causes, ..SimulatedRound::default() });
         settle.report = report;
+
         let outcome = self.apply(Command::Settle(Box::new(settle)));
         assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
         outcome
@@ -137,7 +143,9 @@ impl World {
         let mut partials: Vec<_> = seats.iter().zip(0..).map(|(letters, seat)| checked(seat, letters)).collect();
         if let Some(checks) = partials.get_mut(1).and_then(|partial| partial.checks.as_mut()) {
             let is_published = self.state.members[&node("A")].profile.endpoint().unwrap().address().starts_with('[');
-            checks.unpublished.extend((!is_published).then_some(0));
+            if !is_published {
+                checks.unpublished.push(0);
+            }
             checks.columns.addresses = Some(vec![Indexed { index: 0, value: V6 }]);
         }
         self.settle_partials(&partials)
@@ -167,6 +175,7 @@ impl World {
             }
         }
         self.settle_partial(partial);
+
         let is_struck =
             |node: &&_| !self.state.meta.suspect && self.state.members[*node].hot.presence == Presence::Down;
         queue.iter().filter(is_struck).map(|node| name(*node)).collect()

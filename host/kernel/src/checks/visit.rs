@@ -35,6 +35,7 @@ pub fn select_addresses(
     if permitted.is_empty() {
         return Err(deciding_error(refusals));
     }
+
     permitted.sort_unstable();
     permitted.dedup();
     let mut selected = Vec::new();
@@ -47,6 +48,7 @@ pub fn select_addresses(
         }
         selected.extend(family.iter().take(ADDRESSES_PER_FAMILY).copied());
     }
+
     selected.sort_unstable();
     Ok(selected)
 }
@@ -191,6 +193,7 @@ impl Visit {
                 conclusion.address = attempt.address;
                 conclusion.request = request;
             }
+
             let Some(address) = attempt.address else { continue };
             if rank == Rank::Passed {
                 conclusion.passed.push(address.ip().into());
@@ -199,6 +202,7 @@ impl Visit {
                 conclusion.is_ipv6_silent = true;
             }
         }
+
         if deciding != Some(Rank::Passed) {
             conclusion.passed.clear();
         }
@@ -226,6 +230,7 @@ impl Attempt {
 pub fn conclude(mut visits: Vec<Visit>, mut judge: impl FnMut(&[Reply]) -> Vec<Verdict>) -> Vec<Conclusion> {
     let attempts = visits.iter_mut().flat_map(|visit| &mut visit.attempts);
     let mut replies = attempts.flat_map(|attempt| &mut attempt.replies).flatten().map(core::mem::take).peekable();
+
     let mut verdicts = Vec::new();
     while let Some(first) = replies.next() {
         let mut bytes = first.bytes();
@@ -236,10 +241,12 @@ pub fn conclude(mut visits: Vec<Visit>, mut judge: impl FnMut(&[Reply]) -> Vec<V
             bytes += reply.bytes();
             batch.push(reply);
         }
+
         let mut judged = judge(&batch);
         judged.resize(batch.len(), HostReason::Fault.into());
         verdicts.append(&mut judged);
     }
+
     let mut verdicts = verdicts.into_iter();
     visits.iter().map(|visit| visit.conclude_from(&mut verdicts)).collect()
 }

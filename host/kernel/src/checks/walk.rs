@@ -79,11 +79,13 @@ impl State {
         if settings.check_mode() == CheckMode::Off {
             return None;
         }
+
         let policy = match slot.scheduled {
             Some(next) if next.round <= round => next.policy?,
             Some(_) | None => slot.active?,
         };
         let row = self.policies.get(&policy)?;
+
         // The walk of the pings uses the active interval, and the checks must end with it.
         let interval_ms = meta.settings.interval_ms.min(settings.interval_ms);
         Some(CheckPlan {
@@ -164,12 +166,14 @@ impl CheckWalk {
         let own_secret = Digest::of(&[b"pingward check times".as_slice(), &secret].concat()).0;
         let own_secret = own_secret.first_chunk().copied().unwrap_or_default();
         let drawn = draw::schedule(&own_secret, open, queue.len(), span_us, 0);
+
         let mut turns_us = alloc::vec![0; queue.len()];
         for check in &drawn {
             if let Some(turn_us) = turns_us.get_mut(check.position as usize) {
                 *turn_us = now_us.saturating_add(check.at_us);
             }
         }
+
         Self {
             schedule: drawn.iter().map(|check| (now_us.saturating_add(check.at_us), check.position)).collect(),
             next: 0,
@@ -232,6 +236,7 @@ impl CheckWalk {
             self.targets.controls.note_delay(self.due_us.saturating_sub(self.plan.timeout_us / 2));
         }
         self.begin_controls(now_us);
+
         let mut due = Vec::new();
         while let Some((at_us, position)) = self.schedule.get(self.next)
             && *at_us <= now_us
@@ -243,6 +248,7 @@ impl CheckWalk {
             self.next += 1;
         }
         self.running += due.len();
+
         let next_us = match self.schedule.get(self.next) {
             Some((at_us, _)) => *at_us,
             None => self.end_us,
@@ -268,6 +274,7 @@ impl CheckWalk {
             }
             self.next_slow += 1;
         }
+
         let random = |position| mix(u128::from_le_bytes(self.secret) as u64 ^ u64::from(position));
         // With short rounds, the whole gap would leave no witness, and the checks themselves are that close.
         let gap_us = DATAGRAM_GAP_US.min(self.plan.interval_us / 4);
@@ -306,12 +313,14 @@ impl CheckWalk {
             self.take_began_us(position);
             return None;
         }
+
         let selected = self.targets.select(position as usize, source);
         match &selected {
             Ok(target) if target.is_published => {}
             Ok(_) => self.checks.unpublished.push(position),
             Err(verdict) => self.record(position, (*verdict).into()),
         }
+
         if let Ok(Host::Ip(ip)) = selected.as_ref().map(|target| &target.endpoint.host) {
             self.note_address(position, (*ip).into());
             self.targets.controls.note_target(position, *ip);
@@ -346,12 +355,14 @@ impl CheckWalk {
     fn store(&mut self, position: u32, mut result: CheckResult, is_ipv6_silent: bool) {
         let Some(began_us) = self.take_began_us(position) else { return };
         result.verdict = result.verdict.at_level(self.plan.level);
+
         let exchange = began_us..began_us.saturating_add(result.duration_us.into());
         if result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0 {
             self.doubtful.push((position, exchange, self.plan.timeout_us / VOID_LAG_DIVISOR));
         } else if is_inconclusive(result) {
             self.doubtful.push((position, exchange, 0));
         }
+
         self.targets.controls.note_result(position, result, is_ipv6_silent);
         self.checks.columns.set(position as usize, result);
     }
@@ -384,6 +395,26 @@ impl CheckWalk {
         now_us: u64,
         is_connected: impl Fn(&NodeId) -> bool,
     ) -> (PartialChecks, Doubts) {
+        self.note_unstarted_checks(now_us, is_connected);
+        self.void_delayed_checks();
+
+        self.checks.unpublished.sort_unstable();
+        self.checks.unpublished.dedup();
+        self.checks.columns.addresses = self.targets.tried_addresses(&self.checks.columns);
+        self.checks.columns.ipv6 = self.targets.ipv6_results();
+
+        let has_failed =
+            |position: u32| self.checks.columns.outcomes.get(position as usize) == Some(&CheckOutcome::Failed.code());
+        let (unconfirmed, doubts) = self.targets.controls.doubted(has_failed);
+        self.checks.unconfirmed = unconfirmed;
+        if !self.plan.level.has(Feature::Blame) {
+            self.checks.unconfirmed = legacy::results::unconfirmed_failures(&self.checks.columns);
+        }
+        (self.checks, doubts)
+    }
+
+    /// Marks the checks that never began as unfinished, if their members are connected or listed.
+    fn note_unstarted_checks(&mut self, now_us: u64, is_connected: impl Fn(&NodeId) -> bool) {
         // This notes a delay that lasts until now.
         let late = self.tick(now_us);
         let never_begun = late.into_iter().chain(self.upcoming()).map(|check| (check.position, check.node));
@@ -393,6 +424,10 @@ impl CheckWalk {
                     if is_connected(&node) || self.targets.is_listed(position as usize) { Some(now_us) } else { None };
             }
         }
+    }
+
+    /// Voids the unfinished checks, and those that a delay of this super may have spoiled.
+    fn void_delayed_checks(&mut self) {
         let delay_us = |exchange: &Range<u64>| {
             let during = self.delays.iter().filter(|delay| delay.start < exchange.end && exchange.start < delay.end);
             during.map(|delay| delay.end - delay.start).sum::<u64>()
@@ -400,21 +435,10 @@ impl CheckWalk {
         let delayed = self.doubtful.iter().filter(|(_, exchange, tolerated_us)| delay_us(exchange) > *tolerated_us);
         let delayed = delayed.map(|(at, ..)| *at as usize);
         let unfinished = self.began_us.iter().enumerate().filter(|(_, began)| began.is_some()).map(|(at, _)| at);
+
         for position in delayed.chain(unfinished) {
             self.checks.columns.set(position, Verdict::from(HostReason::Busy).into());
         }
-        self.checks.unpublished.sort_unstable();
-        self.checks.unpublished.dedup();
-        self.checks.columns.addresses = self.targets.tried_addresses(&self.checks.columns);
-        self.checks.columns.ipv6 = self.targets.ipv6_results();
-        let has_failed =
-            |position: u32| self.checks.columns.outcomes.get(position as usize) == Some(&CheckOutcome::Failed.code());
-        let (unconfirmed, doubts) = self.targets.controls.doubted(has_failed);
-        self.checks.unconfirmed = unconfirmed;
-        if !self.plan.level.has(Feature::Blame) {
-            self.checks.unconfirmed = legacy::results::unconfirmed_failures(&self.checks.columns);
-        }
-        (self.checks, doubts)
     }
 }
 

@@ -114,8 +114,11 @@ fn paid_on(days: &[u64], today: u64) -> State {
     let mut state = world.state.clone();
     let reply = world.operate("", Operation::ClosePayout { name: "any".into(), minimum: 0 }).reply;
     let Ok(Reply::Payout { payout, .. }) = reply else { panic!("{reply:?}") };
+
     for (number, day) in (1..).zip(days) {
-        let (index, round, time_ms) = (LogIndex(u64::from(number)), RoundId(day * DAY), day * DAY_MS);
+        let index = LogIndex(u64::from(number));
+        let round = RoundId(day * DAY);
+        let time_ms = day * DAY_MS;
         state.payouts.insert(number, Payout { number, index, round, time_ms, ..(*payout).clone() });
     }
     (state.meta.settled, state.meta.settings.interval_ms) = (RoundId(today * DAY), INTERVAL_MS);
@@ -155,11 +158,13 @@ fn a_jump_of_the_clock_and_longer_rounds_do_not_change_the_payout_period() {
     let mut state = paid_on(&[7, 14], 14);
     state.payouts.get_mut(&2).unwrap().time_ms += 3_650 * DAY_MS;
     assert_eq!(period_days(&state), Some(7), "the clock jumped before the second payout");
+
     state.payouts.get_mut(&1).unwrap().time_ms += 3_660 * DAY_MS;
     state.payouts.get_mut(&2).unwrap().time_ms = 14 * DAY_MS;
     let rewind = Rewind { index: LogIndex(2), from_ms: 3_667 * DAY_MS, to_ms: 7 * DAY_MS };
     state.meta.time.get_or_insert_default().rewinds.push(rewind);
     assert_eq!(period_days(&state), Some(7), "the time was set back after the first payout");
+
     state.meta.settings.interval_ms *= 6;
     assert_eq!(period_days(&state), Some(7));
 }

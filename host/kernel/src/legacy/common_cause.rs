@@ -64,6 +64,7 @@ impl Failure {
             _ => None,
         };
         let is_own = self.is_accepted || cause.is_none() && settled.since(self.since) >= PATIENCE_ROUNDS.into();
+
         failure::Failure {
             since: self.since,
             cause,
@@ -126,6 +127,7 @@ impl<'a> Evidence<'a> {
         let reasons = row.map_or(&[][..], |row| &row.description.reasons);
         let round = state.meta.settled.next();
         let mut evidence = Self { state, checks, round, reasons, times: BTreeMap::new(), equal: BTreeMap::new() };
+
         if checks.counts().failed > 0 {
             evidence.times = checks.seats.iter().map(|(seat, columns)| (*seat, evidence.times_of(columns))).collect();
             evidence.equal = evidence.count_equal();
@@ -158,6 +160,7 @@ impl<'a> Evidence<'a> {
                 *failed += usize::from(verdict.outcome == CheckOutcome::Failed);
             }
         }
+
         times.passed.sort_unstable();
         times.by_reason.values_mut().for_each(|(values, _)| values.sort_unstable());
         times
@@ -167,6 +170,7 @@ impl<'a> Evidence<'a> {
     fn count_equal(&self) -> BTreeMap<(u16, i64), usize> {
         let queued = self.state.queued().enumerate().map(|(at, (_, member))| (member, self.checks.result(at)));
         let others = self.state.members.values().filter(|member| !member.hot.queue_state.is_queued());
+
         let mut equal = BTreeMap::new();
         for (member, result) in queued.chain(others.map(|member| (member, None))) {
             let stored = Failure::of(member);
@@ -201,17 +205,20 @@ impl<'a> Evidence<'a> {
 
     /// The failure of the member at a position after this round, and whether this round's is excused.
     fn judge(&self, at: usize, member: &Member) -> (Option<Failure>, bool) {
-        let (round, stored) = (self.round, Failure::of(member));
+        let round = self.round;
+        let stored = Failure::of(member);
         match self.checks.outcome(at) {
             CheckOutcome::Passed => return (None, false),
             CheckOutcome::Failed if self.checks.mode == CheckMode::Enforce => {}
             CheckOutcome::Failed | CheckOutcome::Unknown => return (stored, false),
         }
+
         // As with a void check, one super that may be wrong is enough.
         let common = self.checks.by_seat(at).find(|(seat, result)| self.is_common(*seat, *result));
         let result = common.map(|(_, result)| result).or_else(|| self.checks.result(at));
         let verdict = result.unwrap_or_default().verdict;
         let Some(comparison) = self.comparison(verdict) else { return (stored, false) };
+
         let first = Failure { verdict, since: round, excused_until: RoundId(0), is_accepted: false };
         let mut failure = stored.unwrap_or(first);
         if common.is_some() {
@@ -219,6 +226,7 @@ impl<'a> Evidence<'a> {
         } else if failure.excused_until == OPEN_END {
             failure.excused_until = round.plus(self.catch_up_rounds(&failure));
         }
+
         let is_same = |other: Verdict| {
             other.reason == verdict.reason && (comparison != Comparison::Equality || other.value == verdict.value)
         };
@@ -255,8 +263,11 @@ fn count_similar(times: &[i64], failed: i64) -> usize {
 impl Report {
     /// Excuses the failures of a trusted round that may have a common cause. Returns whether there are any.
     pub(super) fn excuse_common_failures(&mut self, state: &State) -> bool {
-        let applies = state.has(Feature::CommonCauses) && !self.guard_result.is_suspect();
-        let Some(checks) = self.checks.as_deref_mut().filter(|_| applies) else { return false };
+        if !state.has(Feature::CommonCauses) || self.guard_result.is_suspect() {
+            return false;
+        }
+        let Some(checks) = self.checks.as_deref_mut() else { return false };
+
         let evidence = Evidence::gather(state, checks);
         let mut excused = Vec::new();
         let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts));
@@ -266,6 +277,7 @@ impl Report {
                 excused.push(at);
             }
         }
+
         excused.iter().for_each(|at| checks.excused.set(*at));
         !excused.is_empty()
     }
@@ -277,10 +289,11 @@ impl State {
         if !self.has(Feature::CommonCauses) {
             return;
         }
+
         let evidence = Evidence::gather(self, checks);
         let changes = self.queued().enumerate().filter_map(|(at, (node, member))| {
             let (failure, _) = evidence.judge(at, member);
-            (failure != Failure::of(member)).then_some((*node, failure))
+            if failure == Failure::of(member) { None } else { Some((*node, failure)) }
         });
         let changes = changes.collect();
         self.set_failures(changes, fx);

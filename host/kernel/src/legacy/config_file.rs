@@ -31,6 +31,7 @@ impl State {
                 (FileValue::Policy(policy), is_same)
             }
         };
+
         Some(FileEntry { written: if is_same { now.written.clone() } else { effective.clone() }, effective })
     }
 
@@ -69,16 +70,19 @@ impl State {
         if file_settings.len() > SETTING_CHANGES {
             return Err(Rejection::OutOfBounds { what: "settings".into(), min: 0, max: SETTING_CHANGES as u64 });
         }
+
         let current = normalize(file_settings);
         if !self.follows_file() {
             self.meta.file_owner = self.only_super();
             self.meta.file_settings = current;
             return Ok(Reply::Changed { count: 0 });
         }
+
         let changes = self.changed_file_settings(file_settings);
         if changes.is_empty() {
             return Ok(Reply::Changed { count: 0 });
         }
+
         let reply = self.change_settings(&changes, decision, fx)?;
         self.meta.file_settings = current;
         Ok(reply)
@@ -100,6 +104,7 @@ fn normalize(file_settings: &[SettingChange]) -> Vec<(String, String)> {
         let value = settings.set_unchecked(&change.key, &change.value).ok().and_then(|()| settings.value(&change.key));
         (Settings::full_name(&change.key).to_string(), value.unwrap_or_else(|| change.value.clone()))
     };
+
     let mut all: Vec<(String, String)> = file_settings.iter().map(normalize_one).collect();
     all.sort();
     all.dedup_by(|a, b| a.0 == b.0);

@@ -12,7 +12,9 @@ pub(crate) fn merge(state: &State, open: &OpenRound, queue: &[NodeId], mut parti
         facts.value &= !fact::UNCONFIRMED;
     }
     let mut report = merge::merge(state, open, queue, &partials);
-    let (result, settings) = (&mut report.guard_result, &state.meta.settings);
+
+    let result = &mut report.guard_result;
+    let settings = &state.meta.settings;
     let share = BasisPoints(u32::try_from(settings.suspect_share_bp).unwrap_or(u32::MAX));
     let missing = u64::from(result.missing);
     if missing < settings.suspect_min || !share.reached_by(missing, result.trusted_up.into()) {

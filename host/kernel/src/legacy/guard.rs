@@ -42,6 +42,7 @@ impl SeatChecks {
         let doubtful = having(|passed, failed| failed > 1 && nearly_all(failed, passed + failed));
         // A super at which no check has passed cannot vouch for a doubtful one.
         let reliable = having(|passed, _| passed > 0) & !doubtful;
+
         let Some(checks) = report.enforced_checks().filter(|_| doubtful != 0) else { return false };
         let failed = report.facts.iter().enumerate().filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
         let mut seats = failed.map(|(at, _)| checks.seats_with(CheckOutcome::Failed, at));

@@ -68,6 +68,7 @@ impl Finding {
         if has_passed && let Some(ip) = pool_address(member, data, checks, at) {
             return Self::Passed(ip);
         }
+
         let is_same_endpoint = data.since < checks.base;
         let verdicts = checks.by_seat(at).map(|(_, result)| result.verdict);
         let mut failures = verdicts.filter(|verdict| verdict.outcome == CheckOutcome::Failed).peekable();
@@ -105,17 +106,24 @@ impl Profile {
 impl State {
     /// Applies the checks of a round. Call this before the queue changes.
     pub(super) fn renew_legacy_pool(&mut self, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
-        let (round, is_trusted) = (record.round, !record.guard_result.is_suspect());
+        let round = record.round;
+        let is_trusted = !record.guard_result.is_suspect();
         let findings = self.findings(checks, is_trusted);
         let is_steady = |relapses: Option<Relapses>| {
             relapses.is_none_or(|relapses| relapses.return_round().is_some_and(|from| from <= round))
         };
-        let (settled, renewed) = (self.meta.settled, self.meta.pool_renewal.map_or(round, |renewal| renewal.round));
+
+        let settled = self.meta.settled;
+        let renewed = self.meta.pool_renewal.map_or(round, |renewal| renewal.round);
         let without_pass = |place: PoolPlace| {
             let passed = place.passed.unwrap_or(renewed);
-            (round.since(passed) < PASS_ROUNDS).then_some(PoolPlace { passed: Some(passed), ..place })
+            if round.since(passed) < PASS_ROUNDS { Some(PoolPlace { passed: Some(passed), ..place }) } else { None }
         };
-        let (mut has_pass, mut keeps_steady, mut pooled, mut failed) = (false, false, 0_usize, 0_usize);
+
+        let mut has_pass = false;
+        let mut keeps_steady = false;
+        let mut pooled = 0_usize;
+        let mut failed = 0_usize;
         for (member, finding) in self.members.values().zip(&findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let passes = matches!(finding, Finding::Passed(_));
@@ -128,6 +136,7 @@ impl State {
                 failed += usize::from(matches!(finding, Finding::Failed { .. }));
             }
         }
+
         let all_fail = !has_pass && 2 * failed > pooled;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
@@ -135,17 +144,20 @@ impl State {
             let is_struck = is_trusted && member.hot.presence == Presence::Down;
             let place = match finding {
                 // An unsteady member is better than an empty pool.
-                Finding::Passed(ip) => (is_steady(relapses) || !keeps_steady).then_some(PoolPlace::current(ip)),
-                Finding::Failed { .. } => data.place.filter(|_| all_fail && !is_struck),
+                Finding::Passed(ip) if is_steady(relapses) || !keeps_steady => Some(PoolPlace::current(ip)),
+                Finding::Failed { .. } if all_fail && !is_struck => data.place,
+                Finding::Passed(_) | Finding::Failed { .. } => None,
                 Finding::Inconclusive | Finding::Unknown if !has_pass => data.place,
                 Finding::Inconclusive | Finding::Gone => None,
                 Finding::Unknown => data.place.and_then(without_pass),
             };
+
             if (data.place, data.relapses) != (place, relapses) {
                 member.profile.set_place(settled, place, relapses);
                 fx.store_profile(*node, member);
             }
         }
+
         if has_pass {
             self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
         } else if let Some(renewal) = &mut self.meta.pool_renewal {
@@ -161,7 +173,7 @@ impl State {
     fn findings(&self, checks: &CheckReport, is_trusted: bool) -> Vec<Finding> {
         let mut positions = 0_usize..;
         let finding = |member: &Member| {
-            let at = member.hot.queue_state.is_queued().then(|| positions.next()).flatten();
+            let at = if member.hot.queue_state.is_queued() { positions.next() } else { None };
             match (member.profile.service.as_deref().filter(|_| member.keeps_place()), at) {
                 (Some(data), Some(at)) => Finding::of(member, data, checks, at, is_trusted),
                 (Some(_), None) => Finding::Unknown,

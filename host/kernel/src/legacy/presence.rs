@@ -19,6 +19,7 @@ pub(crate) fn decide(report: &mut Report, state: &State, base: RoundId, grace: G
         let check = report.enforced_checks().map_or(CheckOutcome::Passed, |checks| checks.outcome(at));
         let mut presence = presence(*pings, member, check, grace, base);
         let Some(facts) = report.facts.get_mut(at) else { continue };
+
         if presence == Presence::Down && pings.answered != 0 {
             *facts = *facts & !fact::UNCONFIRMED | fact::FAILED_CHECK;
         }
@@ -81,7 +82,11 @@ impl Report {
         partials: &[&PartialReport],
         to_base: impl Fn(usize) -> Option<usize>,
     ) -> bool {
-        let Some(checks) = self.checks.as_deref_mut().filter(|_| !self.guard_result.is_suspect()) else { return false };
+        if self.guard_result.is_suspect() {
+            return false;
+        }
+        let Some(checks) = self.checks.as_deref_mut() else { return false };
+
         let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts)).enumerate();
         for (at, ((_, member), (presence, facts))) in
             members.filter(|(_, (_, (_, facts)))| **facts & fact::FAILED_CHECK != 0)
@@ -90,6 +95,7 @@ impl Report {
                 let (Some(checks), Some(at)) = (&partial.checks, to_base(at)) else { return false };
                 checks.columns.get(at).is_some() && checks.unconfirmed.binary_search(&(at as u32)).is_err()
             };
+
             // The end of an outage also hits members that have recovered during it, unseen and without excuses left.
             let data = member.profile.service.as_ref();
             let has_excuse = data.is_some_and(|data| data.patience_used < EXCUSED_ROUNDS || state.meta.suspect);
@@ -99,6 +105,7 @@ impl Report {
                 checks.excused.set(at);
             }
         }
+
         checks.excused.count() > 0
     }
 }

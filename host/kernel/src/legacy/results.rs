@@ -35,10 +35,11 @@ impl Verdict {
         if self.reason == NoSecret.code() && !level.has(Feature::CheckSecrets) {
             return NotPrepared.into();
         }
-        let Some(reason) = HostReason::from_code(self.reason).filter(|_| !level.has(Feature::DetailedCheckReasons))
-        else {
+        if level.has(Feature::DetailedCheckReasons) {
             return self;
-        };
+        }
+
+        let Some(reason) = HostReason::from_code(self.reason) else { return self };
         let earlier: [(&[HostReason], HostReason); 4] = [
             (&[HeadersTooLong], NotHttp),
             (&[NoSuchName], Unresolved),
@@ -92,6 +93,7 @@ impl State {
                 CheckOutcome::Failed => (Some(false), EXCUSED_ROUNDS),
             };
             let has_passed = if data.since < checks.base { has_passed } else { data.has_passed };
+
             if (data.has_passed, data.patience_used) != (has_passed, failed_rounds) {
                 let change = |_: &mut _, data: &mut ServiceData| {
                     (data.has_passed, data.patience_used) = (has_passed, failed_rounds)
@@ -110,6 +112,7 @@ impl State {
                 || data.relapses.is_some()
                 || data.legacy_failure.is_some()
         };
+
         for (node, member) in self.members.iter_mut() {
             if member.profile.service.as_deref().is_some_and(has_result)
                 || member.profile.without_service_since.is_some()

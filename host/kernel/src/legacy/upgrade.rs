@@ -34,6 +34,7 @@ impl State {
             if data.has_passed.take() == Some(false) && data.failure.is_none() && data.patience_used > 0 {
                 data.failure = Some(Failure { is_own: data.patience_used >= PATIENCE_ROUNDS, ..Failure::new(settled) });
             }
+
             data.withdrawn = data.former_place.take().map(|(ip, _)| PoolPlace::current(Some(ip)));
             data.damping = data.relapses.take().map(|relapses| Damping {
                 recoveries: relapses.count.saturating_add(relapses.passing_since.is_some().into()),
@@ -43,6 +44,7 @@ impl State {
             });
             fx.store_profile(*node, member);
         }
+
         if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.is_interrupted = renewal.missed.is_some();
         }

@@ -16,6 +16,7 @@ impl State {
         fn add<T: Encode<()>>(bytes: &mut Vec<u8>, value: &T) {
             bytes.extend(cbor::to_bytes(value));
         }
+
         let mut all = Vec::with_capacity(1 << 14);
         add(&mut all, &self.meta);
         for (node, member) in self.members.iter() {
@@ -24,6 +25,7 @@ impl State {
             add(&mut all, &member.hot);
         }
         self.wallets.iter().for_each(|(node, wallet)| add(&mut all, &(*node, wallet)));
+
         // Before the first check is staged, the bytes are those of releases without that slot.
         let is_stored = |slot: &Slot| *slot != Slot::Check || self.slot(*slot).row != SlotRow::default();
         for slot in Slot::ALL.into_iter().filter(is_stored).map(|slot| self.slot(slot)) {
@@ -36,6 +38,7 @@ impl State {
             add(&mut all, digest);
             add(&mut all, row);
         });
+
         add(&mut all, &self.validators);
         for batch in self.batches.values() {
             let sealed = batch.sealed.as_ref().map(|sealed| (sealed.log_index, sealed.set_version, sealed.root));
@@ -52,6 +55,7 @@ impl State {
                 ),
             );
         }
+
         // Before the first key is used, the bytes are those of releases without keys.
         self.answered_requests.iter().for_each(|(index, answered)| {
             add(&mut all, index);
@@ -77,12 +81,14 @@ mod tests {
 
     #[test]
     fn the_digest_is_equal_after_equal_commands_and_changes_with_the_state() {
-        let (mut one, mut two) = (World::create(Settings::default(), &[]), World::create(Settings::default(), &[]));
+        let mut one = World::create(Settings::default(), &[]);
+        let mut two = World::create(Settings::default(), &[]);
         let mut digests = alloc::vec![one.state.digest()];
         for world in [&mut one, &mut two] {
             world.settle(&SimulatedRound::default());
         }
         assert_eq!(one.state.digest(), two.state.digest());
+
         digests.push(one.state.digest());
         let wallet = Wallet { balance: Points(3), ..Wallet::default() };
         one.restore([RowWrite::Wallet(node("A"), Some(wallet))]);

@@ -137,7 +137,9 @@ impl StateCheck {
         if !self.is_disputed() && !unchecked.any(differs) {
             return Comparison::Confirmed { differing: Vec::new() };
         }
-        let (mut open, mut digests) = (None, BTreeMap::new());
+
+        let mut open = None;
+        let mut digests = BTreeMap::new();
         for signed in reports {
             if let Ok(partial) = merge::check(signed, state)
                 && *open.get_or_insert(partial.open) == partial.open
@@ -145,11 +147,13 @@ impl StateCheck {
                 digests.extend(partial.holdings_digest.map(|digest| (signed.signer, digest)));
             }
         }
+
         let seats = state.meta.seats.iter().filter(|row| open.is_none_or(|open| row.takes_part(&open)));
         let seats: Vec<NodeId> = seats.map(|row| row.holder.node).collect();
         let base = open.map_or(state.meta.settled, |open| open.base);
         let differing = digests.iter().filter(|(_, digest)| self.differs(state, base, **digest));
         let differing: Vec<NodeId> = differing.map(|(node, _)| *node).collect();
+
         let signers = |digest: &Digest| digests.values().filter(|other| *other == digest).count();
         match digests.values().find(|digest| 2 * signers(digest) > seats.len()) {
             Some(majority) if !self.differs(state, base, *majority) => Comparison::Confirmed { differing },
@@ -171,6 +175,7 @@ impl State {
         for number in [self.meta.treasury.0, self.meta.issued.0] {
             hasher.update(number.to_le_bytes());
         }
+
         // One update for many members is several times faster than one for each field.
         let mut bytes = Vec::new();
         for member in self.members.values() {
@@ -187,6 +192,7 @@ impl State {
             }
         }
         hasher.update(&bytes);
+
         for (key, wallet) in &self.wallets {
             hasher.update(key.0);
             hasher.update(wallet.balance.0.to_le_bytes());

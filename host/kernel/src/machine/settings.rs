@@ -279,13 +279,13 @@ impl Settings {
         let name = Self::full_name(name);
         if name == Self::ACCEPT_VERSIONS {
             let expected = || SettingError::Type { expected: "a range of versions such as `>=0.1, <0.2`".into() };
-            self.accept_versions = Some(value)
-                .filter(|value| value.len() <= REASON_BYTES)
-                .ok_or_else(expected)?
-                .parse()
-                .map_err(|_| expected())?;
+            if value.len() > REASON_BYTES {
+                return Err(expected());
+            }
+            self.accept_versions = value.parse().map_err(|_| expected())?;
             return Ok(());
         }
+
         let key = Self::KEYS.iter().find(|key| key.name == name).ok_or_else(|| Self::unknown(name))?;
         let number = key.parse(value)?;
         // If the default of a key is 0, the value 0 means "derived" or "none", and is valid even if it is below the
@@ -294,6 +294,7 @@ impl Settings {
         if !derived && !(key.min..=key.max).contains(&number) {
             return Err(SettingError::Range { min: key.min, max: key.max });
         }
+
         if let Some(value) = self.number_mut(name) {
             *value = number;
         }
@@ -305,7 +306,8 @@ impl Settings {
         for (name, ms) in
             [("round.ping_timeout_ms", self.ping_timeout_ms), ("checks.timeout_ms", self.checks_timeout_ms)]
         {
-            let (interval_ms, half_ms) = (self.interval_ms, self.interval_ms / 2);
+            let interval_ms = self.interval_ms;
+            let half_ms = self.interval_ms / 2;
             if ms > half_ms {
                 let text = alloc::format!(
                     "{name} {ms} is more than half of round.interval_ms {interval_ms}; use at most {half_ms} or leave it out"
@@ -402,6 +404,7 @@ mod tests {
         }
         assert!(matches!(settings.set("round.ping_timeout_ms", "5001"), Err(SettingError::Conflict { .. })));
         assert_eq!(settings, Settings::default());
+
         settings.set("round.interval_ms", "60_000").unwrap();
         settings.set("round.ping_timeout_ms", "50").unwrap();
         settings.set("round.ping_timeout_ms", "0").unwrap();

@@ -132,6 +132,7 @@ impl State {
     fn dispatch(&mut self, command: &Command, fx: &mut Effects) -> Result<Reply, Rejection> {
         fx.author = command.author().filter(|_| self.has(Feature::NamedOperators)).cloned();
         let is_created = self.is_created();
+
         match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),
             Command::CreateCluster(_) => Err(Rejection::AlreadyFounded),
@@ -212,6 +213,7 @@ impl State {
         if !is_name(&create.cluster.id) || create.settings.check().is_err() {
             return Err(Rejection::Malformed { what: "the cluster's id or settings".into() });
         }
+
         self.advance_time(create.now_ms);
         self.meta.cluster = create.cluster.clone();
         self.meta.settings = create.settings.clone();

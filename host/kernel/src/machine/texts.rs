@@ -14,7 +14,9 @@ impl State {
     /// Checks the texts of a decision, before it has any effect.
     pub(crate) fn check_operator_texts(&self, operate: &Operate) -> Result<(), Rejection> {
         self.check_reason(&operate.reason)?;
-        let (operation, level) = (&operate.operation, self.meta.level);
+
+        let operation = &operate.operation;
+        let level = self.meta.level;
         if let Operation::Compensate(lines) | Operation::CompensateOnce { lines, .. } = operation {
             for (line, number) in lines.iter().zip(1..) {
                 check_typed(format_args!("the reason of line {number}"), &line.reason, REASON_CHARS, level)?;
@@ -64,10 +66,12 @@ mod tests {
 
     #[test]
     fn texts_that_change_the_layout_are_refused_from_level_5_on() {
-        let (text, node) = ("12\u{200f} - 34", NodeId([7; 32]));
+        let text = "12\u{200f} - 34";
+        let node = NodeId([7; 32]);
         let line = Compensation { node, points: Points(1), round: RoundId(0), reason: text.into() };
         let [earlier, mut world] =
             [FeatureLevel::FOUR, FeatureLevel::NEWEST].map(|level| World::at_level(level, Settings::default(), &[]));
+
         for (reason, operation, name) in [
             (text, Operation::Ban { node, rounds: 1 }, "the reason: "),
             ("outage", Operation::Compensate(vec![line]), "the reason of line 1: "),
@@ -77,23 +81,27 @@ mod tests {
             let Err(Rejection::Malformed { what }) = world.apply(Command::Operate(operate)).reply else { panic!() };
             assert!(what.starts_with(name) && what.ends_with("character 3 is a direction mark (U+200F)"), "{what}");
         }
+
         assert!(check_public_reason(text, REASON_CHARS, FeatureLevel::NEWEST).is_err());
         assert_eq!(check_public_reason(text, REASON_CHARS, FeatureLevel::FOUR), Ok(()));
     }
 
     #[test]
     fn the_limit_of_a_reason_counts_characters_from_level_5_on() {
-        let (longest, too_long) = ("я".repeat(REASON_CHARS), "я".repeat(REASON_CHARS + 1));
+        let longest = "я".repeat(REASON_CHARS);
+        let too_long = "я".repeat(REASON_CHARS + 1);
         let mut world = World::at_level(FeatureLevel::FOUR, Settings::default(), &[]);
         world.apply(Command::Join(world.join("A"))).reply.unwrap();
         let node = crate::scripts::world::node("A");
         let line = Compensation { node, points: Points(1), round: RoundId(0), reason: longest.clone() };
+
         for (level, is_accepted) in [(FeatureLevel::FOUR, false), (FeatureLevel::NEWEST, true)] {
             world.raise_level(level);
             assert_eq!(world.operate(&longest, Operation::Ban { node, rounds: 1 }).reply.is_ok(), is_accepted);
             assert_eq!(world.operate("", Operation::Compensate(vec![line.clone()])).reply.is_ok(), is_accepted);
             assert_eq!(check_public_reason(&longest, REASON_CHARS, level).is_ok(), is_accepted);
         }
+
         let what = "the reason: use at most 200 characters, not 201".into();
         assert_eq!(
             world.operate(&too_long, Operation::Ban { node, rounds: 1 }).reply,

@@ -204,6 +204,7 @@ impl State {
         if self.members.contains_key(key) {
             return Ok(None);
         }
+
         let invited = invitation.filter(|_| self.has(Feature::Admission));
         match (invited.map(|digest| self.check_invitation(digest, now_ms)), self.key_status(key)) {
             // The node has chosen its invitation, so an admission of its key cannot give it another owner.
@@ -226,6 +227,7 @@ impl State {
         if self.key_status(&join.node).is_some() {
             self.set_key_status(join.node, None, fx);
         }
+
         let now_ms = self.meta.stamp_ms.max(join.now_ms);
         let valid = join.invitation.filter(|digest| self.check_invitation(*digest, now_ms).is_ok());
         if let Some(Permit { invitation: Some(invitation), used_by, is_spent, .. }) =
@@ -234,6 +236,7 @@ impl State {
             invitation.used += 1;
             (*used_by, *is_spent) = (Some(join.node), invitation.used == invitation.uses);
         }
+
         // The endpoint may have been approved for another member since the terms were set.
         let endpoint = terms.endpoint.filter(|endpoint| self.check_endpoint(&join.node, endpoint).is_ok());
         let settled = self.meta.settled;
@@ -248,11 +251,15 @@ impl State {
     /// Stores the owner of a member that is about to be removed. A key that has neither earned nor signed anything has no pay
     /// to protect, and keys cost nothing, so it leaves no trace.
     pub(crate) fn remember_owner(&mut self, node: NodeId, fx: &mut Effects) {
-        let Some(member) = self.members.get(&node).filter(|_| self.has(Feature::RemovedKeyKeepsOwner)) else { return };
+        if !self.has(Feature::RemovedKeyKeepsOwner) {
+            return;
+        }
+        let Some(member) = self.members.get(&node) else { return };
         let data = member.profile.owner();
         if data.is_none() && member.hot.claimed == Points::ZERO {
             return;
         }
+
         // All requests of the owner have expired, so its sequence can begin again.
         let owner = data.and_then(|data| data.key.as_ref());
         let owner = owner.map(|owner| OwnerKey { is_accepted: owner.is_accepted, ..OwnerKey::new(owner.key) });
@@ -292,6 +299,7 @@ impl State {
         if terms.owner.is_some_and(|owner| Some(&owner) == node || NodeId::checked(owner.0).is_err()) {
             return Err(Rejection::Malformed { what: "the owner: name a valid key other than the node's".into() });
         }
+
         let former = node.and_then(|node| self.former_member(node));
         let former_owner = former.map(|former| former.owner.as_ref().map(|owner| owner.key));
         if terms.owner.is_some() && former_owner.is_some_and(|owner| owner != terms.owner) {
@@ -299,8 +307,12 @@ impl State {
                         owner can run `pingward owner set`";
             return Err(Rejection::Malformed { what: what.into() });
         }
+
         let nobody = NodeId([0; 32]);
-        terms.endpoint.as_ref().map_or(Ok(()), |endpoint| self.check_endpoint(node.unwrap_or(&nobody), endpoint))
+        match &terms.endpoint {
+            Some(endpoint) => self.check_endpoint(node.unwrap_or(&nobody), endpoint),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn invite(
@@ -315,6 +327,7 @@ impl State {
         if !(1..=max).contains(&uses) {
             return Err(Rejection::OutOfBounds { what: what.into(), min: 1, max: max.into() });
         }
+
         let text = format!("issued for {}{}", pluralize(&uses, "follower", "followers"), terms.describe());
         let invitation = Some(Invitation { uses, used: 0, terms: terms.clone() });
         self.add_permit((digest, TrustedRole::Follower, valid_ms), (invitation, text), decision, fx)
@@ -347,6 +360,7 @@ impl State {
         if self.trusted_nodes().any(|(other, ..)| other == node) {
             return Err(Rejection::WrongRole);
         }
+
         let is_member = self.members.contains_key(&node);
         // A retired member cannot join again, but its expulsion also withholds its points from payouts.
         if self.is_retired(&node) && !(is_member && is_expelled && self.has(Feature::ReadmissionForPayout)) {
@@ -357,12 +371,14 @@ impl State {
                 "the key: it is a member already, and terms apply only to a new one; use `pingward nodes set`".into();
             return Err(Rejection::Malformed { what });
         }
+
         let status = KeyStatus::Admitted(terms.clone());
         if is_member && !is_expelled || self.key_status(&node) == Some(&status) {
             return Ok(Reply::Changed { count: 0 });
         }
         self.check_statuses_capacity(&node)?;
-        self.set_key_status(node, (!is_member).then_some(status), fx);
+        self.set_key_status(node, if is_member { None } else { Some(status) }, fx);
+
         let from = if is_expelled { "expelled" } else { "" }.into();
         let to = format!("admitted{}", terms.describe());
         decision.log_change(ChangeSubject::Admission(node, terms.describe()), from, to, fx);
@@ -378,6 +394,7 @@ impl State {
         if self.trusted_nodes().any(|(other, ..)| other == node) {
             return Err(Rejection::WrongRole);
         }
+
         self.check_statuses_capacity(&node)?;
         let status = KeyStatus::Expelled { time_ms: decision.now_ms, reason: decision.reason.to_string() };
         self.set_key_status(node, Some(status), fx);

@@ -55,6 +55,7 @@ impl State {
         if self.members.len() == self.queue.len() || !self.has(Feature::TimeAway) {
             return;
         }
+
         let clock_ms = self.meta.away_clock_ms.unwrap_or(0);
         let has_changed = |(node, member): &(&NodeId, &Member)| {
             member.hot.away.is_running != self.is_away(node, member, record.now_ms)
@@ -65,6 +66,7 @@ impl State {
             member.hot.away = member.hot.away.toggled(clock_ms);
             fx.store_hot(member.profile.number);
         }
+
         let could_return = !record.guard_result.is_suspect() && self.check_queue_capacity(false, false).is_ok();
         if could_return {
             self.meta.away_clock_ms = Some(clock_ms.saturating_add(self.meta.settings.interval_ms));

@@ -130,12 +130,14 @@ impl State {
         if !self.has(Feature::RoundFacts) {
             return;
         }
+
         let mut recorded = RecordedFacts::default();
         let records_outages = self.has(Feature::Outages);
         let mut outages = Vec::new();
         let mut all = ConditionCounts::default();
         let mut inactive = ConditionCounts::default();
         let mut queued = Vec::with_capacity(self.queue.len());
+
         for (node, member) in self.members.iter() {
             let facts = if member.hot.queue_state.is_queued() {
                 self.facts_in_queue(report, queued.len(), member, record.now_ms)
@@ -146,14 +148,17 @@ impl State {
             if is_up || self.may_return(node, member) {
                 all.add(facts.condition, 1);
             }
+
             if records_outages && (!is_up || member.profile.open_outages().is_some()) {
                 let round = MemberRound { node, member, facts, report, at: queued.len(), now_ms: record.now_ms };
                 outages.extend(self.next_outages(round, fx).map(|next| (*node, next)));
             }
+
             let mut served_ms = record.now_ms;
             if !is_up {
                 served_ms = self.last_served_ms(member).unwrap_or(0);
             }
+
             if self.is_active(node, member, facts.condition, record.now_ms) {
                 recorded.network.add(facts.condition, 1);
             } else if member.hot.last_up > RoundId(0) && self.may_return(node, member) {
@@ -166,15 +171,18 @@ impl State {
                 queued.push(LastSeen { facts, served_ms });
             }
         }
+
         // The settlement stores all members of the queue.
         let members = self.members.values_mut().filter(|member| member.hot.queue_state.is_queued());
         for (member, seen) in members.zip(queued) {
             member.hot.last_seen = Some(seen);
         }
+
         if records_outages {
             self.store_outages(outages, fx);
             recorded.all = Some(all);
         }
+
         if recorded.network.total() == 0 {
             recorded.network = inactive;
         }

@@ -31,7 +31,8 @@ impl State {
     pub fn answer_goodbye(&self, node: &NodeId, now_ms: u64) -> Option<GoodbyeAnswer> {
         match self.members.get(node).filter(|_| self.can_leave(node)) {
             None => Some(GoodbyeAnswer::Accepted),
-            Some(member) => member.profile.is_over_goodbye_limit(now_ms).then_some(GoodbyeAnswer::OverLimit),
+            Some(member) if member.profile.is_over_goodbye_limit(now_ms) => Some(GoodbyeAnswer::OverLimit),
+            Some(_) => None,
         }
     }
 
@@ -49,6 +50,7 @@ impl State {
         if !can_leave {
             return Ok(Reply::Done);
         }
+
         member.profile.count_goodbye(now_ms)?;
         if member.hot.queue_state == QueueState::Entering {
             member.hot.queue_state = QueueState::Out;
@@ -57,6 +59,7 @@ impl State {
         } else {
             member.hot.queue_state = QueueState::Leaving;
         }
+
         fx.store_profile(leave.node, member);
         fx.store_hot(member.profile.number);
         Ok(Reply::Done)
@@ -89,19 +92,28 @@ pub(crate) struct SuperOutage {
 impl SuperOutage {
     /// `meta` must have the seats from before the report's round.
     pub(crate) fn of(report: &Report, meta: &Meta) -> Option<Self> {
-        let (mut seats, mut steady, mut reopened, mut is_new) = (0, 0, 0, false);
+        let mut seats = 0;
+        let mut steady = 0;
+        let mut reopened = 0;
+        let mut is_new = false;
         // A super that has never reported had no followers.
         for row in meta.seats.iter().filter(|row| row.open_since_ms != 0) {
             let Some(seat) = report.seats.iter().find(|seat| seat.seat == row.seat) else { continue };
             let has_reopened = seat.open_since_ms != row.open_since_ms;
             // A goodbye outlasts a shorter pause.
             let is_steady = seat.reported && !has_reopened && seat.lag_ms < GOODBYE_WAIT_MS / 2;
+
             seats += 1;
             steady += u32::from(is_steady);
             reopened |= if has_reopened { bit(seat.seat) } else { 0 };
             is_new |= !is_steady && (seat.reported || row.reported);
         }
-        (meta.level.has(Feature::LeaveAfterOutage) && is_new && steady * 2 <= seats).then_some(Self { reopened })
+
+        if meta.level.has(Feature::LeaveAfterOutage) && is_new && steady * 2 <= seats {
+            Some(Self { reopened })
+        } else {
+            None
+        }
     }
 }
 
@@ -150,11 +162,14 @@ mod tests {
     /// Settles a round in which A is absent unless it is up. Returns its exceptions.
     fn settle(world: &mut World, presence: Presence, open_since_ms: u64) -> Vec<Exception> {
         let having = |wanted| (presence == wanted).then(|| node("A")).into_iter().collect();
-        let (down, unknown) = (having(Presence::Down), having(Presence::Unknown));
+        let down = having(Presence::Down);
+        let unknown = having(Presence::Unknown);
         let mut settle = world.settlement(&SimulatedRound { down, unknown, ..SimulatedRound::default() });
-        let (report, is_up) = (&mut settle.report, presence == Presence::Up);
+        let report = &mut settle.report;
+        let is_up = presence == Presence::Up;
         (report.pinged, report.facts) = (vec![is_up.into()], vec![if is_up { 0 } else { fact::ABSENT }]);
         report.seats = vec![SeatReport { open_since_ms, ..SeatReport::flawless(Vec::new()) }];
+
         let writes = world.apply(Command::Settle(Box::new(settle))).writes;
         let record =
             writes.into_iter().find_map(|write| if let RowWrite::Round(row) = write { Some(row) } else { None });
@@ -195,6 +210,7 @@ mod tests {
             for (presence, open_since_ms) in rounds {
                 settle(&mut world, *presence, *open_since_ms);
             }
+
             let exceptions = settle(&mut world, Down, rounds[1].1);
             let hot = &world.state.members[&node("A")].hot;
             let seen = (hot.queue_state.is_out(), hot.strikes == 0, exceptions.contains(&Exception::Outage));
@@ -217,7 +233,8 @@ mod tests {
 
     #[test]
     fn a_goodbye_over_the_limit_is_answered_as_such_and_a_repeated_one_counts_once() {
-        let (mut world, node) = (cluster(), node("A"));
+        let mut world = cluster();
+        let node = node("A");
         for _ in 0..GOODBYES {
             assert_eq!(world.state.answer_goodbye(&node, world.now_ms), None);
             for _ in 0..2 {
@@ -228,6 +245,7 @@ mod tests {
             world.apply(Command::Join(world.join("A"))).reply.unwrap();
             settle(&mut world, Presence::Up, 1);
         }
+
         assert_eq!(world.state.answer_goodbye(&node, world.now_ms), Some(GoodbyeAnswer::OverLimit));
         let reply = world.apply(Command::Leave(Leave { node, now_ms: world.now_ms })).reply;
         assert_eq!(GoodbyeAnswer::of(&reply), GoodbyeAnswer::OverLimit);

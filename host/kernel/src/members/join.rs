@@ -26,11 +26,13 @@ impl State {
     /// Checks a hello. `Ok(true)`: the node must first join through the log. `Ok(false)`: the node is in the queue or
     /// entering it, and the hello has no new data.
     pub fn check_hello(&self, hello: &Hello) -> Result<bool, HelloRejection> {
-        let (meta, join) = (&self.meta, &hello.join);
+        let meta = &self.meta;
+        let join = &hello.join;
         let ours = meta.cluster.to_string();
         if hello.cluster != ours && hello.cluster != meta.cluster.id {
             return Err(HelloRejection::WrongCluster { ours, ancestors: self.ancestors_for(&hello.cluster) });
         }
+
         let existing = self.members.get(&join.node);
         if self.is_retired(&join.node) {
             return Err(HelloRejection::Retired);
@@ -42,9 +44,11 @@ impl State {
         if let Some(member) = existing
             && let Some(Ban { until, .. }) = member.active_ban(meta.settled)
         {
-            let (until_ms, reason) = (self.round_end_ms(until), member.profile.reason.clone());
+            let until_ms = self.round_end_ms(until);
+            let reason = member.profile.reason.clone();
             return Err(HelloRejection::Banned { until, until_ms, reason });
         }
+
         if meta.settings.requires_declared_port() {
             if join.port != hello.source_port {
                 return Err(HelloRejection::PortMismatch { declared: join.port, seen: hello.source_port });
@@ -53,6 +57,7 @@ impl State {
                 return Err(HelloRejection::PortTaken);
             }
         }
+
         if let Some(retry_ms) = hello.busy_ms {
             return Err(HelloRejection::Busy { retry_ms });
         }
@@ -83,6 +88,7 @@ impl State {
             service: None,
             invitation: None,
         };
+
         let group = self.update_network_group(&join);
         self.add_member(&join, group, join.now_ms);
         if let Some(member) = self.members.get_mut(&node) {
@@ -105,7 +111,6 @@ impl State {
     }
 
     fn check_join(&self, join: &Join) -> Result<(), Rejection> {
-        let settings = &self.meta.settings;
         if self.meta.has_seat(join.node) || self.validators.get(&join.node).is_some() {
             return Err(Rejection::WrongRole);
         }
@@ -113,6 +118,24 @@ impl State {
         if self.members.get(&join.node).is_some_and(Member::is_listed) {
             return Err(Rejection::WrongRole);
         }
+        self.check_join_fields(join)?;
+
+        if self.is_retired(&join.node) {
+            return Err(Rejection::Retired);
+        }
+        self.terms_for(join).map_err(Rejection::Admission)?;
+        if self.is_next_key(&join.node) {
+            return Err(Rejection::SlowDown);
+        }
+
+        let existing = self.members.get(&join.node);
+        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
+            return Err(Rejection::Banned { until, reason: reason.into() });
+        }
+        self.check_join_limits(join, existing)
+    }
+
+    fn check_join_fields(&self, join: &Join) -> Result<(), Rejection> {
         if !join.name.is_empty() && !is_name(&join.name) {
             return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
         }
@@ -127,31 +150,29 @@ impl State {
         if let Some(Err(error)) = join.service_at(self.meta.level).as_ref().map(Service::check) {
             return Err(Rejection::Malformed { what: alloc::format!("the service: {error}") });
         }
+
+        let settings = &self.meta.settings;
         if !settings.accept_versions.accepts(join.version) {
             return Err(Rejection::OutdatedVersion { accept: settings.accept_versions.to_string() });
         }
-        let existing = self.members.get(&join.node);
-        if self.is_retired(&join.node) {
-            return Err(Rejection::Retired);
-        }
-        self.terms_for(join).map_err(Rejection::Admission)?;
-        if self.is_next_key(&join.node) {
-            return Err(Rejection::SlowDown);
-        }
-        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(self.meta.settled)) {
-            return Err(Rejection::Banned { until, reason: reason.into() });
-        }
-        let (enters, is_new_in_group, returns) =
-            (enters_queue(existing), changes_network(existing, &join.ip), returns_after_removal(existing));
+        Ok(())
+    }
+
+    fn check_join_limits(&self, join: &Join, existing: Option<&Member>) -> Result<(), Rejection> {
+        let enters = enters_queue(existing);
+        let is_new_in_group = changes_network(existing, &join.ip);
+        let returns = returns_after_removal(existing);
         if enters {
             self.check_queue_capacity(existing.is_none(), returns)?;
         }
+
         for network in self.limited_networks(&join.ip, self.is_closed()) {
             self.check_place(network, existing)?;
             if enters && !returns || is_new_in_group {
                 self.check_network_joins(network)?;
             }
         }
+
         if existing
             .is_some_and(|member| member.is_changed_by(join, self.meta.level) && self.is_over_hello_limit(member))
         {
@@ -189,6 +210,7 @@ impl State {
         if !returns && u64::from(self.meta.joins) >= settings.joins_round {
             return Err(Rejection::SlowDown);
         }
+
         let rows = settings.known_members();
         if is_new && self.members.len() as u64 >= rows {
             return Err(Rejection::Full { what: alloc::format!("the table of members: {rows} rows") });
@@ -211,7 +233,9 @@ impl State {
         let now_ms = self.advance_time(join.now_ms);
         self.check_join(join)?;
         let terms = self.terms_for(join).map_err(Rejection::Admission)?.cloned();
-        let (settled, level) = (self.meta.settled, self.meta.level);
+
+        let settled = self.meta.settled;
+        let level = self.meta.level;
         let existing = self.members.get(&join.node);
         let returns = returns_after_removal(existing);
         let uses_group_join = enters_queue(existing) && !returns || changes_network(existing, &join.ip);
@@ -219,6 +243,7 @@ impl State {
         if uses_group_join {
             self.count_group_join(group);
         }
+
         let new = !self.members.contains_key(&join.node);
         if new {
             self.add_member(join, group, now_ms);
@@ -229,11 +254,13 @@ impl State {
         if new {
             self.restore_owner(join.node, fx);
         }
+
         let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
         let number = member.profile.number;
         let was_out = member.hot.queue_state.is_out();
         member.apply_join(join, group, settled, level);
         member.profile.count_hello(settled);
+
         match member.hot.queue_state {
             QueueState::Queued | QueueState::Entering => {}
             // This join cancels a goodbye or an outdated version that has not taken effect yet.
@@ -245,6 +272,7 @@ impl State {
         }
         fx.store_profile(join.node, member);
         fx.store_hot(number);
+
         if was_out {
             let entering = match &mut self.meta.restored {
                 Some(restored) if returns => &mut restored.returned,
@@ -263,6 +291,7 @@ impl State {
         self.meta.next_number = MemberNumber(number.0.saturating_add(1));
         self.numbers.insert(number, join.node);
         self.network_members.insert((network(&join.ip), number));
+
         let profile = Profile {
             number,
             name: join.name.clone(),
@@ -306,6 +335,7 @@ impl State {
             self.leave_network_group(from, number);
             self.network_members.insert((to, number));
         }
+
         let next_index = self.group_indexes.last().map_or(0, |index| index.saturating_add(1));
         let group = self.network_groups.entry(to).or_insert(NetworkGroup { index: next_index, members: 0 });
         group.members += 1;
@@ -333,7 +363,8 @@ impl State {
 
     pub(crate) fn mark_outdated(&mut self, outdated: &ReportOutdated, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(outdated.now_ms);
-        let (node, version) = (outdated.node, outdated.version);
+        let node = outdated.node;
+        let version = outdated.version;
         let accept = &self.meta.settings.accept_versions;
         if accept.accepts(version) {
             return Ok(Reply::Done);
@@ -341,12 +372,14 @@ impl State {
         if self.members.contains_key(&node) && !self.should_log_outdated(&node, version) {
             return Err(Rejection::SlowDown);
         }
+
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
         // If its old version is still accepted, the change was voluntary: treat it as a goodbye.
         let is_voluntary = accept.accepts(member.profile.version);
         if is_voluntary && matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering) {
             member.profile.count_goodbye(now_ms)?;
         }
+
         member.profile.version = version;
         member.profile.count_hello(self.meta.settled);
         if member.hot.queue_state == QueueState::Entering {
@@ -357,6 +390,7 @@ impl State {
             QueueState::Queued | QueueState::Leaving | QueueState::Outdated => QueueState::Outdated,
             QueueState::Entering | QueueState::Out | QueueState::OutOutdated => QueueState::OutOutdated,
         };
+
         fx.store_profile(node, member);
         fx.store_hot(member.profile.number);
         Ok(Reply::Done)
@@ -371,6 +405,7 @@ impl Meta {
             restored.returned = restored.returned.saturating_sub(1);
             return;
         }
+
         self.joins = self.joins.saturating_sub(1);
         if let Some((_, joins)) = self.group_joins.iter_mut().find(|(index, _)| *index == member.profile.network_group)
         {

@@ -99,10 +99,12 @@ impl Labels {
         let all: BTreeMap<String, String> =
             pairs.into_iter().map(|(key, value)| (key.into(), normal_value(value.as_ref()))).collect();
         all.keys().try_for_each(|key| check_key(key))?;
+
         let labels = Self(all.into_iter().filter(|(_, value)| !value.is_empty()).collect());
         if labels.0.len() > LABELS {
             return Err(LabelError::TooMany);
         }
+
         for (key, value) in labels.iter() {
             plain::check_chars(value, VALUE_CHARS).map_err(|_| LabelError::Value)?;
             if key == WEIGHT && parse_weight(value).is_none() {
@@ -176,7 +178,9 @@ impl FromStr for LabelFilter {
 
     fn from_str(text: &str) -> Result<Self, LabelError> {
         let (key, value) = text.split_once('=').ok_or(LabelError::Pair)?;
-        let (key, value) = (key.trim().to_ascii_lowercase(), value.trim());
+        let key = key.trim().to_ascii_lowercase();
+        let value = value.trim();
+
         check_key(&key)?;
         if value.is_empty() {
             return Err(LabelError::Pair);

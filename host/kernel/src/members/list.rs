@@ -52,6 +52,7 @@ pub fn key_of(list: &str, id: &str) -> NodeId {
         parts.into_iter().for_each(|part| hasher.update(part));
         hasher.finish().0
     };
+
     // The name of a list has no space.
     let mut bytes = hash([b"pingward listed member ", format!("{list} ").as_bytes(), id.as_bytes()]);
     // Every second hash is a point of the curve.
@@ -137,6 +138,7 @@ impl State {
         if self.members.len() == self.queue.len() {
             return;
         }
+
         let entering = self.members.iter().filter(|(node, member)| self.enters_from_list(node, member));
         for node in entering.map(|(node, _)| *node).collect::<Vec<_>>() {
             self.end_ban(node, self.meta.stamp_ms, fx);
@@ -178,7 +180,9 @@ impl State {
             }
             None => {
                 // Another list can have the same server, and its owner may have claimed it there.
-                member.profile.approved_endpoint().map_or(Ok(()), |endpoint| self.check_endpoint(node, endpoint))?;
+                if let Some(endpoint) = member.profile.approved_endpoint() {
+                    self.check_endpoint(node, endpoint)?;
+                }
                 return Ok(true);
             }
         };

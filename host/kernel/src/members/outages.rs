@@ -326,11 +326,13 @@ impl State {
         if !matches!(sign, Sign::Failed { .. }) && member.profile.open_outages().is_none() {
             return None;
         }
+
         let before = member.profile.outages.as_deref();
         let mut outages = before.cloned().unwrap_or_default();
         // The last settlement is long ago if the supers were down.
         let start_ms = self.meta.settled_ms.max(now_ms.saturating_sub(self.meta.settings.interval_ms));
         let failed_ms = outages.unobserved_ms.take().unwrap_or(u64::MAX).min(self.meta.settled_ms);
+
         match sign {
             Sign::Nothing => outages.unobserved_ms = outages.lasting.as_ref().map(|_| failed_ms),
             Sign::Ended => outages.recover(failed_ms),
@@ -342,6 +344,7 @@ impl State {
                 }
             }
         }
+
         if round.facts.condition == Condition::Down {
             outages.banned_hello = None;
         }
@@ -381,6 +384,7 @@ impl State {
         if outages.lasting.as_ref().is_some_and(|outage| is_maintenance(outage.kind) != is_maintenance(kind)) {
             outages.end(start_ms);
         }
+
         let was_down = outages.down_rounds > 0;
         if let Some(outage) = &mut outages.lasting {
             // A cause that was seen without doubt is the better one.
@@ -390,6 +394,7 @@ impl State {
             outage.kind = outage.kind.max(kind);
             return;
         }
+
         let served_ms = self.last_served_ms(member);
         // An earlier release has recorded no outage for a member that was down already.
         let is_older = member.profile.outages.is_none() && member.hot.last_up < self.meta.settled;
@@ -425,6 +430,7 @@ impl State {
         if hot.standing == Standing::Banned {
             return OutageCause::Banned;
         }
+
         match hot.queue_state {
             QueueState::Outdated | QueueState::OutOutdated => OutageCause::Outdated,
             QueueState::Out if hot.absence == Absence::RemovedBySupers => OutageCause::NoConnection,

@@ -323,12 +323,16 @@ impl State {
         if self.has_effect_already(request) {
             return Ok(None);
         }
-        let (member, signer) = (self.signing_member(&request.node)?, request.signer());
+
+        let member = self.signing_member(&request.node)?;
+        let signer = request.signer();
         let owner = member.owner_key().unwrap_or(request.node);
         if signer != owner && !(signer == request.node && request.action.is_routine()) {
             return Err(Rejection::Key(KeyError::WrongSigner(owner)));
         }
-        let (signed, sequence) = (request.signed(), member.sequence(signer != request.node));
+
+        let signed = request.signed();
+        let sequence = member.sequence(signer != request.node);
         let receipts = sequence.receipts.as_ref();
         if let Some(first) = signed.first_answer(receipts, &self.meta, now_ms) {
             return first.map(|_| None);
@@ -338,10 +342,21 @@ impl State {
             return if is_retry { Ok(None) } else { Err(Rejection::StaleSequence { next: sequence.next() }) };
         }
         signed.check_validity(sequence.last.unwrap_or(0), receipts, self.meta.level, now_ms)?;
+
         // The last points of a retired member may still wait for a payout.
         if member.retirement().is_some() && !matches!(request.action, OwnerAction::SetPayoutAddress { .. }) {
             return Err(Rejection::Retired);
         }
+
+        let change = self.owner_change(request, member, now_ms)?;
+        if sequence.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
+            return Err(Rejection::SlowDown);
+        }
+        Ok(Some(change))
+    }
+
+    /// Checks the action of an authorised request, and returns what it would change.
+    fn owner_change(&self, request: &OwnerRequest, member: &Member, now_ms: u64) -> Result<OwnerChange, Rejection> {
         let change = match &request.action {
             OwnerAction::DeclareMaintenance { start_ms, duration_ms } => {
                 let window = maintenance::plan(member.windows(), *start_ms, *duration_ms, now_ms, &self.meta);
@@ -376,10 +391,7 @@ impl State {
                 OwnerChange::PayoutAddressSet(address.map_err(malformed)?)
             }
         };
-        if sequence.requests_since(self.meta.settled) >= OWNER_REQUESTS_ROUND {
-            return Err(Rejection::SlowDown);
-        }
-        Ok(Some(change))
+        Ok(change)
     }
 
     /// Whether the new key of a request has its place already. The signer of such a repeat has lost its rights meanwhile.
@@ -394,23 +406,29 @@ impl State {
     pub(crate) fn apply_owner_request(&mut self, request: &OwnerRequest, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(request.now_ms);
         let Some(change) = self.check_owner_request(request)? else { return Ok(Reply::Done) };
-        let (node, settled) = (request.node, self.meta.settled);
+
+        let node = request.node;
+        let settled = self.meta.settled;
         let quota_time_ms = maintenance::quota_time_ms(&self.meta, now_ms);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
+
         let is_by_owner_key = request.signer() != node;
-        let (signed, before) = (request.signed(), member.sequence(is_by_owner_key));
+        let signed = request.signed();
+        let before = member.sequence(is_by_owner_key);
         let sequence = RequestSequence {
             last: Some(request.sequence),
             action: signed.content,
             requests: (settled, before.requests_since(settled) + 1),
             receipts: signed.add_receipt(before.receipts, (), &self.meta, now_ms),
         };
+
         let owner = member.profile.owner.get_or_insert_default();
         match &mut owner.key {
             Some(key) if is_by_owner_key => key.sequence = sequence,
             Some(_) | None => owner.set_node_sequence(sequence),
         }
         owner.expires_ms = owner.expires_ms.max(request.expires_ms);
+
         match &change {
             OwnerChange::MaintenanceDeclared(window) => maintenance::insert(&mut owner.windows, *window, quota_time_ms),
             OwnerChange::MaintenanceEnded(window) => maintenance::end(&mut owner.windows, *window, now_ms),
@@ -426,6 +444,7 @@ impl State {
             OwnerChange::OwnerSet(_) | OwnerChange::KeyReplaced { .. } => {}
         }
         fx.store_profile(node, member);
+
         if let OwnerChange::OwnerSet(key) = change {
             self.set_owner(node, key, fx);
         }
@@ -439,6 +458,7 @@ impl State {
                 self.claim_earned(node, "the node was retired", fx);
             }
         }
+
         fx.events.push(ClusterEvent::Owner { node, now_ms, change });
         Ok(Reply::Done)
     }

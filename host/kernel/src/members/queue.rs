@@ -71,11 +71,13 @@ impl State {
     /// Moves members in and out of the queue, and forgets members that left long ago.
     pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
         self.queue_listed_members(fx);
-        let (rule, confirmed_ms) = (self.queue_rule(round), self.meta.confirmed_ms());
+        let rule = self.queue_rule(round);
+        let confirmed_ms = self.meta.confirmed_ms();
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
         let mut served_bans = Vec::new();
+
         for (node, member) in self.members.iter_mut() {
             // Members with points write more rows, so the rest of them waits for the next settlements.
             if rule.forgets(member, confirmed_ms)
@@ -87,8 +89,10 @@ impl State {
             if member.has_served_ban(round) {
                 served_bans.push(*node);
             }
+
             let hot = &mut member.hot;
-            let (before, after) = (hot.queue_state, rule.next_state(hot));
+            let before = hot.queue_state;
+            let after = rule.next_state(hot);
             if after == QueueState::Queued {
                 queue.push(*node);
                 if before == QueueState::Entering {
@@ -107,17 +111,20 @@ impl State {
                 hot.rtt_us = 0;
                 disconnected.push(*node);
             }
+
             if after != before || hot.is_overridden {
                 (hot.queue_state, hot.is_overridden) = (after, false);
                 fx.store_hot(member.profile.number);
             }
         }
+
         for node in forgotten {
             self.forget_member(node, fx);
         }
         for node in served_bans {
             self.end_ban(node, self.meta.stamp_ms, fx);
         }
+
         self.queue = queue.into();
         if !disconnected.is_empty() {
             fx.events.push(ClusterEvent::Disconnect(disconnected));
@@ -130,11 +137,13 @@ impl State {
             self.move_to_wallet(node, fx);
         }
         self.end_ownership(node, fx);
+
         let Some(member) = self.members.remove(&node) else { return };
         let number = member.profile.number;
         member.close_outages(&node, self.meta.stamp_ms, fx);
         self.numbers.remove(&number);
         self.leave_network_group(network(&member.profile.ip), number);
+
         fx.writes.push(RowWrite::Profile(node, None));
         fx.store_hot(number);
         for slot in Slot::ALL {
@@ -187,6 +196,7 @@ mod tests {
         let mut world = World::create(Settings { interval_ms: 3_600_000, forget_days: 1, ..Settings::default() }, &[]);
         world.apply(Command::Join(world.join("A")));
         (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+
         let mut absent_rounds = 0;
         while !world.state.queue.is_empty() && absent_rounds < 100 {
             let mut settle =
@@ -206,6 +216,7 @@ mod tests {
         world.settle(&SimulatedRound::default());
         world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
         assert_eq!(world.state.slot(Slot::Ban).memory.blocks.len(), 1);
+
         let lifted = world.operate("", Operation::LiftNodes(vec![node("A")]));
         assert!(world.state.slot(Slot::Ban).memory.blocks.is_empty());
         let deletion = RowWrite::Memory { slot: Slot::Ban, saved: false, block: 0, bytes: None };
@@ -222,6 +233,7 @@ mod tests {
         world.settle(&SimulatedRound::default());
         let down = ["A", "B", "C"].map(node).into();
         world.settle(&SimulatedRound { down, ..SimulatedRound::default() });
+
         let lifted = world.operate("", Operation::LiftNodes(vec![node("A"), node("B")]));
         let stored = world.state.slot(Slot::Ban).memory.blocks.get(&0).cloned();
         assert!(stored.is_some(), "the memory of C stays");

@@ -200,9 +200,11 @@ mod tests {
 
     #[test]
     fn a_hello_waits_for_a_closed_super_only_if_nothing_else_refuses_it() {
-        let (full, closed) = (SuperLoad { joins: 2, ..LOAD }, Arrival { is_open: false, ..NEW });
+        let full = SuperLoad { joins: 2, ..LOAD };
+        let closed = Arrival { is_open: false, ..NEW };
         let refused = full.answer_hello(Err(HelloRejection::Retired), closed.clone());
         assert_eq!(refused, HelloAnswer::Refuse(HelloRejection::Retired));
+
         let busy = HelloRejection::Busy { retry_ms: 100_000 };
         assert_eq!(full.answer_hello(Ok(true), closed.clone()), HelloAnswer::Full(busy));
         assert_eq!(LOAD.answer_hello(Ok(true), closed), HelloAnswer::Wait);
@@ -213,6 +215,7 @@ mod tests {
     #[test]
     fn a_first_stream_displaces_only_a_stream_that_is_not_its_members_lowest() {
         use crate::scripts::world::{SimulatedRound, World, node};
+
         let mut world = World::create(crate::Settings::default(), &[]);
         for name in ["A", "B"] {
             world.apply(crate::Command::Join(world.join(name)));
@@ -221,8 +224,10 @@ mod tests {
         for (name, seats) in [("A", 0b110), ("B", 0b010)] {
             world.state.members.get_mut(&node(name)).unwrap().hot.last_pinged_by = seats;
         }
+
         let spare = |name| [0, 1, 2].map(|seat| world.state.has_spare_stream(&node(name), Seat(seat)));
         assert_eq!((spare("A"), spare("B")), ([false, false, true], [false; 3]));
+
         let displaces = |name, intent| world.state.may_displace(&node(name), intent, Seat(2));
         assert!(displaces("B", Intent::First) && displaces("new", Intent::Attach));
         assert!(!displaces("B", Intent::Attach) && !displaces("new", Intent::Additional));

@@ -58,7 +58,8 @@ impl Uptime {
 
     /// The share of rounds up, in millionths, rounded down; `None` without any round.
     pub fn millionths(self) -> Option<u32> {
-        let (up, down) = (u64::from(self.up), u64::from(self.down));
+        let up = u64::from(self.up);
+        let down = u64::from(self.down);
         (up * u64::from(MILLION)).checked_div(up + down).map(|share| share as u32)
     }
 }
@@ -149,14 +150,19 @@ impl Calendar {
             series.splice(..0, (0..gap.min(max_len)).map(|_| 0).chain([rounds]));
             series.truncate(max_len as usize);
         }
-        let ((gap_hours, gap_days), today) = (self.gap_before(hour), self.rounds_today());
+
+        let (gap_hours, gap_days) = self.gap_before(hour);
+        let today = self.rounds_today();
         if let Some(gap_days) = gap_days {
             push(&mut self.days, today, gap_days, MONTH_DAYS);
         }
         push(&mut self.hours, self.rounds, gap_hours, DAY_HOURS);
+
         if was_observed && self.first_forecast_hour.is_none() {
             self.observed_hours += 1;
-            self.first_forecast_hour = (self.observed_hours >= WEEK_HOURS).then_some(self.hour);
+            if self.observed_hours >= WEEK_HOURS {
+                self.first_forecast_hour = Some(self.hour);
+            }
         }
         (self.hour, self.rounds) = (hour, 0);
     }
@@ -193,9 +199,11 @@ impl State {
         if !self.has(Feature::Reliability) {
             return;
         }
+
         let hour = record.now_ms / HOUR_MS;
         let first = || Calendar { start_ms: self.meta.settled_ms, hour, ..Calendar::default() };
         let mut calendar = self.meta.calendar.take().unwrap_or_else(first);
+
         // A jump of days would push real days out of the month. It counts only when it has lasted for a while.
         let is_new_and_far = |jump: &Jump| {
             jump.size_ms > (DAY_HOURS * HOUR_MS).cast_signed()
@@ -204,6 +212,7 @@ impl State {
         if hour > calendar.hour && !self.meta.jumps().last().is_some_and(is_new_and_far) {
             self.begin_hour(&mut calendar, hour, fx);
         }
+
         if !record.guard_result.is_suspect() {
             for member in self.members.values_mut() {
                 let presence = counted_presence(member, record.round, self.meta.settings.grace_rounds, self.meta.level);
@@ -231,6 +240,7 @@ impl State {
             }
         }
         totals.sort_unstable_by_key(|(number, _)| *number);
+
         let mut old_blocks = core::mem::take(&mut self.pasts);
         for members in totals.chunk_by(|(a, _), (b, _)| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
             let block = members.first().map_or(0, |(number, _)| number.0 / BLOCK_MEMBERS);
@@ -241,10 +251,12 @@ impl State {
                 past.add_hour(*uptime, *presence, calendar, hour);
                 (*number, past)
             });
+
             let rows: Arc<PastBlock> = Arc::new(rows.collect());
             fx.writes.push(RowWrite::Pasts(block, Some(Arc::clone(&rows))));
             self.pasts.insert(block, rows);
         }
+
         fx.writes.extend(old_blocks.into_keys().map(|block| RowWrite::Pasts(block, None)));
         calendar.begin_hour(hour, totals.iter().any(|(_, (_, presence))| *presence == Presence::Up));
     }

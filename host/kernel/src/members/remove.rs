@@ -19,7 +19,8 @@ pub(super) const MIN_ROUNDS_ABSENT: u64 = STORED_QUEUES as u64;
 impl State {
     /// Why a member cannot be removed; `None` if it can.
     pub fn removal_obstacle(&self, member: &Member) -> Option<String> {
-        let (hot, settled) = (&member.hot, self.meta.settled);
+        let hot = &member.hot;
+        let settled = self.meta.settled;
         if member.is_on_list() {
             return Some("it is on a list: take its row out, and sync the list first".into());
         }
@@ -30,6 +31,7 @@ impl State {
         if !hot.queue_state.is_out() {
             return Some("it is in the queue: stop the node first".into());
         }
+
         if let Some(ban) = member.active_ban(settled) {
             return Some(format!("it is banned through round {}: lift the ban first", ban.until));
         }
@@ -40,6 +42,7 @@ impl State {
         if hot.pending_ban.is_some() {
             return Some("its ban is postponed: lift the ban first".into());
         }
+
         if hot.earned != Points::ZERO && !self.has(Feature::RemovalToWallet) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
@@ -53,16 +56,19 @@ impl State {
             };
             return Some(format!("its {} points wait for a payout: {remedy}", hot.earned));
         }
+
         if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.confirmed_ms()) {
             return Some("its last claim can still be repeated: retry in a day".into());
         }
         if member.has_unexpired_request(self.meta.confirmed_ms()) {
             return Some("a signed request of its owner has not expired yet: retry later, at most a day".into());
         }
+
         let rounds_absent = member.rounds_absent(settled);
-        (rounds_absent < MIN_ROUNDS_ABSENT).then(|| {
-            format!("it has left only now: retry after round {}", settled.plus(MIN_ROUNDS_ABSENT - rounds_absent))
-        })
+        if rounds_absent >= MIN_ROUNDS_ABSENT {
+            return None;
+        }
+        Some(format!("it has left only now: retry after round {}", settled.plus(MIN_ROUNDS_ABSENT - rounds_absent)))
     }
 
     /// The members that can be removed, and could have joined again in the last `days` days but did not. In ascending
@@ -102,6 +108,7 @@ impl State {
         for node in &nodes {
             self.forget_member(*node, fx);
         }
+
         let count = nodes.len() as u64;
         if count > 0 {
             let absent = match days {
@@ -137,6 +144,7 @@ mod tests {
             world.settle(&SimulatedRound::default());
         }
         assert_eq!(world.state.absent_members(0).collect::<Vec<_>>(), [node("A")]);
+
         let removed = world.operate("gone", Operation::RemoveMember(node("A")));
         assert_eq!(removed.reply, Ok(Reply::Changed { count: 1 }));
         assert!(removed.writes.contains(&RowWrite::Profile(node("A"), None)));
@@ -153,6 +161,7 @@ mod tests {
         for _ in 0..=MIN_ROUNDS_ABSENT {
             world.settle(&SimulatedRound::default());
         }
+
         let absent = &world.state.members[&node("A")];
         let obstacle = |hot: Hot| world.state.removal_obstacle(&Member { hot, ..absent.clone() });
         assert_eq!(obstacle(absent.hot.clone()), None);
@@ -161,6 +170,7 @@ mod tests {
             assert_eq!(obstacle(suspended(until)).unwrap(), "it is suspended: lift the suspension first");
         }
         assert_eq!(obstacle(suspended(1)), None, "the suspension is over");
+
         let pending_ban = Some(PendingBan { rounds: 9, reason: 1 });
         let postponed = Hot { pending_ban, ..absent.hot.clone() };
         assert_eq!(obstacle(postponed).unwrap(), "its ban is postponed: lift the ban first");

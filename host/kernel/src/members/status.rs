@@ -93,6 +93,7 @@ impl State {
                 reason: member.profile.reason.clone(),
             }));
         }
+
         match member.hot.queue_state {
             QueueState::Out => return Err(None),
             QueueState::OutOutdated => {
@@ -100,6 +101,7 @@ impl State {
             }
             QueueState::Entering | QueueState::Queued | QueueState::Leaving | QueueState::Outdated => {}
         }
+
         let status = self.member_status(node).ok_or(None)?;
         let until_ms = status.until.map(|until| self.round_end_ms(until));
         let maintenance = member.windows().iter().copied().find(|window| window.end_ms > self.meta.stamp_ms);

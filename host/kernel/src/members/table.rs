@@ -111,11 +111,13 @@ impl<T: Clone> NodeTable<T> {
             Ok(at) => return chunk.get_mut(at).map(|(_, old)| core::mem::replace(old, row)),
             Err(at) => at,
         };
+
         if chunk.len() == chunk.capacity() {
             chunk.reserve_exact(GROWTH_ROWS);
         }
         chunk.insert(at, (node, row));
         self.len += 1;
+
         if chunk.len() > CHUNK_ROWS
             && let Some(&(middle, _)) = chunk.get(CHUNK_ROWS / 2)
         {
@@ -132,6 +134,7 @@ impl<T: Clone> NodeTable<T> {
         let at = search(chunk, node).ok()?;
         let (_, row) = chunk.remove(at);
         self.len -= 1;
+
         if chunk.is_empty() {
             self.chunks.remove(&key);
         } else if chunk.len() * 2 < chunk.capacity() {
@@ -188,10 +191,14 @@ mod tests {
     fn a_table_behaves_like_a_btree_map_and_its_clones_do_not_change() {
         let mut keys: Vec<_> = (0..1_000_u32).map(|number| NodeId(Digest::of(&number.to_be_bytes()).0)).collect();
         keys.extend([LOWEST, NodeId([u8::MAX; 32])]);
-        let (mut table, mut model, mut random) = (NodeTable::default(), BTreeMap::new(), Random::new(1));
+        let mut table = NodeTable::default();
+        let mut model = BTreeMap::new();
+        let mut random = Random::new(1);
+
         // Out of ten changes, this number are insertions. The table fills up, loses whole chunks, and fills up again.
         for insertions in [9, 5, 0, 1, 9] {
-            let (copy, before) = (table.clone(), model.clone());
+            let copy = table.clone();
+            let before = model.clone();
             for step in 0..5_000 {
                 let [key, other] = [(); 2].map(|()| keys[random.below(keys.len() as u64) as usize]);
                 if random.below(10) < insertions {
@@ -201,10 +208,12 @@ mod tests {
                 }
                 assert_eq!((table.get(&other), table.len()), (model.get(&other), model.len()));
                 assert_eq!(table.get_mut(&other).map(|row| *row += 1), model.get_mut(&other).map(|row| *row += 1));
+
                 let bounds = |key| [Bound::Included(key), Bound::Excluded(key), Bound::Unbounded];
                 let range = (bounds(key)[step % 3], bounds(other)[step / 3 % 3]);
                 assert!(table.range(range).rev().eq(model.iter().filter(|(key, _)| range.contains(*key)).rev()));
             }
+
             table.values_mut().chain(model.values_mut()).for_each(|row| *row += 1);
             assert_eq!(table, model.clone().into_iter().collect());
             assert!(copy.iter().eq(&before));

@@ -45,6 +45,7 @@ impl UnpaidMembers {
         if rounds < UNPAID_ROUNDS || member.hot.presence != Presence::Up || member.hot.standing.is_excluded() {
             return None;
         }
+
         let text = match state.policies.get(&self.policy?)?.description.reason_text(reason) {
             "" => "the node is up, but the reward policy gives it no points, and no reason".into(),
             reason => format!("the node is up, but the reward policy gives it no points: {reason}"),
@@ -73,6 +74,7 @@ mod tests {
         let mut world = World::create(Settings::default(), &["flat"]);
         world.apply(Command::Join(world.join("A")));
         world.settle(&SimulatedRound::default());
+
         let mut unpaid = UnpaidMembers::default();
         let mut settle = |points| {
             let mut events = world.settle(&SimulatedRound::default()).events.into_iter();
@@ -80,6 +82,7 @@ mod tests {
             unpaid = unpaid.after(&RoundRecord { points: [points].into(), reasons: [1].into(), ..*record.unwrap() });
             unpaid.warning(&world.state, &node("A")).map(|warning| warning.text)
         };
+
         assert_eq!([0, 0, 5, 0, 0].map(&mut settle), [const { None }; 5]);
         assert_eq!(settle(0).unwrap(), "the node is up, but the reward policy gives it no points: paid");
         assert_eq!(settle(5), None);

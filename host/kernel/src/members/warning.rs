@@ -64,6 +64,7 @@ impl State {
             let text = format!("from round {round} on, the cluster accepts only protocol versions {versions}, but this node speaks {version}; update the node");
 Warning::new(WarningCause::Outdated, text)
         });
+
         let unpaid =
             self.slot(Slot::Reward).row.limiting_setting.as_ref().filter(|_| member.hot.queue_state.is_queued());
         let unpaid = unpaid.map(|setting| {
@@ -72,6 +73,7 @@ Warning::new(WarningCause::Outdated, text)
             );
             Warning::new(WarningCause::Unpaid, text)
         });
+
         Warning::join([outdated, unpaid])
     }
 }
@@ -87,6 +89,7 @@ mod tests {
         let join = world.join("A");
         world.apply(Command::Join(join));
         world.settle(&SimulatedRound::default());
+
         let set = |world: &mut World, key: &str, value: &str| {
             let change = SettingChange { key: key.into(), value: value.into() };
             world.operate("", Operation::ChangeSettings(Vec::from([change])));
@@ -94,10 +97,12 @@ mod tests {
             (0..3).for_each(|_| drop(world.settle(&SimulatedRound::default())));
             (before, world.state.cluster_warning(&node("A")))
         };
+
         let (before, while_it_applies) = set(&mut world, "guardrails.points_member", "0");
         assert_eq!(before, None);
         assert!(while_it_applies.unwrap().text.contains("exceeds the cluster setting guardrails.points_member"));
         assert_eq!(set(&mut world, "guardrails.points_member", "1000").1, None);
+
         let (before, _) = set(&mut world, "accept_versions", ">=0.2, <0.3");
         assert_eq!(
             before.unwrap().text,

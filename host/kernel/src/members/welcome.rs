@@ -118,8 +118,10 @@ impl WelcomeContent {
             let row = &state.slot(slot).row;
             (row.active, row.scheduled)
         });
+
         let meta = &state.meta;
-        let (settings_version, membership_index) = (meta.settings_version, meta.membership_index);
+        let settings_version = meta.settings_version;
+        let membership_index = meta.membership_index;
         let set_version = state.validators.version;
         Self { leader: meta.leader, settings_version, membership_index, set_version, policies }
     }
@@ -134,9 +136,11 @@ impl State {
     /// The welcome of a super whose clock shows `now_ms`. `spread_ms` is that super's
     /// [spread](super::reception::SuperLoad::spread_ms).
     pub fn welcome(&self, spread_ms: u64, now_ms: u64, public_url: Option<String>) -> Welcome {
-        let (meta, settings) = (&self.meta, &self.meta.settings);
+        let meta = &self.meta;
+        let settings = &self.meta.settings;
         let grace_ms = grace_rounds(settings, spread_ms).saturating_mul(settings.interval_ms);
         let holders = meta.seats.iter().map(|row| &row.holder);
+
         Welcome {
             cluster: meta.cluster.clone(),
             leader: meta.leader,
@@ -164,6 +168,7 @@ fn policies(state: &State) -> Policies {
         let text = |text: Option<&String>| text.cloned().unwrap_or_default();
         PolicyName { digest, name: text(row.map(|row| &row.name)), version: text(row.map(|row| &row.version)) }
     };
+
     // Most clusters have no check. The slot is sent once it has been used, so that followers also see it become empty.
     let is_used = |slot: &Slot| *slot != Slot::Check || state.policies.values().any(|row| row.slot == *slot);
     let slots = Slot::ALL.into_iter().filter(is_used).map(|slot| {
@@ -175,6 +180,7 @@ fn policies(state: &State) -> Policies {
         });
         SlotPolicies { slot, active: row.active.map(name), scheduled }
     });
+
     Policies { as_of: state.meta.applied, settled: state.meta.settled, slots: slots.collect() }
 }
 

@@ -100,13 +100,15 @@ pub struct FileReading {
 impl FileReading {
     /// A file with these settings and no slots. `configured` has the keys and texts of those that it names.
     pub fn new(node: NodeId, configured: &[(String, String)]) -> Self {
-        let (mut settings, mut named) = (Settings::default(), BTreeSet::new());
+        let mut settings = Settings::default();
+        let mut named = BTreeSet::new();
         for (name, text) in configured {
             if settings.set_unchecked(name, text).is_ok() {
                 named.insert(Settings::full_name(name));
             }
         }
         settings.fit_periods(&Settings::default(), |key| named.contains(key));
+
         let entries = settings.entries().into_iter().map(|(name, text)| {
             let effective = FileValue::Setting(text);
             let written = if named.contains(name) { effective.clone() } else { FileValue::Absent };
@@ -179,7 +181,7 @@ impl State {
         // Before feature level 8, the state stored the value of only one file.
         let has_applied = self.legacy_file_entry(key, entry).is_some_and(|before| before.written == entry.written);
         let edit = UnappliedEdit { key: key.clone(), entry: entry.clone(), supers, hold: Some(Hold::FirstFiles) };
-        (!has_applied && !self.agrees_with_file(key, entry)).then_some(edit)
+        if has_applied || self.agrees_with_file(key, entry) { None } else { Some(edit) }
     }
 
     /// Whether a pending edit asks for this value.
@@ -218,6 +220,7 @@ impl State {
         if values.any(|value| matches!(value, FileValue::Setting(text) if text.len() > 2 * REASON_BYTES)) {
             return Err(Rejection::Malformed { what: "the config file: the value of a setting is too long".into() });
         }
+
         self.meta.config_files = Some(self.files_with(reading));
         Ok(Reply::Done)
     }
@@ -233,7 +236,9 @@ impl State {
             if is_unused || !self.has_file_key(key) {
                 continue;
             }
-            let (mut history, cluster) = (files.keys.remove(key).unwrap_or_default(), self.in_cluster(key));
+
+            let mut history = files.keys.remove(key).unwrap_or_default();
+            let cluster = self.in_cluster(key);
             if is_first {
                 self.read_first(&mut history, reading, key, entry);
             } else {
@@ -250,7 +255,8 @@ impl State {
     /// A first reading has edits only if the state knows the file's earlier content. That is so for the super that creates
     /// the cluster, and for a single super after its upgrade to feature level 8.
     fn read_first(&self, history: &mut KeyHistory, reading: &FileReading, key: &FileKey, entry: &FileEntry) {
-        let (node, cluster) = (reading.node, self.in_cluster(key));
+        let node = reading.node;
+        let cluster = self.in_cluster(key);
         if self.meta.file_owner == Some(node) && !reading.is_new_super {
             match self.legacy_file_entry(key, entry) {
                 Some(before) => history.start_from(node, &before),
@@ -259,6 +265,7 @@ impl State {
             }
             return history.read(node, entry);
         }
+
         let is_edited = reading.unreported.contains(key)
             || !reading.is_new_super && self.is_legacy_edit(node, key, entry, &cluster.value);
         history.read_first(node, entry, is_edited && !cluster.agrees_with(entry));
@@ -313,6 +320,7 @@ impl State {
         if operate.by != AuthMethod::File || fx.mode == Mode::Simulated {
             return Ok(());
         }
+
         for (key, value) in decided_keys(&operate.operation) {
             if self.file_history(&key).is_some() && !self.is_pending_edit(&key, &value) {
                 let what = alloc::format!("the edit of {key}: it has applied, or a later decision has replaced it");
@@ -354,6 +362,7 @@ impl State {
         if !self.has(Feature::ConfigFileReports) {
             return;
         }
+
         let readers = self.meta.config_files.as_ref().map(|files| files.readers.clone());
         readers.into_iter().flatten().for_each(|node| self.forget_file(node));
         for slot in Slot::ALL {

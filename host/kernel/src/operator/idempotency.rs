@@ -74,11 +74,13 @@ impl State {
         if let Some(answered) = self.answered_request(&once.key) {
             return answered.reply_to(once.request);
         }
+
         let settled = self.meta.settled;
         let reply = match once.tag {
             Some(tag) => self.operate_if(tag, &once.operate, fx)?,
             None => self.operate(&once.operate, fx)?,
         };
+
         self.drop_answered_requests(|_, count| count >= ANSWERED_REQUESTS, fx);
         let undone_by_restore = once.operate.operation.properties().after_restore == AfterRestore::Undone;
         let answered = AnsweredRequest {
@@ -145,11 +147,13 @@ mod tests {
     #[test]
     fn a_repetition_is_recognised_although_its_tag_is_outdated() {
         let mut world = world();
-        let (key, tag) = (Digest::of(b"key"), world.state.member_tag(&node("A")));
+        let key = Digest::of(b"key");
+        let tag = world.state.member_tag(&node("A"));
         let first = world.operate_once(key, tag, set_class(1)).reply;
         assert_eq!(first, Ok(Reply::Changed { count: 1 }));
         assert_ne!(world.state.member_tag(&node("A")), tag);
         assert_eq!(world.operate_once(key, tag, set_class(1)).reply, first);
+
         let other = world.operate_once(Digest::of(b"other"), tag, set_class(2)).reply;
         assert!(matches!(other, Err(Rejection::Changed { .. })), "{other:?}");
     }
@@ -179,6 +183,7 @@ mod tests {
             let class = world.state.members[&node("A")].profile.class as usize;
             (world.state.answered_requests.len(), class)
         };
+
         let last = (0..=ANSWERED_REQUESTS).map(&mut send).last();
         assert_eq!(last, Some((ANSWERED_REQUESTS, ANSWERED_REQUESTS + 1)));
         assert_eq!(send(1), (ANSWERED_REQUESTS, ANSWERED_REQUESTS + 1), "a repetition: the class is unchanged");

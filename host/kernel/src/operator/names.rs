@@ -132,6 +132,7 @@ impl State {
         if valid_ms == Some(0) {
             return Err(Rejection::OutOfBounds { what: "the validity".into(), min: 1, max: u64::MAX });
         }
+
         let now_ms = decision.now_ms;
         match self.operators().find(|other| other.digest == digest || other.name == name && !other.is_expired(now_ms)) {
             Some(same) if (&*same.name, same.role, same.digest) == (name, role, digest) => {
@@ -143,9 +144,11 @@ impl State {
         if self.operators().filter(|other| other.name != name).count() >= OPERATORS {
             return Err(Rejection::Full { what: format!("the list of operators: at most {OPERATORS}; revoke one") });
         }
+
         let (creator, latest_ms) = self.creator(fx).map(|creator| (creator.name.clone(), creator.expires_ms)).unzip();
         let asked_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
         let expires_ms = asked_ms.into_iter().chain(latest_ms.flatten()).min();
+
         let all = self.meta.operators.get_or_insert_default();
         all.retain(|other| other.name != name);
         all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms, creator });
@@ -163,6 +166,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let first = self.operators().find(|operator| operator.name == name).cloned();
         let mut revoked = Vec::from([first.ok_or(Rejection::Operator(OperatorError::UnknownName))?]);
+
         let mut count = 0;
         while let Some(NamedOperator { name, role, .. }) = revoked.pop() {
             self.meta.operators.take_if(|all| {
@@ -170,6 +174,7 @@ impl State {
                 all.is_empty()
             });
             decision.log_change(ChangeSubject::OperatorRevoked(name.clone()), role.name().into(), "revoked".into(), fx);
+
             let name = Some(name);
             self.revoke_permits(|permit| permit.creator == name, decision, fx);
             revoked.extend(self.operators().filter(|operator| operator.creator == name).cloned());

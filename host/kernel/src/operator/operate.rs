@@ -36,10 +36,26 @@ impl State {
         if let RequiredFeature::Enforced(feature) = operate.operation.properties().feature {
             self.require(feature)?;
         }
+
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
         self.require_pending_edit(operate, fx)?;
         let request = self.require_consent(&operate.operation, decision, fx)?;
-        let reply = match &operate.operation {
+        let reply = self.apply_operation(operate, decision, fx)?;
+
+        self.end_file_edits(operate);
+        if let Some(number) = request {
+            self.close_request(number, fx);
+        }
+        Ok(reply)
+    }
+
+    fn apply_operation(
+        &mut self,
+        operate: &Operate,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
             Operation::AcceptMoves(Slot::Reward) if self.has(Feature::PayFlow) => Ok(self.accept_pause(decision, fx)),
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
@@ -111,12 +127,7 @@ impl State {
             Operation::AcceptLoss(lost) => self.accept_loss(lost, decision, fx),
             Operation::ImportSets(sets) => self.import_sets(sets, decision, fx),
             Operation::RetryBatches => self.retry_batches(decision, fx),
-        }?;
-        self.end_file_edits(operate);
-        if let Some(number) = request {
-            self.close_request(number, fx);
         }
-        Ok(reply)
     }
 
     fn activate_by_operator(
@@ -128,6 +139,7 @@ impl State {
         let Activation { slot, policy, emergency, .. } = activation;
         let SlotRow { active, scheduled, .. } = self.slot(slot).row;
         let reply = self.activate(activation, decision.by, fx)?;
+
         let is_repeated = self.has(Feature::IdempotentOperations)
             && scheduled.is_some()
             && scheduled == self.slot(slot).row.scheduled;
@@ -152,6 +164,7 @@ impl State {
             decision.log(self.cancel(slot, scheduled, fx), fx);
             return Ok(Reply::Cancelled { policy: scheduled.policy, next: self.meta.settled.next() });
         }
+
         let reply = self.rollback(slot, decision.by, fx)?;
         if let Reply::From { round, .. } = reply
             && let Some(scheduled) = self.slot(slot).row.scheduled
@@ -184,7 +197,9 @@ impl State {
         if policy.is_some_and(|policy| self.policies.get(&policy).is_none_or(|row| row.slot != slot)) {
             return Err(Rejection::UnknownPolicy);
         }
-        let (since, settled) = (fx.index, self.meta.settled);
+
+        let since = fx.index;
+        let settled = self.meta.settled;
         let memory_empty = policy.map_or(0, |policy| self.memory_empty(slot, policy));
         let strikes_reset = policy.map_or(0, |policy| self.strikes_reset(slot, policy));
         let row = &mut self.slot_mut(slot).row;
@@ -192,16 +207,19 @@ impl State {
             let what = "digest: this policy is active; name a staged one";
             return Err(Rejection::Malformed { what: what.into() });
         }
+
         let reply = Reply::From { round: settled.next(), memory_empty, strikes_reset };
         let before = row.shadow.map(|shadow| shadow.policy);
         // A repeated request changes nothing.
         if before == policy {
             return Ok(reply);
         }
+
         let old = SlotRow { shadow: row.shadow, ..SlotRow::default() };
         row.shadow = policy.map(|policy| ShadowRun { policy, since, round: settled });
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         self.note_unused(slot, &old, fx);
+
         let format_digest = |policy: Option<Digest>| policy.map_or_else(String::new, |policy| policy.to_string());
         decision.log_change(
             ChangeSubject::Policy(slot, PolicyStep::Shadow),
@@ -224,6 +242,7 @@ impl State {
         if self.meta.settled == RoundId(0) {
             return Err(Rejection::NothingSettled);
         }
+
         let mut up = 0;
         for (_, member) in self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued()) {
             let is_up = member.hot.presence == Presence::Up;
@@ -234,6 +253,7 @@ impl State {
             }
         }
         self.accept_failures(fx);
+
         let from = format!("round {}", self.meta.trusted);
         self.meta.trusted = self.meta.settled;
         self.meta.suspect_rounds = 0;
@@ -249,7 +269,9 @@ impl State {
             let what = format!("the slot: no moves of the {slot} policy are held; use `ban`");
             return Err(Rejection::Malformed { what });
         }
-        let (settled, span) = (self.meta.settled, self.meta.settings.moves_rounds);
+
+        let settled = self.meta.settled;
+        let span = self.meta.settings.moves_rounds;
         let ignores_repeats = self.has(Feature::IdempotentOperations);
         let row = &mut self.slot_mut(slot).row;
         // A repeated request would also accept the moves since the first one, and so double the limit.
@@ -257,6 +279,7 @@ impl State {
         if ignores_repeats && was_accepted && !row.has_held_moves {
             return Ok(Reply::Done);
         }
+
         let from = if row.has_held_moves { "held".into() } else { String::new() };
         row.moves_accepted = settled;
         row.has_held_moves = false;
@@ -289,6 +312,7 @@ impl State {
         if from == class && self.meta.level.has(Feature::IdempotentOperations) {
             return Ok(Reply::Changed { count: 0 });
         }
+
         member.profile.class = class;
         fx.store_profile(node, member);
         decision.log_change(ChangeSubject::Class(node), from.to_string(), class.to_string(), fx);
@@ -305,10 +329,12 @@ impl State {
         if self.policies.get(&policy).is_none_or(|row| row.slot != slot) {
             return Err(Rejection::UnknownPolicy);
         }
+
         let row = &mut self.slot_mut(slot).row;
         let from = row.builtin.replace(policy);
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         self.note_unused(slot, &SlotRow { builtin: from, ..SlotRow::default() }, fx);
+
         if from != Some(policy) {
             let from = from.map_or_else(String::new, |digest| digest.to_string());
             decision.log_change(ChangeSubject::Policy(slot, PolicyStep::Builtin), from, policy.to_string(), fx);

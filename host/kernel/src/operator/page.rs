@@ -85,12 +85,14 @@ impl Page {
         for (name, text, longest) in [("text", &self.text, TEXT_CHARS), ("notice", &self.notice, NOTICE_CHARS)] {
             plain::check_chars(&text.replace('\n', " "), longest).map_err(|error| invalid(name, &error))?;
         }
+
         if let Some(link) = &self.link {
             plain::check_chars(link, LINK_CHARS).map_err(|error| invalid("link", &error))?;
             if !is_web_url(link) {
                 return Err(invalid("link", &"expected a URL such as https://example.org/mirrors"));
             }
         }
+
         if self.group_by.is_empty() {
             return Ok(());
         }
@@ -106,9 +108,11 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let before = self.meta.page.clone().unwrap_or_default();
-        let new_or = |new: &Option<String>, old: &String| {
-            new.as_ref().map_or_else(|| old.clone(), |new| new.replace("\r\n", "\n").trim().into())
+        let new_or = |new: &Option<String>, old: &String| match new {
+            Some(new) => new.replace("\r\n", "\n").trim().into(),
+            None => old.clone(),
         };
+
         let notice = new_or(&change.notice, &before.notice);
         let link = new_or(&change.link, &before.link.clone().unwrap_or_default());
         let page = Page {
@@ -120,11 +124,13 @@ impl State {
             link: Some(link).filter(|link| !link.is_empty()),
         };
         page.check()?;
+
         let mut count = 0;
         for ((name, from), (_, to)) in before.texts().into_iter().zip(page.texts()).filter(|(old, new)| old != new) {
             decision.log_change(ChangeSubject::Page(name.into()), from.replace('\n', " "), to.replace('\n', " "), fx);
             count += 1;
         }
+
         self.meta.page = Some(page).filter(|page| page.texts().iter().any(|(_, text)| !text.is_empty()));
         Ok(Reply::Changed { count })
     }
@@ -144,9 +150,11 @@ mod tests {
             reply.map(|_| world.state.meta.page.clone().unwrap_or_default())
         };
         let text = |text: &str| Some(String::from(text));
+
         set(PageChange { title: text(" Mirrors "), text: text("One.\r\nTwo."), ..PageChange::default() }).unwrap();
         let page = set(PageChange { notice: text("The origin is down."), ..PageChange::default() }).unwrap();
         assert_eq!((page.title.as_str(), page.text.as_str(), page.notice_ms > 0), ("Mirrors", "One.\nTwo.", true));
+
         for invalid in [
             PageChange { title: text("two\nlines"), ..PageChange::default() },
             PageChange { notice: text("\u{1b}[31m"), ..PageChange::default() },
@@ -155,6 +163,7 @@ mod tests {
         ] {
             assert!(matches!(set(invalid), Err(Rejection::Malformed { .. })));
         }
+
         let cleared = set(PageChange { notice: text(""), ..PageChange::default() }).unwrap();
         assert_eq!((cleared.title.as_str(), cleared.notice.as_str()), ("Mirrors", ""));
     }
@@ -165,11 +174,13 @@ mod tests {
             |url: &str| Operation::SetPage(PageChange { link: Some(url.into()), ..PageChange::default() }.into());
         let mut world = World::at_level(FeatureLevel::SEVEN, Settings::default(), &[]);
         world.operate("", link("https://example.org")).reply.unwrap_err();
+
         world.raise_level(FeatureLevel::EIGHT);
         world.operate("", link("https://example.org/@team?a#b")).reply.unwrap();
         for invalid in ["example.org", "javascript://a", "https:///a", "https://a.org@b.org", "http://a b"] {
             assert!(matches!(world.operate("", link(invalid)).reply, Err(Rejection::Malformed { .. })), "{invalid}");
         }
+
         world.operate("", link("")).reply.unwrap();
         assert_eq!(world.state.meta.page, None);
     }

@@ -48,8 +48,10 @@ impl State {
     /// The effects of these changes on members. If the new range of versions excludes this release, that is reported
     /// even if no member is affected.
     pub fn preview_settings(&self, changes: &[SettingChange]) -> Result<Vec<SettingEffect>, Rejection> {
-        let (now, next) = (self.latest_settings(), self.settings_with(changes)?);
+        let now = self.latest_settings();
+        let next = self.settings_with(changes)?;
         let mut preview = Preview { state: self, now, next, effects: Vec::new() };
+
         preview.check_rounds();
         preview.check_timeout();
         preview.check_enforcement();
@@ -59,6 +61,7 @@ impl State {
         preview.check_network_limit();
         preview.check_points();
         preview.check_policies();
+
         preview.effects.extend(comparison::effects(self, &preview.now, &preview.next));
         Ok(preview.effects)
     }
@@ -92,14 +95,17 @@ impl Preview<'_> {
     }
 
     fn check_rounds(&mut self) {
-        let (now, next) = (self.now.interval_ms, self.next.interval_ms);
+        let now = self.now.interval_ms;
+        let next = self.next.interval_ms;
         let queued = self.queued();
         if queued == 0 || next < now.saturating_mul(LONG_ROUND_FACTOR) {
             return;
         }
+
         let settled = self.state.meta.settled;
         let bans = self.state.count_members(|member| member.hot.standing.is_excluded() && member.hot.until > settled);
-        let (now, next) = (exact_duration(now.into()), exact_duration(next.into()));
+        let now = exact_duration(now.into());
+        let next = exact_duration(next.into());
         let bans = match bans {
             0 => String::new(),
             _ => {
@@ -109,18 +115,21 @@ impl Preview<'_> {
                 )
             }
         };
+
         let paid = pluralize(&queued, "node is", "nodes are");
         let text = format!("A round takes {next} instead of {now}, and {paid} paid once a round.{bans}");
         self.add("round.interval_ms", queued, text);
     }
 
     fn check_timeout(&mut self) {
-        let (now, next) = (self.now.timeout_ms(), self.next.timeout_ms());
+        let now = self.now.timeout_ms();
+        let next = self.next.timeout_ms();
         let is_slow = |ms: u64| move |m: &Member| m.hot.queue_state.is_queued() && u64::from(m.hot.rtt_us) > ms * 1_000;
         let slow = self.state.count_members(is_slow(next));
         if next >= now || slow == 0 {
             return;
         }
+
         let text = format!(
             "{slow} of {} nodes took longer than {next} ms for their last answer. They would miss their pings and be banned.",
             self.queued()
@@ -131,10 +140,13 @@ impl Preview<'_> {
 
     /// Counts the members that are up and would not be under `enforce`, by their last checks.
     fn check_enforcement(&mut self) {
-        let (queued, now, next) = (self.queued(), self.now.check_mode(), self.next.check_mode());
+        let queued = self.queued();
+        let now = self.now.check_mode();
+        let next = self.next.check_mode();
         if next == now || next == CheckMode::Off {
             return;
         }
+
         let slot = &self.state.slot(Slot::Check).row;
         if slot.target().is_none() {
             let loss = if next == CheckMode::Enforce { "up or paid" } else { "checked" };
@@ -145,11 +157,15 @@ impl Preview<'_> {
         if next != CheckMode::Enforce {
             return;
         }
+
         let count = |result: Option<Option<bool>>| {
             let has_result = |member: &Member| member.profile.service.as_ref().map(|data| data.last_result()) == result;
             self.state.count_members(|m| m.hot.queue_state.is_queued() && m.hot.trusted_up && has_result(m))
         };
-        let (failed, undeclared, unchecked) = (count(Some(Some(false))), count(None), count(Some(None)));
+        let failed = count(Some(Some(false)));
+        let undeclared = count(None);
+        let unchecked = count(Some(None));
+
         let parts = [
             (failed, "failed its last check", "failed their last check"),
             (undeclared, "declares no service", "declare no service"),
@@ -157,11 +173,13 @@ impl Preview<'_> {
         ];
         let parts: Vec<_> =
             parts.into_iter().filter(|(n, ..)| *n > 0).map(|(n, one, more)| pluralize(&n, one, more)).collect();
+
         let hit = failed + undeclared + unchecked;
         let has_passed = count(Some(Some(true))) > 0;
         if hit == 0 && has_passed {
             return;
         }
+
         let (verb, advice) = match (unchecked, self.state.check_mode()) {
             (0, _) => ("would", ""),
             (_, CheckMode::Off) => ("may", " Set `observe` first to see the results."),
@@ -176,7 +194,8 @@ impl Preview<'_> {
     }
 
     fn check_versions(&mut self) {
-        let (now, next) = (&self.now.accept_versions, &self.next.accept_versions);
+        let now = &self.now.accept_versions;
+        let next = &self.next.accept_versions;
         let is_excluded = |m: &Member| {
             !m.hot.queue_state.is_out()
                 && !m.is_listed()
@@ -188,6 +207,7 @@ impl Preview<'_> {
         if now == next || excluded == 0 && next.accepts(ours) {
             return;
         }
+
         let mut versions: Vec<ProtocolVersion> = self
             .state
             .members
@@ -198,11 +218,13 @@ impl Preview<'_> {
         versions.sort_unstable();
         versions.dedup();
         let versions: Vec<String> = versions.iter().map(ToString::to_string).collect();
+
         let mut text = match versions.as_slice() {
             [] => String::new(),
             _ => {
                 let round = self.state.first_round_with(next);
-                let (queued, versions) = (self.queued().max(excluded), versions.join(", "));
+                let queued = self.queued().max(excluded);
+                let versions = versions.join(", ");
                 let (speak, are) = if excluded == 1 { ("speaks", "is") } else { ("speak", "are") };
                 format!("{excluded} of {queued} nodes {speak} {versions} and {are} excluded from round {round} on. ")
             }
@@ -225,7 +247,9 @@ impl Preview<'_> {
         if !self.is_lower("guardrails.members") {
             return;
         }
-        let (state, limit) = (self.state, self.next.members);
+
+        let state = self.state;
+        let limit = self.next.members;
         // The limit first applies to the queue after the next settlement.
         let rule = state.queue_rule(state.meta.settled.next());
         let queued = state.count_members(|member| rule.next_state(&member.hot) == QueueState::Queued);
@@ -242,12 +266,14 @@ impl Preview<'_> {
         if !self.is_lower("guardrails.group_members") {
             return;
         }
+
         let mut sizes = BTreeMap::new();
         for member in self.state.members.values().filter(|member| self.state.holds_place(member)) {
             if let Some(network) = self.state.limited_network(&member.profile.ip, self.next.is_closed()) {
                 *sizes.entry(network).or_insert(0_u64) += 1;
             }
         }
+
         let limit = self.next.group_members;
         sizes.retain(|_, members| *members > limit);
         if !sizes.is_empty() {
@@ -266,11 +292,13 @@ impl Preview<'_> {
         if !self.is_lower("guardrails.points_member") || queued == 0 || self.state.active(Slot::Reward).is_none() {
             return;
         }
+
         let (points, members) = self.state.meta.policy_usage.map_or((1, 1), |needed| (needed.points, needed.members));
         let limit = guardrails::points_limit(self.state.members_for_points(members as usize), &self.next);
         if i128::from(points) <= limit {
             return;
         }
+
         let reason = if self.state.meta.policy_usage.is_some() {
             format!(
                 "The reward policy last asked for {} for {}, and this limit allows {limit}",
@@ -291,8 +319,10 @@ impl Preview<'_> {
         if queued == 0 || !active {
             return;
         }
+
         let fuel = |settings: &Settings| settings.policy_limits().scaled(queued, 0, 0).fuel;
-        let (now, next) = (fuel(&self.now), fuel(&self.next));
+        let now = fuel(&self.now);
+        let next = fuel(&self.next);
         let needed = self.state.meta.policy_usage.unwrap_or_default();
         for (slot, fuel, loss) in [(Slot::Reward, needed.reward_fuel, "paid"), (Slot::Ban, needed.ban_fuel, "judged")] {
             if next < now && fuel > next {
@@ -307,6 +337,7 @@ impl Preview<'_> {
                 self.add(setting, queued, text);
             }
         }
+
         for (_, name) in
             guardrails::LIMITS.iter().filter(|(kind, _)| !matches!(kind, FaultKind::Points | FaultKind::Fuel))
         {

@@ -39,7 +39,8 @@ impl State {
     /// The tag of a member's class and labels; `None` if there is no such member.
     pub fn member_tag(&self, node: &NodeId) -> Option<Digest> {
         let member = self.members.get(node)?;
-        let (profile, labels) = (&member.profile, member.labels());
+        let profile = &member.profile;
+        let labels = member.labels();
         if self.has(Feature::LabelsInTag) && !labels.is_empty() {
             return Some(tag(3, &(node, profile.number, profile.class, labels)));
         }

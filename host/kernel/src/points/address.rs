@@ -95,6 +95,7 @@ impl PayoutAddress {
         if trim_copied(text) != text || !text.chars().all(plain::is_allowed_in_protocol) {
             return Err(AddressError::Copied);
         }
+
         match text.strip_prefix("0x") {
             Some(digits) if is_meant_for_ethereum(digits) => Self::parse_ethereum(digits),
             _ if has_wrong_prefix(text) => Err(AddressError::Prefix),
@@ -121,6 +122,7 @@ impl PayoutAddress {
         if digits.bytes().all(|digit| digit == b'0') {
             return Err(AddressError::Zero);
         }
+
         let checksummed = with_checksum(digits);
         let has_checksum = digits.contains(char::is_lowercase) && digits.contains(char::is_uppercase);
         if has_checksum && !checksummed.ends_with(digits) { Err(AddressError::Checksum) } else { Ok(Self(checksummed)) }
@@ -153,7 +155,8 @@ fn is_ethereum_digits(text: &str) -> bool {
 
 /// Whether the text after `0x` is mostly digits. A name such as `0xcafe.eth` is not.
 fn is_meant_for_ethereum(text: &str) -> bool {
-    let (chars, digits) = (text.chars().count(), text.chars().filter(char::is_ascii_hexdigit).count());
+    let chars = text.chars().count();
+    let digits = text.chars().filter(char::is_ascii_hexdigit).count();
     chars <= NEAR_MISS_CHARS && (digits == chars || digits >= ETHEREUM_DIGITS * 3 / 4)
 }
 

@@ -77,12 +77,14 @@ impl Decimals {
         if !is_number(whole) || !is_number(fraction) {
             return Err(AmountError::Malformed);
         }
+
         let width = usize::from(self.0);
         // Zeros count too: in many countries `1.000` means a thousand.
         let fraction = if text.contains('.') { fraction } else { "" };
         if fraction.len() > width + extra {
             return Err(AmountError::TooPrecise(fraction.len() - extra));
         }
+
         let numerator = format!("{whole}{fraction:0<width$}").parse().map_err(|_| AmountError::TooLarge)?;
         Ok((numerator, 10_u64.pow(fraction.len().saturating_sub(width) as u32)))
     }
@@ -157,7 +159,8 @@ impl Price {
 
 /// `numerator × points / denominator`, rounded down. The product itself may exceed a `u128`.
 fn multiply((numerator, denominator): (u128, u64), points: u64) -> Result<u128, AmountError> {
-    let (points, denominator) = (u128::from(points), u128::from(denominator.max(1)));
+    let points = u128::from(points);
+    let denominator = u128::from(denominator.max(1));
     let whole = (numerator / denominator).checked_mul(points);
     whole
         .and_then(|whole| whole.checked_add(numerator % denominator * points / denominator))
@@ -225,8 +228,13 @@ impl Sheet {
                 line.last.points += points;
             }
         }
-        let fraction = price.map_or(Ok((self.decimals.token(), 1)), |price| price.fraction(total))?;
-        let (from, to) = (price.map_or(self.decimals, |price| price.decimals).token(), self.decimals.token());
+
+        let fraction = match price {
+            Some(price) => price.fraction(total)?,
+            None => (self.decimals.token(), 1),
+        };
+        let from = price.map_or(self.decimals, |price| price.decimals).token();
+        let to = self.decimals.token();
         self.last = Due::default();
         for line in self.lines.values_mut() {
             let amount = multiply(fraction, line.last.points)?;
@@ -235,6 +243,7 @@ impl Sheet {
             line.cumulative = line.cumulative.plus(line.last)?;
             self.last = self.last.plus(line.last)?;
         }
+
         self.cumulative = self.cumulative.plus(self.last)?;
         Ok(())
     }
@@ -275,6 +284,7 @@ mod tests {
         for text in ["", ".", "1.", ".5", "1,000", "1 000", "-1", "+1", "1e6", "1.2.3", "١"] {
             assert_eq!(parse(text, 6), Err(AmountError::Malformed), "{text}");
         }
+
         let six = Decimals::new(6);
         assert_eq!([0, 1, 10_000_000, 10_500_000].map(|units| six.format(units)), ["0", "0.000001", "10", "10.5"]);
     }
@@ -319,7 +329,8 @@ mod tests {
 
         #[test]
         fn shares_are_exact_and_leave_less_than_a_unit_each(budget in budgets(), points in points()) {
-            let (total, mut rest) = (points.iter().sum(), budget);
+            let total = points.iter().sum();
+            let mut rest = budget;
             for points in &points {
                 let share = multiply((budget, total), *points).unwrap();
                 let exact = budget.checked_mul((*points).into()).map(|product| product / u128::from(total));

@@ -43,7 +43,9 @@ pub fn content_key(lines: &[Compensation]) -> String {
 /// Clusters store the keys of earlier releases, so the hashed text must stay the same.
 fn content_key_for(lines: &[Compensation], nodes: impl Iterator<Item = NodeId>) -> String {
     let text = |(line, node): (&Compensation, NodeId)| {
-        let (points, reason, round) = (line.points.0, serde_json::Value::from(line.reason.as_str()), line.round.0);
+        let points = line.points.0;
+        let reason = serde_json::Value::from(line.reason.as_str());
+        let round = line.round.0;
         format!(r#"{{"node":"{node}","points":{points},"reason":{reason},"round":{round}}}"#)
     };
     let mut texts: Vec<String> = lines.iter().zip(nodes).map(text).collect();
@@ -62,12 +64,14 @@ impl State {
         if replacements.is_empty() || key != content_key(lines) {
             return given;
         }
+
         // No line can be paid before its round.
         let last_round = lines.iter().map(|line| line.round).max().unwrap_or_default();
         let paid = self.paid_keys().filter(|paid| paid.round >= last_round);
         // A payment had the keys from before the next replacement. One in the same ms may have come before or after it.
         let times = paid.flat_map(|paid| [paid.now_ms, paid.now_ms.saturating_add(1)]);
         let ends: BTreeSet<u64> = times.filter_map(|ms| replacements.range(ms..).next().copied()).collect();
+
         let digest_before = |end_ms: u64| {
             let nodes = lines.iter().zip(&former).map(|(line, former)| {
                 former.iter().find(|(_, time_ms)| *time_ms >= end_ms).map_or(line.node, |(node, _)| *node)
@@ -164,10 +168,12 @@ impl State {
                 )
             });
         }
+
         self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(fx.index);
         if let Some(key) = key {
             self.add_paid_key(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms }, fx);
         }
+
         let has_singular = self.has(Feature::SingularNouns);
         let points = if has_singular && sum == Points(1) { "point" } else { "points" };
         let rows = if has_singular && lines.len() == 1 { "line" } else { "lines" };
@@ -195,8 +201,10 @@ mod tests {
             round: RoundId(1),
             reason: "a \"b\"".into(),
         };
+
         let released = format!(r#"{{"node":"{}","points":5,"reason":"a \"b\"","round":1}}"#, id(1));
         assert_eq!(content_key(&[line(1, 5)]), Digest::of(released.as_bytes()).to_string());
+
         let pays = |world: &mut World, lines: [Compensation; 2]| {
             let key = world.state.compensation_key(&lines, &content_key(&lines));
             world.operate("", Operation::CompensateOnce { key, lines: lines.into() }).reply.is_ok()
@@ -216,12 +224,14 @@ mod tests {
         let join = world.join("A");
         world.apply(Command::Join(join)).reply.unwrap();
         world.settle(&SimulatedRound::default());
+
         let line = |name, points, round| Compensation {
             node: node(name),
             points: Points(points),
             round: RoundId(round),
             reason: "ours".into(),
         };
+
         let key = Digest::of(b"march");
         let lines = [line("A", 10, 1), line("B", 10, 1), line("A", 0, 1), line("A", 5, 2)];
         let preview = world.state.preview_compensation(&lines, Some(key));
@@ -235,6 +245,7 @@ mod tests {
                 Some(Rejection::OutOfBounds { .. })
             ]
         ));
+
         let pay = Operation::CompensateOnce { key, lines: lines[..1].to_vec() };
         world.operate("", pay).reply.unwrap();
         let preview = world.state.preview_compensation(&lines[..1], Some(key));

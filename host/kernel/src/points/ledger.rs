@@ -108,7 +108,7 @@ impl Wallet {
     /// Removes points; the balance must cover them.
     pub(crate) fn take(&mut self, points: Points, now_ms: u64) {
         self.balance = self.balance.minus(points);
-        self.empty_since_ms = (self.balance == Points::ZERO).then_some(now_ms);
+        self.empty_since_ms = if self.balance == Points::ZERO { Some(now_ms) } else { None };
     }
 
     pub(crate) fn credit(&mut self, points: Points) {
@@ -129,6 +129,7 @@ impl State {
         if let Some(answer) = self.answer_to_claim(claim) {
             return answer;
         }
+
         let earned = self.members.get(&claim.node).map_or(Points::ZERO, |member| member.hot.earned);
         match claim.amount {
             Amount::Exactly(amount) if amount > to_unsigned(earned) => Err(self.penalise(claim, amount, now_ms, fx)),
@@ -150,11 +151,14 @@ impl State {
         if claim.proof.as_ref().and_then(|proof| proof.signers().next()).unwrap_or(claim.node) != owner {
             return Some(Err(Rejection::Key(KeyError::WrongSigner(owner))));
         }
-        let (request, last) = (claim.request(), member.profile.claim.as_deref());
+
+        let request = claim.request();
+        let last = member.profile.claim.as_deref();
         let receipts = last.and_then(|last| last.receipts.as_ref());
         if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
             return Some(first.and_then(|(_, answer)| answer.clone().into_reply()));
         }
+
         if let Some(last) = last {
             if last.digest == claim.digest {
                 return Some(last.answer.clone().into_reply());
@@ -174,16 +178,20 @@ impl State {
                 return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
             }
         }
+
         let last_sequence = last.map_or(0, |last| last.sequence);
         if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
             return Some(Err(rejection));
         }
+
         let max = self.points_max();
         if matches!(claim.amount, Amount::Exactly(amount) if amount == 0 || self.has(Feature::PointsLimit) && amount > max)
         {
             return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min: 1, max }));
         }
-        let (earned, fee) = (member.hot.earned, self.claim_fee(claim));
+
+        let earned = member.hot.earned;
+        let fee = self.claim_fee(claim);
         let requested = match claim.amount {
             Amount::Exactly(amount) => to_points(amount),
             Amount::All => earned,
@@ -234,14 +242,18 @@ impl State {
         let tariff = self.meta.tariff;
         let policy = self.meta.tariff_policy;
         let Some(member) = self.members.get_mut(&claim.node) else { return Rejection::UnknownNode };
+
         let earned = to_unsigned(member.hot.earned);
         let share = BasisPoints(tariff.overclaim_bp).of(amount.saturating_sub(earned));
         let penalty = to_points(share.max(tariff.overclaim_min.into()).min(earned));
         let penalty = self.meta.take(&mut member.hot, penalty);
         member.hot.penalties = member.hot.penalties.plus(penalty);
-        let (left, total) = (member.hot.earned, member.total_of_claims(self.meta.level));
+
+        let left = member.hot.earned;
+        let total = member.total_of_claims(self.meta.level);
         let reject = Rejection::Overclaim { penalty, earned: left };
         self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), total, fx);
+
         fx.add_line(LedgerLine {
             policy,
             reason: alloc::format!("claimed {amount} of {earned}"),
@@ -254,17 +266,21 @@ impl State {
     fn pay_claim(&mut self, claim: &Claim, amount: Points, now_ms: u64, fx: &mut Effects) -> Result<Reply, Rejection> {
         let fee = self.claim_fee(claim);
         let Some(member) = self.members.get_mut(&claim.node) else { return Err(Rejection::UnknownNode) };
+
         let paid = amount.minus(fee);
         let total = member.total_of_claims(self.meta.level).map(|total| total.plus(amount));
         member.hot.earned = member.hot.earned.minus(amount);
         member.hot.claimed = member.hot.claimed.plus(amount);
         let earned = member.hot.earned;
+
         self.meta.treasury = self.meta.treasury.plus(fee);
         let wallet = self.wallets.entry(claim.to).or_default();
         wallet.credit(paid);
         fx.writes.push(RowWrite::Wallet(claim.to, Some(wallet.clone())));
+
         let claimed = Claimed { amount: claim.amount, paid, earned, wallet: wallet.balance };
         self.store_answer(claim, ClaimAnswer::Paid(claimed), total, fx);
+
         let from = Account::Earned(claim.node);
         fx.add_line(self.ledger_line(LineKind::Claim, from, Account::Wallet(claim.to), paid, now_ms));
         fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
@@ -280,12 +296,14 @@ impl State {
         let keeps_latest = self.has(Feature::LatestClaimExpiry);
         let Some(member) = self.members.get_mut(&claim.node) else { return };
         let Claim { sequence, digest, expires_ms, .. } = *claim;
+
         // An earlier claim can be valid for longer than this one. A member that is removed before that could repeat it.
         let earlier_ms = member.profile.claim.as_ref().filter(|_| keeps_latest).map_or(0, |last| last.expires_ms);
         let expires_ms = expires_ms.max(earlier_ms);
         let since_round = before.saturating_add(1);
         let receipts = member.profile.claim.take().and_then(|last| last.receipts);
         let receipts = claim.request().add_receipt(receipts, (digest, answer.clone()), &self.meta, self.meta.stamp_ms);
+
         member.profile.claim = Some(
             LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts, total }.into(),
         );
@@ -300,25 +318,31 @@ impl State {
         if let Some(answer) = self.answer_to_transfer(transfer) {
             return answer;
         }
+
         let Transfer { from, sequence, expires_ms, to, digest, .. } = *transfer;
-        let (amount, fee) = (to_points(transfer.amount), self.transfer_fee(to));
+        let amount = to_points(transfer.amount);
+        let fee = self.transfer_fee(to);
         let stored_to = self.has(Feature::RepeatsByContent).then_some(to);
         let Some(payer) = self.wallets.get_mut(&from) else { return Err(Rejection::UnknownNode) };
+
         payer.take(amount, now_ms);
         let credited = amount.minus(fee);
         let wallet = if from == to { payer.balance.plus(credited) } else { payer.balance };
         let answer = Transferred { amount, credited, wallet };
+
         let mut receipts = payer.transfer.take().and_then(|last| last.receipts);
         if let Some(receipts) = &mut receipts {
             receipts.keep_displaced_key(&self.meta, now_ms);
         }
         let receipts = transfer.request().add_receipt(receipts, (digest, answer), &self.meta, now_ms);
         payer.transfer = Some(LastTransfer { sequence, digest, answer, expires_ms, to: stored_to, receipts });
+
         self.wallets.entry(to).or_default().credit(credited);
         self.meta.treasury = self.meta.treasury.plus(fee);
         for key in if from == to { alloc::vec![from] } else { alloc::vec![from, to] } {
             fx.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).cloned()));
         }
+
         let from = Account::Wallet(from);
         fx.add_line(self.ledger_line(LineKind::Transfer, from, Account::Wallet(to), credited, now_ms));
         fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
@@ -328,19 +352,22 @@ impl State {
     /// The answer to a transfer that changes nothing. `None`: the transfer must go through the log.
     pub fn answer_to_transfer(&self, transfer: &Transfer) -> Option<Result<Reply, Rejection>> {
         let now_ms = self.meta.stamp_ms.max(transfer.now_ms);
-        let (request, wallet) = (transfer.request(), self.wallets.get(&transfer.from));
+        let request = transfer.request();
+        let wallet = self.wallets.get(&transfer.from);
         let last = wallet.and_then(|wallet| wallet.transfer.as_ref());
         let receipts = last.and_then(|last| last.receipts.as_ref());
         if let Some(first) = request.first_answer(receipts, &self.meta, now_ms) {
             return Some(first.map(|(_, answer)| Reply::Transferred(*answer)));
         }
+
         if let Some(last) = last {
             if last.digest == transfer.digest {
                 return Some(Ok(Reply::Transferred(last.answer)));
             }
             if let Some(to) = last.to.filter(|_| transfer.sequence == last.sequence) {
                 let same = (to, to_unsigned(last.answer.amount)) == (transfer.to, transfer.amount);
-                let (next, points) = (last.sequence.saturating_add(1), last.answer.amount);
+                let next = last.sequence.saturating_add(1);
+                let points = last.answer.amount;
                 return Some(if same {
                     Ok(Reply::Transferred(last.answer))
                 } else {
@@ -351,6 +378,7 @@ impl State {
                 return Some(Err(Rejection::StaleSequence { next: last.sequence.saturating_add(1) }));
             }
         }
+
         if let Some(rejection) = receipts.and_then(|receipts| receipts.refuse_used_key(&request, &self.meta, now_ms)) {
             return Some(Err(rejection));
         }
@@ -358,12 +386,14 @@ impl State {
         if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
             return Some(Err(rejection));
         }
+
         let min = to_unsigned(self.transfer_fee(transfer.to)) + 1;
         let max = self.points_max();
         if transfer.amount < min || transfer.amount > max {
             return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min, max }));
         }
-        let (needed, balance) = (to_points(transfer.amount), wallet.map_or(Points::ZERO, |wallet| wallet.balance));
+        let needed = to_points(transfer.amount);
+        let balance = wallet.map_or(Points::ZERO, |wallet| wallet.balance);
         if balance < needed {
             return Some(Err(Rejection::Insufficient { needed, balance }));
         }

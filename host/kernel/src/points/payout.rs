@@ -82,7 +82,8 @@ impl Payout {
     /// The units that one of its rows is worth; `None` without a price. Only the amount of an address is rounded down, so a
     /// row gets what it adds to that amount.
     pub fn amount_of(&self, row: &PayoutRow) -> Option<u128> {
-        let (price, before) = (self.price.as_ref()?, row.points_before.unwrap_or(Points::ZERO));
+        let price = self.price.as_ref()?;
+        let before = row.points_before.unwrap_or(Points::ZERO);
         let amount = |points: Points| price.amount(points.0.unsigned_abs(), self.paid.points.0.unsigned_abs()).ok();
         amount(before.plus(row.points))?.checked_sub(amount(before)?)
     }
@@ -188,7 +189,8 @@ pub struct PayoutRow {
 /// SHA-256 over the rows. Each one adds its key, its owner key or else 32 zeros, its points in 8 bytes, and then its address
 /// and its name, each after its length in 4 bytes. Numbers are big endian.
 pub fn rows_digest<'a>(rows: impl IntoIterator<Item = &'a PayoutRow>) -> Digest {
-    let (mut hasher, mut bytes) = (Hasher::default(), Vec::new());
+    let mut hasher = Hasher::default();
+    let mut bytes = Vec::new();
     for row in rows {
         bytes.clear();
         bytes.extend_from_slice(&row.node.0);
@@ -212,6 +214,7 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
     {
         return Ok(());
     }
+
     let what = format!(
         "the name: use 1 to {PAYOUT_NAME_CHARS} ASCII letters, digits, `-`, `_` or `.`, and begin with a letter or digit, \
          as in `2027-01`"
@@ -275,10 +278,13 @@ impl PayoutWait {
         if member.hot.earned <= Points::ZERO {
             return false;
         }
-        let (address, is_recent) = (member.payout_address(), member.rounds_absent(settled) <= self.longest_rounds);
+
+        let address = member.payout_address();
+        let is_recent = member.rounds_absent(settled) <= self.longest_rounds;
         if !self.level.has(Feature::PointsAwaitPayout) {
             return address.is_some() && self.last_payout < member.hot.left_at && is_recent;
         }
+
         match (address.is_some_and(|address| address.is_accepted(self.needs_ethereum)), self.makes_payouts) {
             (true, true) => true,
             (false, false) => false,

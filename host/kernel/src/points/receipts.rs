@@ -124,6 +124,7 @@ impl SignedRequest {
         let is_same = |receipt: &&Receipt<A>| (receipt.sequence, receipt.content) == (self.sequence, self.content);
         let has_key =
             |receipt: &&Receipt<A>| self.key.is_some() && receipt.key == self.key && is_recent(receipt.time_ms, now_ms);
+
         let receipt = latest.iter().find(is_same).or_else(|| latest.iter().find(has_key))?;
         Some(if receipt.content == self.content {
             Ok(&receipt.answer)
@@ -148,10 +149,12 @@ impl SignedRequest {
         if self.expires_ms > latest_ms {
             return Err(Rejection::ExpiresTooLate { latest_ms });
         }
+
         let max = SEQUENCE_MAX.max(last_sequence.saturating_add(SEQUENCE_STEP));
         if level.has(Feature::SequenceLimit) && self.sequence > max {
             return Err(Rejection::OutOfBounds { what: "sequence".into(), min: last_sequence.saturating_add(1), max });
         }
+
         match receipts.and_then(|receipts| receipts.fence_ms).filter(|fence_ms| self.expires_ms <= *fence_ms) {
             Some(fence_ms) => Err(Rejection::ExpiresTooEarly { earliest_ms: fence_ms.saturating_add(1) }),
             None => Ok(()),
@@ -169,6 +172,7 @@ impl SignedRequest {
         if !meta.level.has(Feature::Receipts) {
             return None;
         }
+
         let mut receipts = receipts.unwrap_or(Receipts::new(None));
         let latest = &mut receipts.latest;
         latest.retain(|receipt| is_recent(receipt.time_ms, meta.confirmed_at_ms(now_ms)));
@@ -190,19 +194,23 @@ impl State {
         if level_before.has(Feature::SequenceLimit) || !self.has(Feature::SequenceLimit) {
             return;
         }
+
         for (node, member) in self.members.iter_mut() {
             let claims_are_high = member.profile.claim.as_ref().is_some_and(|last| last.sequence > SEQUENCE_MAX);
             if claims_are_high && let Some(last) = &mut member.profile.claim {
                 (last.sequence, last.receipts) = (0, Some(Receipts::new(Some(last.expires_ms))));
             }
+
             let requests_are_high = member.profile.owner().is_some_and(|owner| owner.sequence > SEQUENCE_MAX);
             if requests_are_high && let Some(owner) = &mut member.profile.owner {
                 (owner.sequence, owner.receipts) = (0, Some(Receipts::new(Some(owner.expires_ms))));
             }
+
             if claims_are_high || requests_are_high {
                 fx.store_profile(*node, member);
             }
         }
+
         for (key, wallet) in &mut self.wallets {
             let Some(last) = wallet.transfer.as_mut().filter(|last| last.sequence > SEQUENCE_MAX) else { continue };
             // Only the expiry of the last transfer is stored. The earlier ones were applied before that time.

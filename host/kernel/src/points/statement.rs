@@ -146,6 +146,7 @@ impl StatementTree {
         let keys: BTreeSet<&NodeId> = state.members.keys().chain(state.wallets.keys()).collect();
         let holdings: Vec<Holding> = keys.into_iter().map(|key| state.holding(*key)).collect();
         let tree = Tree::new(holdings.iter().map(Holding::hash).collect());
+
         let statement = Statement {
             cluster: state.meta.cluster.clone(),
             round: state.meta.settled,
@@ -206,7 +207,7 @@ impl State {
     /// The number of rounds from one statement to the next; `None` if the cluster makes no statements.
     pub fn statement_rounds(&self) -> Option<u64> {
         let rounds = self.meta.settings.statement_rounds;
-        (rounds > 0 && self.has(Feature::Statements) && !self.validators.set.is_empty()).then_some(rounds)
+        if rounds > 0 && self.has(Feature::Statements) && !self.validators.set.is_empty() { Some(rounds) } else { None }
     }
 
     /// The first round after the last settled one that gets a statement.
@@ -241,6 +242,7 @@ impl State {
                 candidate.or_insert((statement, BTreeMap::new())).1.insert(validator, signature);
             }
         }
+
         let (statement, signers) = candidates.into_values().find(|(_, signers)| signers.len() >= self.quorum())?;
         let signed = SignedStatement { statement: statement.clone(), signatures: signers.into_iter().collect() };
         Some(SealStatement { signed, previous: self.meta.statement })

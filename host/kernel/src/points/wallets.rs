@@ -32,11 +32,14 @@ impl State {
         let points = core::mem::take(&mut member.hot.earned);
         member.hot.claimed = member.hot.claimed.plus(points);
         fx.store_hot(member.profile.number);
+
         let owner = member.owner_key().unwrap_or(node);
         let wallet = self.wallets.entry(owner).or_default();
         wallet.credit(points);
         fx.writes.push(RowWrite::Wallet(owner, Some(wallet.clone())));
-        let (from, to) = (Account::Earned(node), Account::Wallet(owner));
+
+        let from = Account::Earned(node);
+        let to = Account::Wallet(owner);
         let line = self.ledger_line(LineKind::Claim, from, to, points, self.meta.stamp_ms);
         fx.add_line(LedgerLine { reason: reason.into(), ..line });
     }
@@ -60,7 +63,11 @@ impl State {
             !can_be_retried
                 && wallet.empty_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= EMPTY_WALLET_MS)
         };
-        let (mut dropped, mut retired, mut replaced, mut former) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+
+        let mut dropped = Vec::new();
+        let mut retired = Vec::new();
+        let mut replaced = Vec::new();
+        let mut former = Vec::new();
         for (key, wallet) in self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)) {
             match (wallet.status.as_deref(), wallet.retired_ms) {
                 (Some(KeyStatus::Admitted(_) | KeyStatus::Expelled { .. }), _) => {}
@@ -72,12 +79,14 @@ impl State {
                 },
             }
         }
+
         for (mut keys, limit) in [(retired, RETIRED_KEYS), (replaced, KEY_STATUSES), (former, KEY_STATUSES)] {
             if let Some(surplus @ 1..) = keys.len().checked_sub(limit) {
                 keys.sort_unstable();
                 dropped.extend(keys.iter().take(surplus).map(|(_, key)| *key));
             }
         }
+
         for key in dropped {
             self.wallets.remove(&key);
             fx.writes.push(RowWrite::Wallet(key, None));
@@ -111,6 +120,7 @@ mod tests {
             let wallet = Wallet { empty_since_ms: Some(0), retired_ms: Some(number), ..Wallet::default() };
             state.wallets.insert(key(number), wallet);
         }
+
         state.drop_empty_wallets(EMPTY_WALLET_MS, &mut Effects::default());
         assert_eq!(state.wallets.len(), RETIRED_KEYS);
         assert_eq!([2, 3].map(|number| state.is_retired(&key(number))), [false, true]);

@@ -162,7 +162,7 @@ impl Approvers {
     pub fn shortfall(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Option<(u32, u32, Vec<String>)> {
         let signed: Vec<&Approver> = self.among(keys).collect();
         let missing = self.keys.iter().filter(|approver| !signed.contains(approver)).map(|a| a.name.clone()).collect();
-        (signed.len() < self.threshold as usize).then_some((signed.len() as u32, self.threshold, missing))
+        if signed.len() < self.threshold as usize { Some((signed.len() as u32, self.threshold, missing)) } else { None }
     }
 
     fn check_signed(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Result<(), Rejection> {
@@ -199,6 +199,7 @@ impl Approvers {
                 max: count as u64,
             });
         }
+
         let is_invalid = |(at, approver): (usize, &Approver)| {
             let repeats = |other: &Approver| other.name == approver.name || other.key == approver.key;
             !is_name(&approver.name) || self.keys.iter().take(at).any(repeats)
@@ -255,6 +256,7 @@ impl State {
     pub fn check_approval(&self, approval: &Approval) -> Result<bool, Rejection> {
         self.require(approval.feature())?;
         self.approvers().unwrap_or(&Approvers::default()).check_signers(&approval.proof)?;
+
         let earlier: Vec<NodeId> = match approval.slot {
             Some(slot) => {
                 let row = self.policies.get(&approval.subject).filter(|row| row.slot == slot);
@@ -262,6 +264,7 @@ impl State {
             }
             None => self.approved_request(approval)?.approvals.clone(),
         };
+
         if approval.proof.signers().all(|signer| earlier.contains(&signer)) {
             return Ok(false);
         }
@@ -273,15 +276,18 @@ impl State {
         if !self.check_approval(approval)? {
             return Ok(Reply::Done);
         }
+
         let Approval { slot: Some(slot), subject: policy, .. } = *approval else {
             return self.approve_change(approval, fx);
         };
         let (Some(approvers), Some(row)) = (&self.meta.approvers, self.policies.get_mut(&policy)) else {
             return Err(Rejection::UnknownPolicy);
         };
+
         let (keys, detail) = approvers.add_signers(row.approvals(), &approval.proof);
         (row.approvals, row.unused_since) = (Some(keys), self.meta.settled);
         fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
+
         let change =
             ChangeLogEntry::new(ChangeSubject::Policy(slot, PolicyStep::Approved), String::new(), policy.to_string());
         fx.add_change(ChangeLogEntry { now_ms, reason: format!("by {detail}"), ..change });
@@ -311,6 +317,7 @@ impl State {
         if self.meta.approvers.as_ref() == Some(&new) {
             return Ok(Reply::Changed { count: 0 });
         }
+
         let next = self.next_approvers_version();
         if new.version != next {
             return Err(Rejection::Approval(ApprovalError::Version { next }));
@@ -318,9 +325,11 @@ impl State {
         check_expiry(expires_ms, decision.now_ms)?;
         new.check()?;
         self.approvers().unwrap_or(&new).check_signed(proof.signers())?;
+
         let from = self.meta.approvers.take().unwrap_or_default().describe();
         decision.log_change(ChangeSubject::Approvers, from, new.describe(), fx);
         self.meta.approvers = Some(new);
+
         if self.check_admits_supers(AuthMethod::Token).is_err() {
             self.revoke_permits(
                 |permit| (permit.role, permit.by) == (TrustedRole::Super, AuthMethod::Token),
@@ -349,10 +358,12 @@ impl State {
         if due.policy.is_none_or(|policy| self.check_approved(&policy).is_ok()) {
             return;
         }
+
         let row = &mut self.slot_mut(slot).row;
-        row.scheduled = due.is_rollback.then_some(ScheduledActivation { policy: None, ..due });
-        let instead = row.active.filter(|_| !due.is_rollback);
+        row.scheduled = if due.is_rollback { Some(ScheduledActivation { policy: None, ..due }) } else { None };
+        let instead = if due.is_rollback { None } else { row.active };
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+
         fx.add_change(ChangeLogEntry { reason: "it lacks approvals".into(), ..self.cancellation(slot, due, instead) });
         self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, fx);
         self.reopen_file_edit(slot, due.policy);

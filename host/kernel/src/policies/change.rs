@@ -63,14 +63,18 @@ mod tests {
         let mut world = World::at_level(level, Settings::default(), &["flat"]);
         world.settle(&SimulatedRound::default());
         world.stage("count", true);
+
         let activate = Operation::Activate { slot: Slot::Reward, policy: policy("count"), round: None };
-        let (rollback, mut all) = (Operation::Rollback(Slot::Reward), Vec::new());
+        let rollback = Operation::Rollback(Slot::Reward);
+        let mut all = Vec::new();
         for (operation, rounds) in [(&activate, 0), (&rollback, 0), (&activate, 2), (&rollback, 2), (&activate, 2)] {
             all.extend(lines(world.operate("", operation.clone())));
             (0..rounds).for_each(|_| drop(world.settle(&SimulatedRound::default())));
         }
+
         let failing = SimulatedRound { reward_fault: Some(FaultKind::Trap), ..SimulatedRound::default() };
         (0..3).for_each(|_| all.extend(lines(world.settle(&failing))));
+
         let summary =
             |line: ChangeLogEntry| Some((line.policy_change?, line.from.parse().ok()?, line.to.parse().ok()?));
         all.into_iter().filter_map(summary).collect()
@@ -79,8 +83,8 @@ mod tests {
     #[test]
     fn a_line_has_both_policies_and_tells_a_rollback_from_an_activation() {
         use PolicyChangeKind::{Activation, AutomaticRollback, Cancellation, Rollback};
-        let (on, back) =
-            (|kind| (kind, policy("flat"), policy("count")), |kind| (kind, policy("count"), policy("flat")));
+        let on = |kind| (kind, policy("flat"), policy("count"));
+        let back = |kind| (kind, policy("count"), policy("flat"));
         let expected = [
             on(Activation),
             back(Cancellation),

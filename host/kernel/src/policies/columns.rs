@@ -62,9 +62,11 @@ impl DecisionInputs {
     /// Copies the policies' inputs for the round after the last settled one. `now_ms`: the time stamp of the
     /// settlement.
     pub fn gather(state: &State, report: Report, partials: Vec<SignedPartialReport>, now_ms: u64) -> Self {
-        let (meta, settings) = (&state.meta, &state.meta.settings);
+        let meta = &state.meta;
+        let settings = &state.meta.settings;
         let population = report.len();
         let suspect = report.guard_result.is_suspect();
+
         let snapshot = |slot, called: bool| {
             let active = state.active(slot);
             let digest = active.map(|(digest, _)| digest);
@@ -73,6 +75,7 @@ impl DecisionInputs {
         };
         let (ban_policy, ban) = snapshot(Slot::Ban, state.calls_ban_policy(&report));
         let (reward_policy, reward) = snapshot(Slot::Reward, true);
+
         Self {
             mode: Mode::Stored,
             unclaimed: state
@@ -146,6 +149,7 @@ impl DecisionInputs {
         if slot == Slot::Reward {
             hide_unclaimed(&mut members, &self.unclaimed);
         }
+
         Some(Inputs {
             slot,
             config: snapshot.config.clone(),
@@ -174,6 +178,7 @@ impl DecisionInputs {
         let mut log = Vec::new();
         let ban = SlotDecision { policy: self.ban_policy, ..self.ban(ban, &mut log) };
         let reward = SlotDecision { policy: self.reward_policy, ..self.reward(reward, &mut log) };
+
         let settle = Settle {
             round: self.report.round,
             term: self.report.term,
@@ -218,7 +223,8 @@ impl DecisionInputs {
             |policy, call| policy.reward(call),
             |this, snapshot, mut reward: Reward| {
                 let PolicySnapshot { memory, description, .. } = snapshot;
-                let (round, members) = (&this.round, &this.members);
+                let round = &this.round;
+                let members = &this.members;
                 let delta =
                     inputs::reward_delta(&mut reward, round, members, memory, description, &this.settings, this.mode)?;
                 Ok(RewardColumns { points: reward.points, reasons: reward.reasons, delta, tariff: reward.tariff })
@@ -241,10 +247,12 @@ impl DecisionInputs {
             let fault = Fault::new(FaultKind::NotPrepared, "the active policy is not compiled on the leader");
             return SlotDecision { policy: None, input: None, answer: Answer::Fault(fault), fuel: 0 };
         };
+
         self.members.extra = core::mem::take(&mut snapshot.extra);
         let round = self.round_for(slot);
         let call = Call { config: &snapshot.config, round: &round, members: &self.members, memory: &snapshot.memory };
         let input = (self.mode != Mode::Simulated).then(|| call.digest(slot));
+
         let run = decide(policy, &call);
         log.extend(run.log.into_iter().map(|line| (slot, line)));
         let answer = match run.result.and_then(|answer| convert(self, &snapshot, answer)) {
@@ -276,6 +284,7 @@ fn revert_members_not_up(reward: &mut Reward, presence: &[u8], before: &[u8]) {
         if let (Some(points), Some(reason)) = (reward.points.get_mut(at), reward.reasons.get_mut(at)) {
             (*points, *reason) = (0, 0);
         }
+
         let range = at * row_bytes..(at + 1) * row_bytes;
         if let (Some(after), Some(before)) = (reward.memory.get_mut(range.clone()), before.get(range)) {
             after.copy_from_slice(before);
@@ -290,7 +299,9 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
     let observations = report.presence.iter().zip(&report.facts).zip(&report.data);
     for (at, ((_, member), ((presence, facts), data))) in state.queued().zip(observations).enumerate() {
         let (pinged, answered) = report.contacts(at);
-        let (profile, hot) = (member.profile.summary(), &member.hot);
+        let profile = member.profile.summary();
+        let hot = &member.hot;
+
         if suspect && *presence != presence::UP {
             m.presence.push(presence::UNKNOWN);
             m.facts.push(0);
@@ -302,23 +313,25 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
             let excused = if *presence == presence::DOWN { 0 } else { fact::FAILED_CHECK };
             m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::REJECTED | fact::LISTED | excused));
             m.rtt_us.push(report.rtt_us(at));
-            m.observers.push(report.deciding_checks(at).map_or_else(
-                || u16::from_be_bytes([pinged, answered]),
-                |checks| {
+            m.observers.push(match report.deciding_checks(at) {
+                Some(checks) => {
                     // As in the column `presence`, an answer counts only together with its super's check.
                     let [passed, failed] =
                         [CheckOutcome::Passed, CheckOutcome::Failed].map(|o| checks.seats_with(o, at));
                     u16::from_be_bytes([pinged & (!answered | passed | failed), answered & passed])
-                },
-            ));
+                }
+                None => u16::from_be_bytes([pinged, answered]),
+            });
             m.data.push(*data);
         }
+
         m.age.push(hot.age);
         m.standing.push(hot.standing.code());
         m.strikes.push(hot.strikes);
         m.earned.push(u64::try_from(hot.earned.0).unwrap_or_default());
         m.class.push(profile.class);
         m.group.push(profile.network_group);
+
         let newer = if profile.version > ProtocolVersion::OURS { flag::NEWER_VERSION } else { 0 };
         let returns = if report.return_requests.get(at) { flag::ASKED_TO_RETURN } else { 0 };
         let maintenance = if state.is_in_maintenance(member, now_ms) { flag::MAINTENANCE } else { 0 };
@@ -336,6 +349,7 @@ impl PolicySnapshot {
             state.slot(slot).memory.read_rows(numbers, &mut memory);
         }
         memory.resize(row_bytes * report.len(), 0);
+
         let extra = description.extra.iter();
         Self {
             config: config.into(),

@@ -49,15 +49,19 @@ impl State {
         if !self.has(Feature::PolicyFailures) {
             return;
         }
+
         let Some((policy, active)) = self.active(slot) else { return };
         let name = active.description.name.clone();
-        let (round, time_ms) = (self.meta.settled, self.meta.settled_ms);
+        let round = self.meta.settled;
+        let time_ms = self.meta.settled_ms;
+
         let row = &mut self.slot_mut(slot).row;
         let failures = row.failures.get_or_insert_default();
         // The list stays short: without an operator, only the previous and the built-in policy can become active.
         let earlier = failures.iter().position(|failure| failure.policy == policy && failure.kind == kind);
         let earlier = earlier.map(|at| failures.remove(at));
         let caused_rollback = rolls_back || earlier.is_some_and(|failure| failure.caused_rollback);
+
         failures.push(PolicyFailure { policy, name, kind, round, time_ms, caused_rollback });
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
     }
@@ -122,6 +126,7 @@ mod tests {
             settle(&mut world, 1, Some(FaultKind::Deadline));
             settle(&mut world, rounds - 1, None);
             assert!(world.state.is_failing(Slot::Ban) && !world.state.is_failing(Slot::Reward));
+
             settle(&mut world, 1, None);
             assert!(!world.state.is_failing(Slot::Ban));
             assert_eq!(world.state.slot(Slot::Ban).row.failures().len(), 1, "the fault is still listed");
@@ -136,6 +141,7 @@ mod tests {
         assert_ne!(world.state.slot(Slot::Ban).row.active, Some(policy("row:3,5")));
         let failure = world.state.recent_failure(Slot::Ban).unwrap();
         assert_eq!((failure.policy, failure.round, failure.caused_rollback), (policy("row:3,5"), RoundId(4), true));
+
         settle(&mut world, 1, None);
         assert!(!world.state.is_failing(Slot::Ban));
         assert_eq!(world.state.slot(Slot::Ban).row.failures().len(), 1);
@@ -155,6 +161,7 @@ mod tests {
         settle(&mut world, 2, None);
         settle(&mut world, 4, Some(FaultKind::Trap));
         settle(&mut world, 2, None);
+
         assert_eq!(world.state.recent_failure(Slot::Ban).unwrap().policy, policy("row:3,5"));
         settle(&mut world, 1, Some(FaultKind::Trap));
         assert_eq!(world.state.recent_failure(Slot::Ban).unwrap().policy, policy("strikes"));

@@ -47,11 +47,12 @@ impl State {
         // A repeated activation of the active policy is no step. Cancelling it would keep the policy that should go.
         let is_step = |it: &ScheduledActivation| !it.is_rollback && it.policy != row.active;
         let scheduled = row.scheduled.filter(|it| is_step(it) && self.has(Feature::OneStepRollback))?;
+
         let is_rollback = |last: &LastRollback| {
             scheduled.policy == Some(last.to)
                 && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
         };
-        (!row.last_rollback.as_ref().is_some_and(is_rollback)).then_some(scheduled)
+        if row.last_rollback.as_ref().is_some_and(is_rollback) { None } else { Some(scheduled) }
     }
 
     /// Drops the scheduled activation, and returns its line for the change log.
@@ -68,9 +69,11 @@ impl State {
     /// there is no policy to return to.
     pub(crate) fn rollback(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
         let row = &self.slot(slot).row;
-        let (scheduled, active) = (row.scheduled, row.active);
+        let scheduled = row.scheduled;
+        let active = row.active;
         let Some(previous) = row.rollback_target() else { return self.roll_back_without_target(slot, by, fx) };
         self.check_approved(&previous)?;
+
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         let strikes_reset = self.strikes_reset(slot, previous);
         // A rollback is already scheduled, automatically or by an earlier request.
@@ -90,6 +93,7 @@ impl State {
                 Reply::From { round, memory_empty, strikes_reset }
             }
         };
+
         if self.has(Feature::FinalRollbacks) {
             let row = &mut self.slot_mut(slot).row;
             row.last_rollback = Some(LastRollback { from: active, to: previous, reply: reply.clone() });
@@ -105,10 +109,12 @@ impl State {
         let Some(scheduled) = row.scheduled else {
             return row.completed_rollback().map(|last| last.reply.clone()).ok_or(Rejection::NothingToRollBack);
         };
+
         // Cancelling an automatic rollback would keep the policy that the operator wants to end.
         if scheduled.is_rollback && keeps_automatic {
             return Ok(Reply::From { round: scheduled.round, memory_empty: 0, strikes_reset: 0 });
         }
+
         let line = self.cancel(slot, scheduled, fx);
         fx.add_change(ChangeLogEntry { by: Some(by), ..line });
         Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })

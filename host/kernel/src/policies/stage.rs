@@ -29,6 +29,7 @@ impl State {
             }
             return Ok(Reply::Received { bytes: chunk.size });
         }
+
         let received = self.uploaded_bytes(&chunk.component);
         let reject = |why: &str| Err(Rejection::BadChunk { received: received as u32, why: why.to_string() });
         let offset = chunk.offset as usize;
@@ -42,6 +43,7 @@ impl State {
         if self.uploads.get(&chunk.component).is_some_and(|(size, _)| *size != chunk.size) {
             return reject("an earlier piece named another size");
         }
+
         if offset.saturating_add(chunk.bytes.len()) <= received {
             return Ok(Reply::Received { bytes: received as u32 });
         }
@@ -51,6 +53,7 @@ impl State {
         if received + chunk.bytes.len() > chunk.size as usize {
             return reject("there are more bytes than the named size");
         }
+
         self.touch_unused_component(chunk.component);
         self.drop_unused_components(|at, _| at >= UNUSED_COMPONENTS, fx);
         let (_, bytes) = self.uploads.entry(chunk.component).or_insert_with(|| (chunk.size, Vec::new()));
@@ -60,11 +63,13 @@ impl State {
             self.write_upload(chunk.component, offset, fx);
             return Ok(Reply::Received { bytes });
         }
+
         let component = self.remove_upload(chunk.component, fx).expect("the piece was added to this upload");
         if Digest::of(&component) != chunk.component {
             self.meta.unused_components.retain(|(component, _)| *component != chunk.component);
             return Err(Rejection::BadChunk { received: 0, why: "the complete component has another digest".into() });
         }
+
         let component: Arc<[u8]> = component.into();
         self.components.insert(chunk.component, component.clone());
         fx.writes.push(RowWrite::Component(chunk.component, Some(component)));
@@ -84,25 +89,8 @@ impl State {
         let now_ms = self.advance_time(stage.now_ms);
         self.require(stage.slot.feature().max(stage.description.feature()))?;
         self.authorize(stage.author.as_ref(), OperatorRole::Admin)?;
-        if !self.components.contains_key(&stage.component) {
-            return Err(Rejection::UnknownPolicy);
-        }
-        if stage.config.len() > CONFIG_BYTES {
-            return Err(Rejection::Malformed {
-                what: alloc::format!("the config is longer than {CONFIG_BYTES} bytes"),
-            });
-        }
-        if u64::from(stage.description.memory_bytes) > self.meta.settings.state_bytes {
-            let what = alloc::format!("memory-bytes is above {}", self.meta.settings.state_bytes);
-            return Err(Rejection::Malformed { what });
-        }
-        if !Slot::OF_ROUNDS.contains(&stage.slot) && stage.description.memory_bytes != 0 {
-            let what = alloc::format!("a {} policy has no memory: memory-bytes must be 0", stage.slot);
-            return Err(Rejection::Malformed { what });
-        }
-        if (stage.slot == Slot::Check) != stage.description.transport.is_some() {
-            return Err(Rejection::Malformed { what: "this component is for another slot".into() });
-        }
+        self.check_stage(stage)?;
+
         let config_digest = Digest::of(stage.config.as_bytes());
         let policy = Digest::of_policy(stage.component, config_digest);
         if self.policies.get(&policy).is_some_and(|row| row.slot != stage.slot) {
@@ -112,6 +100,7 @@ impl State {
         if self.policies.get(&policy).is_some_and(|row| row.description != stage.description) {
             return Err(Rejection::Malformed { what: "this policy's description differs from its earlier one".into() });
         }
+
         let known = self.policies.get(&policy);
         let (ready, unready) =
             known.map(|row| (row.ready_seats.clone(), row.unready_seats.clone())).unwrap_or_default();
@@ -131,6 +120,7 @@ impl State {
             unready_validators,
             approvals: known.and_then(|row| row.approvals.clone()),
         };
+
         self.meta.unused_components.retain(|(component, _)| *component != stage.component);
         let evicted = if self.policies.contains_key(&policy) { None } else { self.evict_candidate(stage.slot, fx) };
         fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
@@ -138,6 +128,7 @@ impl State {
         if let Some((_, removed)) = &evicted {
             self.drop_components(|unused| *unused == removed.component, fx);
         }
+
         let subject = ChangeSubject::Policy(stage.slot, PolicyStep::Staged);
         let change = ChangeLogEntry::new(subject, String::new(), policy.to_string());
         fx.add_change(ChangeLogEntry { now_ms, by: Some(stage.by), reason: stage.description.name.clone(), ..change });
@@ -148,21 +139,50 @@ impl State {
             round: self.meta.settled,
             detail: stage.description.name.clone(),
         });
-        let (memory_empty, strikes_reset) =
-            (self.memory_empty(stage.slot, policy), self.strikes_reset(stage.slot, policy));
+
+        let memory_empty = self.memory_empty(stage.slot, policy);
+        let strikes_reset = self.strikes_reset(stage.slot, policy);
         let removed = evicted.map(|(policy, row)| Removed { policy, name: row.description.name });
         Ok(Reply::Staged { policy, memory_empty, strikes_reset, removed })
+    }
+
+    /// Checks that the component is uploaded, and that the config and the description suit the slot.
+    fn check_stage(&self, stage: &Stage) -> Result<(), Rejection> {
+        if !self.components.contains_key(&stage.component) {
+            return Err(Rejection::UnknownPolicy);
+        }
+        if stage.config.len() > CONFIG_BYTES {
+            return Err(Rejection::Malformed {
+                what: alloc::format!("the config is longer than {CONFIG_BYTES} bytes"),
+            });
+        }
+
+        if u64::from(stage.description.memory_bytes) > self.meta.settings.state_bytes {
+            let what = alloc::format!("memory-bytes is above {}", self.meta.settings.state_bytes);
+            return Err(Rejection::Malformed { what });
+        }
+        if !Slot::OF_ROUNDS.contains(&stage.slot) && stage.description.memory_bytes != 0 {
+            let what = alloc::format!("a {} policy has no memory: memory-bytes must be 0", stage.slot);
+            return Err(Rejection::Malformed { what });
+        }
+
+        if (stage.slot == Slot::Check) != stage.description.transport.is_some() {
+            return Err(Rejection::Malformed { what: "this component is for another slot".into() });
+        }
+        Ok(())
     }
 
     pub(crate) fn mark_ready(&mut self, ready: Ready, fx: &mut Effects) -> Result<Reply, Rejection> {
         if !self.meta.seats.iter().any(|row| row.seat == ready.seat) {
             return Err(Rejection::UnknownNode);
         }
+
         let row = self.policies.get_mut(&ready.policy).ok_or(Rejection::UnknownPolicy)?;
         if !row.ready_seats.contains(&ready.seat) {
             row.ready_seats.push(ready.seat);
             row.ready_seats.sort();
             row.unready_seats.retain(|(seat, _)| *seat != ready.seat);
+
             let slot = row.slot;
             fx.writes.push(RowWrite::Policy(ready.policy, Some(Box::new(row.clone()))));
             self.notify_readiness(slot, ready.policy, PolicyEventKind::Ready, ready.seat, "", fx);
@@ -176,16 +196,19 @@ impl State {
         if !self.meta.seats.iter().any(|row| row.seat == unready.seat) {
             return Err(Rejection::UnknownNode);
         }
+
         let row = self.policies.get_mut(&unready.policy).ok_or(Rejection::UnknownPolicy)?;
         let why = truncate(&unready.reason, REASON_BYTES);
         let report = (unready.seat, why.to_string());
         if row.unready_seats.contains(&report) {
             return Ok(Reply::Done);
         }
+
         row.ready_seats.retain(|seat| *seat != unready.seat);
         row.unready_seats.retain(|(seat, _)| *seat != unready.seat);
         row.unready_seats.push(report);
         row.unready_seats.sort();
+
         let slot = row.slot;
         fx.writes.push(RowWrite::Policy(unready.policy, Some(Box::new(row.clone()))));
         self.notify_readiness(slot, unready.policy, PolicyEventKind::Unready, unready.seat, why, fx);
@@ -262,6 +285,7 @@ impl State {
                 && !self.uses_policy(row.slot, digest)
         };
         let dropped: Vec<Digest> = self.policies.iter().filter(is_stale).map(|(digest, _)| *digest).collect();
+
         for digest in &dropped {
             self.policies.remove(digest);
             fx.writes.push(RowWrite::Policy(*digest, None));
@@ -269,6 +293,7 @@ impl State {
         if !dropped.is_empty() {
             self.drop_components(|_| true, fx);
         }
+
         self.drop_unused_components(|_, since| settled.since(since) > CANDIDATE_ROUNDS, fx);
     }
 
@@ -291,6 +316,7 @@ impl State {
         };
         let unused = self.components.keys().filter(|component| selects(component) && !is_needed(component));
         let unused: Vec<Digest> = unused.copied().collect();
+
         for component in unused {
             self.components.remove(&component);
             fx.writes.push(RowWrite::Component(component, None));
@@ -334,11 +360,13 @@ mod tests {
         assert_eq!(upload(&mut world, "eeeeeeeee", 3), Ok(Reply::Received { bytes: 3 }));
         assert_eq!(component_counts(&world), (UNUSED_COMPONENTS, 0));
         assert!(!world.state.uploads.contains_key(&Digest::of(b"aaaaaaaaa")), "the oldest upload is dropped");
+
         // Complete components that are never staged share the same limit.
         for text in ["fff", "ggg", "hhh", "iii", "jjj"] {
             assert_eq!(upload(&mut world, text, 3), Ok(Reply::Received { bytes: 3 }));
         }
         assert_eq!(component_counts(&world), (0, UNUSED_COMPONENTS));
+
         world.settle(&SimulatedRound::default());
         upload(&mut world, "kkkkkkkkk", 3).unwrap();
         for _ in 1..=CANDIDATE_ROUNDS {
@@ -359,6 +387,7 @@ mod tests {
             };
             removed.map(|removed| removed.policy)
         };
+
         for policy_name in ["all:1", "all:2", "all:3", "all:4"] {
             assert_eq!(stage(policy_name), None);
         }
@@ -373,6 +402,7 @@ mod tests {
         for _ in 0..CANDIDATE_ROUNDS {
             world.settle(&SimulatedRound::default());
         }
+
         upload(&mut world, "flat", 4).unwrap();
         world.settle(&SimulatedRound::default());
         assert_eq!(component_counts(&world), (0, 1), "the candidate was dropped");
@@ -386,6 +416,7 @@ mod tests {
         for _ in 0..=CANDIDATE_ROUNDS {
             world.settle(&SimulatedRound::default());
         }
+
         let activate = |world: &mut World, policy_name: &str| {
             world.stage(policy_name, true);
             let operation = Operation::Activate { slot: Slot::Reward, policy: policy(policy_name), round: None };
@@ -394,6 +425,7 @@ mod tests {
         };
         activate(&mut world, "all:2");
         activate(&mut world, "all:3");
+
         let last_round = world.state.meta.settled.plus(CANDIDATE_ROUNDS);
         while world.state.policies.contains_key(&policy("all:1")) {
             world.settle(&SimulatedRound::default());

@@ -52,12 +52,16 @@ impl State {
     pub(crate) fn activate_scheduled(&mut self, slot: Slot, next: RoundId, fx: &mut Effects) {
         let Some(scheduled) = self.slot(slot).row.scheduled.filter(|s| s.round <= next) else { return };
         let policy_row = |digest: Option<Digest>| digest.and_then(|digest| self.policies.get(&digest));
-        let (old, new) = (policy_row(self.slot(slot).row.active), policy_row(scheduled.policy));
+        let old = policy_row(self.slot(slot).row.active);
+        let new = policy_row(scheduled.policy);
         let inherits_memory = matches!((old, new), (Some(old), Some(new)) if self.inherits(old, new));
         let bytes = new.map_or(0, |new| new.description.memory_bytes as usize);
+
         let state = self.slot(slot);
-        let (row, before) = (state.row.clone(), (state.memory.clone(), state.saved_memory.clone()));
+        let row = state.row.clone();
+        let before = (state.memory.clone(), state.saved_memory.clone());
         let from = row.active;
+
         if from != scheduled.policy {
             let restores = self.restores_memory(slot, scheduled.policy, bytes);
             if inherits_memory {
@@ -69,6 +73,7 @@ impl State {
                 let next = if restores { core::mem::take(&mut state.saved_memory) } else { Memory::new(bytes) };
                 state.saved_memory = core::mem::replace(&mut state.memory, next);
             }
+
             if slot == Slot::Ban {
                 self.forget_pending_bans(fx);
             }
@@ -78,8 +83,9 @@ impl State {
                 usage.most_members = None;
             }
         }
-        let raised = Some(&self.meta.settings).filter(|_| self.has(Feature::LoweredLimits));
-        let raised = raised.and_then(|settings| guardrails::raised_limits(None, settings));
+
+        let raised =
+            if self.has(Feature::LoweredLimits) { guardrails::raised_limits(None, &self.meta.settings) } else { None };
         let state = self.slot_mut(slot);
         if scheduled.is_rollback {
             state.saved_memory = Memory::default();
@@ -90,6 +96,7 @@ impl State {
         if !scheduled.is_rollback {
             state.row.failures = None;
         }
+
         state.row.active = scheduled.policy;
         state.row.scheduled = None;
         state.row.last_rollback = state.row.completed_rollback().cloned();
@@ -102,11 +109,13 @@ impl State {
         state.row.has_held_moves = false;
         state.row.limiting_setting = None;
         state.row.raised_limits = raised;
+
         // A state that is loaded from rows knows the row size of saved memory only from its blocks. Without blocks, the
         // size must therefore be 0 here as well.
         if state.saved_memory.blocks.is_empty() {
             state.saved_memory = Memory::default();
         }
+
         for (saved, old, new) in [(false, &before.0, &state.memory), (true, &before.1, &state.saved_memory)] {
             let removed = old.blocks.keys().filter(|block| !new.blocks.contains_key(block)).map(|block| (*block, None));
             let changed = new.blocks.iter().filter(|(block, bytes)| old.blocks.get(block) != Some(bytes));
@@ -118,6 +127,7 @@ impl State {
                 bytes,
             }));
         }
+
         fx.writes.push(RowWrite::Slot(slot, Box::new(state.row.clone())));
         self.note_unused(slot, &row, fx);
         let kind = if scheduled.policy.is_some() { PolicyEventKind::Active } else { PolicyEventKind::Neutral };
@@ -135,15 +145,18 @@ impl State {
     /// policy's memory per member.
     fn swap_memory(&mut self, restores: bool, bytes: usize, fx: &mut Effects) {
         let [_, ban, ..] = &mut self.slots;
-        let (memory, saved) = (core::mem::take(&mut ban.memory), core::mem::take(&mut ban.saved_memory));
+        let memory = core::mem::take(&mut ban.memory);
+        let saved = core::mem::take(&mut ban.saved_memory);
         let mut outgoing = Memory::new(memory.row_bytes + STRIKES_BYTES);
         let mut next = Memory::new(bytes);
+
         for member in self.members.values_mut() {
             let number = member.profile.number;
             let mut row = Vec::with_capacity(outgoing.row_bytes);
             memory.read(number, &mut row);
             row.extend(member.hot.strikes.to_le_bytes());
             store_row(&mut outgoing, number, &row);
+
             row.clear();
             if restores {
                 saved.read(number, &mut row);
@@ -152,6 +165,7 @@ impl State {
                 Some([low, high]) => u16::from_le_bytes([*low, *high]),
                 _ => 0,
             };
+
             row.truncate(bytes);
             store_row(&mut next, number, &row);
             if member.hot.strikes != strikes {
@@ -159,6 +173,7 @@ impl State {
                 fx.store_hot(number);
             }
         }
+
         let owner = ban.row.active;
         ban.memory = next;
         ban.saved_memory = if owner.is_some() { outgoing } else { Memory::default() };
@@ -202,8 +217,10 @@ mod tests {
             named.description.memory_schema = schema.into();
             named
         };
+
         let older = World::at_level(FeatureLevel(0), Settings::default(), &[]);
         assert!(older.state.inherits(&row, &other), "feature level 0 always keeps strikes");
+
         let inherits = |old: &PolicyRow, new: &PolicyRow| world.state.inherits(old, new);
         assert!(inherits(&row, &config));
         assert!(!inherits(&row, &other) && !inherits(&row, &named("misses in a row")));

@@ -165,6 +165,7 @@ impl State {
         for number in pending {
             self.start_attempt(number, policy, None, fx);
         }
+
         if count > 0 {
             decision.log_change(ChangeSubject::BatchesRetried(count), String::new(), policy.to_string(), fx);
         }
@@ -181,6 +182,7 @@ impl State {
         batch.policy = policy;
         batch.disputed = disputed;
         batch.attempt = batch.attempt.saturating_add(1);
+
         fx.writes.push(RowWrite::Batch(number, Some(Arc::clone(row))));
         fx.events.push(ClusterEvent::Ordered(Arc::clone(row)));
         if self.has(Feature::AuthorFacts) {

@@ -53,6 +53,7 @@ impl State {
     /// Counts the records of a batch, and returns the facts for each.
     pub(super) fn count_authors(&mut self, contents: &BatchContents, fx: &mut Effects) -> Vec<AuthorFacts> {
         self.drop_old_usage(fx);
+
         let mut authors = BTreeMap::new();
         let mut all = Vec::with_capacity(contents.records.len());
         for record in contents.records.iter().map(|submitted| &submitted.record) {
@@ -63,6 +64,7 @@ impl State {
             let today = self.usage.add(counter, Usage::of_body(record.body()));
             all.push(AuthorFacts { today, ..role });
         }
+
         fx.writes.extend(authors.into_values().map(|(_, counter)| self.usage.row(counter)));
         all
     }
@@ -87,7 +89,8 @@ impl State {
 
     /// The facts about a key, without its counts.
     pub(crate) fn role_of(&self, key: &NodeId) -> AuthorFacts {
-        let (own, best) = (self.member_standing(key), self.owner_standing(key));
+        let own = self.member_standing(key);
+        let best = self.owner_standing(key);
         AuthorFacts {
             is_member: own.is_some(),
             is_owner: best.is_some(),
@@ -99,7 +102,7 @@ impl State {
     /// `None` also for a member that is retired, expelled or dropped from its list, although its row still exists.
     fn member_standing(&self, node: &NodeId) -> Option<Standing> {
         let member = self.members.get(node)?;
-        self.may_return(node, member).then_some(member.hot.standing)
+        if self.may_return(node, member) { Some(member.hot.standing) } else { None }
     }
 
     /// The best standing counts, so that one broken node does not exclude an owner of many.

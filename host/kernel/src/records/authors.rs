@@ -26,6 +26,7 @@ impl<'a> Authors<'a> {
         let Some(forward) = self.forwards.get(usize::from(*index)).filter(|forward| forward.covers(record)) else {
             return record.is_signed();
         };
+
         let is_valid = |payload: &ForwardPayload| {
             self.cluster.is_none_or(|cluster| *cluster == payload.cluster) && forward.is_signed()
         };

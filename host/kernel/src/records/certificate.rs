@@ -222,13 +222,17 @@ pub(crate) fn check_quorum(
     if let Some((duplicate, _)) = signatures.iter().find(|(node, _)| !signers.insert(*node)) {
         return Err(ProofError::DuplicateSigner(*duplicate));
     }
+
     // With a quorum of 0, a certificate without signatures would be valid.
     let needed = quorum.max(1);
     if signatures.len() < needed {
         return Err(ProofError::Quorum { signatures: signatures.len(), needed });
     }
-    let forged = signatures.iter().find(|(node, signature)| !is_valid(node, signature));
-    forged.map_or(Ok(()), |(node, _)| Err(ProofError::Signature(*node)))
+
+    match signatures.iter().find(|(node, signature)| !is_valid(node, signature)) {
+        Some((forger, _)) => Err(ProofError::Signature(*forger)),
+        None => Ok(()),
+    }
 }
 
 /// Proof that a certificate covers a record.

@@ -86,6 +86,7 @@ impl Collectors {
         let window: BTreeSet<u64> = state.open_batches().map(|batch| batch.number).collect();
         let turn_us = settings.turn_ms.saturating_mul(1_000);
         let silence_us = turn_us.saturating_mul(SILENT_TIMEOUTS);
+
         self.silent
             .retain(|node, since_us| attached.contains_key(node) && now_us.saturating_sub(*since_us) < silence_us);
         let silent = &mut self.silent;
@@ -97,10 +98,12 @@ impl Collectors {
             }
             open
         });
+
         let mut steps = Vec::new();
         for batch in state.open_batches() {
             let number = batch.number;
-            let (attempt, set_version) = (batch.attempt, state.validators.version);
+            let attempt = batch.attempt;
+            let set_version = state.validators.version;
             let fresh = CollectorState {
                 attempt,
                 set_version,
@@ -116,6 +119,7 @@ impl Collectors {
             if (progress.attempt, progress.set_version) != (attempt, set_version) {
                 *progress = fresh;
             }
+
             // A collector whose stream broke is replaced at once.
             if progress.collector.is_some_and(|collector| !attached.contains_key(&collector)) {
                 progress.collector = None;
@@ -127,11 +131,13 @@ impl Collectors {
                 progress.collector = None;
                 progress.timeouts += 1;
             }
+
             let n = state.validators.set.len() as u64;
             if n > 0 && progress.timeouts / n >= settings.stuck_turns && !progress.stuck {
                 progress.stuck = true;
                 steps.push(CollectorStep::Stuck { batch: number, turns: progress.timeouts / n });
             }
+
             steps.extend(progress.ask_all(state, number, attached));
             if now_us >= progress.renew_from_us {
                 let disputed = progress.disputed(state, attached);
@@ -140,6 +146,7 @@ impl Collectors {
                     steps.push(CollectorStep::Renew(RenewAttempt { batch: number, attempt, disputed }));
                 }
             }
+
             let may_sign = |node: &NodeId| attached.get(node).is_some_and(|lost| !lost.contains(batch));
             if progress.collector.is_none()
                 && let Some(validator) = select_collector(state, number, progress.timeouts, |node| {

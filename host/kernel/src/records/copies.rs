@@ -87,6 +87,7 @@ impl Copies {
             }
         };
         let validators: BTreeMap<_, _> = state.validators.set.iter().map(copy).collect();
+
         // After a restore, the validators can have records that the state does not know.
         let stored = validators.values().flat_map(|copy| copy.stored.ranges());
         let earlier: RecordSet = stored.filter(|(genesis, _)| *genesis != state.meta.cluster.genesis).collect();
@@ -204,6 +205,7 @@ impl ValidatorCopy {
                 ..Self::default()
             };
         };
+
         let mut copy = Self { stored, deleted, is_connected, ..Self::default() };
         let covered = as_of.max(report.connected_at);
         let recent = state.record_index.seals.iter().rev().take_while(|(at, _)| **at > covered).take(RECENT_SEALS);

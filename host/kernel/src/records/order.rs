@@ -166,6 +166,7 @@ impl BatchContents {
         if !self.is_of(batch.records.iter().map(|entry| entry.digest)) {
             return None;
         }
+
         let mut authors = Authors::new(&self.forwards, Some(cluster));
         let unproven = self
             .records
@@ -220,6 +221,7 @@ impl RecordIndex {
         for (at, entry) in (0..).zip(&batch.records) {
             self.digests.insert(entry.digest, (batch.number, at));
         }
+
         if let Some(sealed) = &batch.sealed {
             self.seals.insert(sealed.log_index, batch.number);
         }
@@ -251,10 +253,12 @@ impl State {
     pub(crate) fn order(&mut self, order: &Order, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(order.now_ms);
         self.drop_batches(now_ms, fx);
+
         let settings = &self.meta.settings;
         if order.records.is_empty() || order.records.len() as u64 > settings.batch_records {
             return Err(Rejection::OutOfBounds { what: "records".into(), min: 1, max: settings.batch_records });
         }
+
         let number = self.meta.records.batch + 1;
         let first_sequence = self.meta.records.sequence + 1;
         let mut entries: Vec<BatchEntry> = Vec::new();
@@ -265,12 +269,14 @@ impl State {
         // The new index of each forward that is needed, by its index in the command.
         let mut forward_indexes: Vec<Option<u16>> = alloc::vec![None; order.forwards.len()];
         let mut authors = Authors::new(&order.forwards, None);
+
         for submitted in &order.records {
             let digest = submitted.record.digest();
             if let Some(earlier) = accepted.get(&digest).cloned().or_else(|| self.find_ordered(&digest)) {
                 results.push(earlier);
                 continue;
             }
+
             match self.admit(submitted, &mut authors, order.via, now_ms, fx) {
                 Ok(cost) => {
                     let sequence = first_sequence + entries.len() as u64;
@@ -279,25 +285,31 @@ impl State {
                     results.push(result);
                     entries.push(BatchEntry { digest, author: submitted.record.author, fee: cost });
                     expires_ms = expires_ms.max(submitted.expires_ms);
+
                     let forward = usize::from(submitted.forward);
-                    let new_index = forward_indexes.get_mut(forward).map_or(0, |index| {
-                        *index.get_or_insert_with(|| {
+                    let new_index = match forward_indexes.get_mut(forward) {
+                        Some(index) => *index.get_or_insert_with(|| {
                             contents.forwards.extend(order.forwards.get(forward).cloned());
                             contents.forwards.len().saturating_sub(1) as u16
-                        })
-                    });
+                        }),
+                        None => 0,
+                    };
                     contents.records.push(SubmittedRecord { forward: new_index, ..submitted.clone() });
                 }
                 Err(reject) => results.push(OrderResult::Refused(Box::new(reject))),
             }
         }
-        let (Some(policy), false) = (self.slot(Slot::Signing).row.active, entries.is_empty()) else {
+
+        let Some(policy) = self.slot(Slot::Signing).row.active else { return Ok(Reply::Ordered(results)) };
+        if entries.is_empty() {
             return Ok(Reply::Ordered(results));
-        };
+        }
+
         // Records count under every policy, so that the counts are right when a quota is activated or backtested.
         if self.has(Feature::AuthorFacts) {
             contents.authors = Some(self.count_authors(&contents, fx));
         }
+
         let batch = Batch {
             number,
             log_index: fx.index,
@@ -314,10 +326,13 @@ impl State {
             sealed: None,
             disputed: None,
         };
+
         self.meta.records.batch = number;
         self.meta.records.sequence += u64::from(batch.count);
         self.record_index.add(&batch);
-        let (batch, contents) = (Arc::new(batch), Arc::new(contents));
+
+        let batch = Arc::new(batch);
+        let contents = Arc::new(contents);
         fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
         fx.writes.push(RowWrite::Contents(number, Some(contents.clone())));
         fx.events.push(ClusterEvent::Ordered(batch.clone()));
@@ -345,6 +360,7 @@ impl State {
         self.check_record(submitted, now_ms)?;
         self.check_records_open()?;
         self.check_reserve(&submitted.record.author)?;
+
         let cost = RecordFee::of(&self.meta.tariff).for_body(submitted.record.body().len());
         // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
         if cost > Points::ZERO
@@ -353,6 +369,7 @@ impl State {
         {
             return Err(self.note_forgery("record", via, fx));
         }
+
         self.pay_fee(submitted.record.author, cost, now_ms, fx)?;
         Ok(cost)
     }
@@ -363,6 +380,7 @@ impl State {
                 what: "the record: a line of JSON, a newline and at most 64 KiB".into(),
             });
         }
+
         if submitted.expires_ms <= now_ms {
             return Err(Rejection::Expired { now_ms });
         }
@@ -402,12 +420,14 @@ impl State {
 
     /// Describes the first limit whose `share` is used up.
     fn reached_limit(&self, share: fn(u64) -> u64) -> Option<String> {
-        let (settings, index) = (&self.meta.settings, &self.record_index);
+        let settings = &self.meta.settings;
+        let index = &self.record_index;
         let limits = [
             (index.pending.len() as u64, settings.pending_batches, "batches wait for signatures"),
             (index.pending_bytes, settings.pending_bytes, "bytes of records wait for signatures"),
             (index.digests.len() as u64, settings.digests, "records have not expired yet"),
         ];
+
         let reached = limits.into_iter().find(|(used, limit, _)| *used >= share(*limit));
         reached.map(|(used, _, what)| format!("{used} {what}"))
     }
@@ -416,14 +436,17 @@ impl State {
         if fee == Points::ZERO {
             return Ok(());
         }
+
         let balance = self.wallet_balance(&author);
         let Some(wallet) = self.wallets.get_mut(&author).filter(|_| balance >= fee) else {
             return Err(Rejection::Insufficient { needed: fee, balance });
         };
+
         wallet.take(fee, now_ms);
         let wallet = wallet.clone();
         self.meta.treasury = self.meta.treasury.plus(fee);
         fx.writes.push(RowWrite::Wallet(author, Some(wallet)));
+
         let policy = self.meta.tariff_policy;
         let line = self.ledger_line(LineKind::RecordFee, Account::Wallet(author), Account::Treasury, fee, now_ms);
         fx.add_line(LedgerLine { policy, ..line });
@@ -432,14 +455,21 @@ impl State {
 
     /// Drops the expired digests of sealed batches, and batches that are no longer needed.
     fn drop_batches(&mut self, now_ms: u64, fx: &mut Effects) {
+        self.drop_expired_digests(now_ms, fx);
+        self.drop_old_certificates(fx);
+    }
+
+    fn drop_expired_digests(&mut self, now_ms: u64, fx: &mut Effects) {
         // A digest prevents a replay if a jump of the time is taken back. It must not crowd out new records for that.
         let has_capacity = (self.record_index.digests.len() as u64) < self.meta.settings.digests / 2;
         let now_ms = if has_capacity { self.meta.confirmed_ms() } else { now_ms };
+
         for _ in 0..BATCHES_DROPPED {
             let Some((expires_ms, number)) = self.record_index.expiring.first().copied() else { break };
             if expires_ms > now_ms {
                 break;
             }
+
             self.record_index.expiring.remove(&(expires_ms, number));
             let Some(batch) = self.batches.get_mut(&number) else { continue };
             let batch = Arc::make_mut(batch);
@@ -449,11 +479,15 @@ impl State {
             self.record_index.expired.insert(number);
             fx.writes.push(RowWrite::Batch(number, Some(Arc::new(batch.clone()))));
         }
+    }
+
+    fn drop_old_certificates(&mut self, fx: &mut Effects) {
         for _ in 0..BATCHES_DROPPED {
             let Some(number) = self.record_index.expired.first().copied() else { break };
             if self.meta.records.batch.saturating_sub(number) < self.meta.settings.certificates {
                 break;
             }
+
             self.record_index.expired.remove(&number);
             if let Some(sealed) = self.batches.remove(&number).and_then(|batch| batch.sealed.clone()) {
                 self.record_index.seals.remove(&sealed.log_index);
@@ -470,6 +504,7 @@ impl State {
         for (number, _) in core::mem::take(&mut self.contents) {
             fx.writes.push(RowWrite::Contents(number, None));
         }
+
         self.record_index = RecordIndex::default();
         self.meta.records = Counters::default();
         if self.validators != Validators::default() {

@@ -30,6 +30,7 @@ impl OwnerIndex {
         if old == new {
             return None;
         }
+
         if let Some(old) = old {
             self.owners.remove(node);
             self.pairs.remove(&(old, *node));

@@ -58,12 +58,14 @@ impl Validators {
     pub(crate) fn newest_earlier_sets(&self, genesis: Genesis) -> Option<Vec<EarlierSets>> {
         let mut earlier = self.earlier.clone().unwrap_or_default();
         earlier.push(EarlierSets { genesis, sets: self.sets.clone() });
+
         let mut left = VALIDATOR_SETS;
         for incarnation in earlier.iter_mut().rev() {
             let over = incarnation.sets.len().saturating_sub(left);
             incarnation.sets.drain(..over);
             left -= incarnation.sets.len();
         }
+
         earlier.retain(|incarnation| !incarnation.sets.is_empty());
         Some(earlier).filter(|earlier| !earlier.is_empty())
     }
@@ -94,9 +96,11 @@ impl Validators {
                 None => earlier.push(EarlierSets { genesis, sets }),
             }
         }
+
         let PastRecords { mut supers, sealed, given_up } = self.past.take().unwrap_or_default();
         supers.extend(facts.past.supers);
-        let (sealed, given_up) = (sealed.union(&facts.past.sealed), given_up.union(&facts.past.given_up));
+        let sealed = sealed.union(&facts.past.sealed);
+        let given_up = given_up.union(&facts.past.given_up);
         self.past = Some(PastRecords { supers, sealed, given_up });
     }
 }
@@ -139,13 +143,15 @@ impl State {
     /// The part of the facts that this state lacks; `None` if it has them all. Facts about the sets and seals of the
     /// current incarnation are left out, because its log has those.
     pub fn new_record_facts(&self, mut facts: RecordFacts) -> Option<RecordFacts> {
-        let (current, validators) = (self.meta.cluster.genesis, &self.validators);
+        let current = self.meta.cluster.genesis;
+        let validators = &self.validators;
         for new in &mut facts.sets {
             let known = validators.earlier_of(new.genesis).map_or(&[][..], |known| &known.sets);
             let versions: BTreeSet<u64> = known.iter().map(|(version, _)| *version).collect();
             new.sets.retain(|(version, _)| !versions.contains(version));
         }
         facts.sets.retain(|new| new.genesis != current && !new.sets.is_empty());
+
         let known = validators.past.clone().unwrap_or_default();
         let PastRecords { supers, sealed, given_up } = facts.past;
         let sealed = sealed.ranges().filter(|(genesis, _)| *genesis != current).collect::<RecordSet>();
@@ -154,16 +160,18 @@ impl State {
             sealed: sealed.without(&known.sealed),
             given_up: given_up.without(&known.given_up),
         };
-        (facts != RecordFacts::default()).then_some(facts)
+        if facts == RecordFacts::default() { None } else { Some(facts) }
     }
 
     pub(crate) fn add_record_facts(&mut self, facts: &RecordFacts, fx: &mut Effects) -> Result<Reply, Rejection> {
         self.require(Feature::KeptRecords)?;
         let Some(facts) = self.new_record_facts(facts.clone()) else { return Ok(Reply::Done) };
+
         let keys = count_keys(facts.sets.iter().flat_map(|incarnation| &incarnation.sets));
         if keys > 0 {
             self.validators.check_keys(keys)?;
         }
+
         let ranges = |past: &PastRecords| past.sealed.ranges().len() + past.given_up.ranges().len();
         if self.validators.past.as_ref().map_or(0, ranges) + ranges(&facts.past) > RECORD_RANGES {
             return Err(Rejection::Full { what: format!("the list of past records: at most {RECORD_RANGES} ranges") });
@@ -209,6 +217,7 @@ impl State {
         let count = given_up.len();
         let past = PastRecords { given_up, ..PastRecords::default() };
         self.add_record_facts(&RecordFacts { sets: Vec::new(), past }, fx)?;
+
         if count > 0 {
             fx.events.push(ClusterEvent::Validators { version: self.validators.version });
             decision.log_change(ChangeSubject::RecordLoss, String::new(), count.to_string(), fx);

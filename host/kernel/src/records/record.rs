@@ -201,6 +201,7 @@ impl Forward {
         if forwarded.cluster != *cluster {
             return Err(ForwardError::Cluster);
         }
+
         let count = forwarded.digests.len();
         if count == 0 || count > FORWARD_RECORDS || count != records.len() {
             return Err(ForwardError::Records);
@@ -208,9 +209,11 @@ impl Forward {
         if records.iter().zip(&forwarded.digests).any(|(record, digest)| record.digest() != *digest) {
             return Err(ForwardError::Records);
         }
+
         if !self.is_signed() {
             return Err(ForwardError::Signature);
         }
+
         for record in records {
             if !record.is_well_formed() {
                 return Err(ForwardError::Record);

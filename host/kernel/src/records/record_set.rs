@@ -48,6 +48,7 @@ impl RecordSet {
         if sequences.is_empty() {
             return;
         }
+
         let (mut first, mut last) = sequences.into_inner();
         while let Some((start, end)) = self.take_overlap(genesis, first.saturating_sub(1), last.saturating_add(1)) {
             first = first.min(start);
@@ -60,6 +61,7 @@ impl RecordSet {
         if sequences.is_empty() {
             return;
         }
+
         let (first, last) = sequences.into_inner();
         while let Some((start, end)) = self.take_overlap(genesis, first, last) {
             if start < first {
@@ -148,12 +150,15 @@ mod tests {
             let singles = ranges.iter().flat_map(|(genesis, range)| range.clone().map(|sequence| (*genesis, sequence)));
             (ranges.iter().cloned().collect::<RecordSet>(), singles.collect::<Model>())
         };
+
         for _ in 0..300 {
-            let ((a, model_a), (b, model_b)) = (draw(), draw());
+            let (a, model_a) = draw();
+            let (b, model_b) = draw();
             assert_eq!((model(&a), a.len()), (model_a.clone(), model_a.len() as u64));
             assert_eq!(model(&a.clone().union(&b)), &model_a | &model_b);
             assert_eq!(model(&a.clone().without(&b)), &model_a - &model_b);
             assert_eq!(model(&a.clone().intersection(&b)), &model_a & &model_b);
+
             let from_singles: RecordSet = model_a.iter().map(|(genesis, at)| (*genesis, *at..=*at)).collect();
             assert_eq!(from_singles, a, "equal sets have equal ranges");
             assert_eq!(decode::<RecordSet>(&minicbor::to_vec(&a).unwrap()).unwrap(), a);

@@ -104,10 +104,11 @@ impl Batch {
 
     /// The proofs of its records; `None` while it is not sealed, and after its digests have been dropped.
     pub fn proofs(&self, cluster: &ClusterId) -> Option<Proofs> {
-        let (sealed, certificate) = (self.sealed.as_ref()?, self.certificate(cluster)?);
+        let sealed = self.sealed.as_ref()?;
+        let certificate = self.certificate(cluster)?;
         let verdicts = sealed.verdicts();
         let leaves = leaves(self.first_sequence, self.records.iter().map(|entry| entry.digest).zip(&verdicts));
-        (!leaves.is_empty()).then(|| Proofs::new(certificate, verdicts, leaves))
+        if leaves.is_empty() { None } else { Some(Proofs::new(certificate, verdicts, leaves)) }
     }
 }
 
@@ -134,11 +135,13 @@ impl State {
         if seal.set_version != self.validators.version {
             return Err(Rejection::StaleSet { version: self.validators.version });
         }
+
         let unsigned = |why: &str| Rejection::Unsigned { why: why.to_string() };
         let attestation = self
             .attestation(batch, &seal.codes)
             .ok_or_else(|| unsigned("the verdicts do not match the batch and the signing policy"))?;
         let root = attestation.root;
+
         let mut signatures = seal.signatures.clone();
         signatures.sort_unstable_by_key(|(node, _)| *node);
         let times = seal.times.clone().filter(|_| self.has(Feature::SignedTimes));
@@ -155,6 +158,7 @@ impl State {
         used.dedup();
         let text = |code: u16| described.get(usize::from(code) - 1).map_or(POLICY_FAULT_REASON, |text| text.as_str());
         let reasons = used.into_iter().map(|code| (code, text(code).to_string())).collect();
+
         let sealed = StoredSeal {
             log_index: fx.index,
             previous: self.meta.records.sealed_at,
@@ -166,16 +170,19 @@ impl State {
             times: certificate.times,
         };
         let refused = sealed.codes.iter().filter(|code| **code != 0).count() as u64;
+
         let Some(batch) = self.batches.get_mut(&number) else { return Err(Rejection::UnknownBatch) };
         Arc::make_mut(batch).sealed = Some(Box::new(sealed));
         let batch = batch.clone();
         self.contents.remove(&number);
         self.record_index.seal(&batch);
+
         let counters = &mut self.meta.records;
         counters.sealed += 1;
         counters.sealed_at = fx.index;
         counters.refused += refused;
         counters.signed += u64::from(batch.count).saturating_sub(refused);
+
         fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
         fx.writes.push(RowWrite::Contents(number, None));
         if seal.codes.contains(&POLICY_FAULT) && self.slot(Slot::Signing).row.active == Some(batch.policy) {

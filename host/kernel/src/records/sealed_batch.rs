@@ -138,6 +138,7 @@ impl SealedBatch {
         if tree::root(self.leaves()) != signed.root {
             return Err(ProofError::Path);
         }
+
         self.records.iter().zip(&self.verdicts).try_for_each(|(record, verdict)| record.check_body(verdict))?;
         self.certificate.check_ordered_ms(self.ordered_ms)?;
         self.certificate.check_with(set, quorum, verified)

@@ -97,9 +97,11 @@ const fn ordered_at(sequence: u64, batch: u64) -> OrderResult {
 
 /// Credits a wallet with points: its key joins as a member, is compensated, and claims the points.
 fn fund(world: &mut World, key: &SigningKey, points: i64) {
-    let (node, now_ms) = (id(key), world.now_ms);
+    let node = id(key);
+    let now_ms = world.now_ms;
     world.apply(Command::Join(Join { node, ..world.join("A") })).reply.unwrap();
     world.settle(&SimulatedRound::default());
+
     let line = Compensation { node, points: Points(points), round: RoundId(1), reason: String::new() };
     world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
     let claim = Claim { expires_ms: now_ms + 600_000, ..testing::claim(node, 1, Amount::All, now_ms) };
@@ -112,6 +114,7 @@ fn create_seal(world: &World, batch: u64, codes: &[u16], signers: &[u8]) -> Seal
     let attestation = world.state.attestation(batch, codes).unwrap();
     let payload = attestation.payload();
     let signed = |number: &u8| (id(&key(*number)), sign(&key(*number), ATTESTATION_TYPE, &payload));
+
     Seal {
         batch: batch.number,
         attempt: batch.attempt,
@@ -134,7 +137,9 @@ fn random_commands_keep_numbers_and_rows_consistent() {
     let mut random = Random::new(1);
     let mut below = |n: u64| random.below(n);
     let mut world = world(4, Settings { certificates: 3, pending_batches: 6, digests: 30, ..Settings::default() });
-    let (mut seals, mut refusals) = (0, 0);
+    let mut seals = 0;
+    let mut refusals = 0;
+
     for step in 0..400 {
         world.now_ms += below(100_000);
         match below(10) {
@@ -152,6 +157,7 @@ fn random_commands_keep_numbers_and_rows_consistent() {
                 let in_set = world.state.validators.keys();
                 let mut signers: Vec<u8> = (1..=6).filter(|number| in_set.contains(&id(&key(*number)))).collect();
                 signers.truncate(1 + below(5) as usize);
+
                 let enough = signers.len() >= world.state.quorum();
                 let reply = seal(&mut world, batch, &codes, &signers);
                 assert_eq!(reply.is_ok(), enough, "step {step}: {reply:?}");
@@ -173,6 +179,7 @@ fn random_commands_keep_numbers_and_rows_consistent() {
                 world.settle(&SimulatedRound::default());
             }
         }
+
         let state = &world.state;
         let mut next = 1;
         for batch in state.batches.values() {
@@ -181,6 +188,7 @@ fn random_commands_keep_numbers_and_rows_consistent() {
             assert_eq!(batch.sealed.is_none(), state.contents.contains_key(&batch.number));
         }
         assert_eq!(state.meta.records.sequence + 1, next.max(state.meta.records.sequence + 1));
+
         let pending: u64 = state
             .contents
             .values()
@@ -189,6 +197,7 @@ fn random_commands_keep_numbers_and_rows_consistent() {
             .sum();
         assert_eq!(pending, state.record_index.pending_bytes);
     }
+
     assert!(seals > 20 && refusals > 5, "{seals} {refusals}");
     assert!(world.state.meta.settled > RoundId(0));
 }

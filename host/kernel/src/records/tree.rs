@@ -73,10 +73,11 @@ pub fn root_of(leaf: Digest, index: usize, count: usize, path: &[Digest]) -> Opt
     if index >= count {
         return None;
     }
-    let Some((sibling, lower)) = path.split_last() else { return (count == 1).then_some(leaf) };
+    let Some((sibling, lower)) = path.split_last() else { return if count == 1 { Some(leaf) } else { None } };
     if count == 1 {
         return None;
     }
+
     let left = split(count);
     match index.checked_sub(left) {
         None => Some(node(root_of(leaf, index, left, lower)?, *sibling)),
@@ -99,16 +100,19 @@ mod tests {
             root(Vec::new()).to_string(),
             "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
         );
+
         let empty = leaf(b"");
         assert_eq!(
             root(Vec::from([empty])).to_string(),
             "sha256:6e340b9cffb37a989ca544e6bb780a2c78901d3fb33738768511a30617afa01d"
         );
+
         let two = [empty, leaf(&[0])];
         assert_eq!(
             root(two.into()).to_string(),
             "sha256:fac54203e7cc696cf0dfcb42c92a1d9dbaf70ad9e621f4bd8d98662f00e3c125"
         );
+
         let three = [empty, leaf(&[0]), leaf(&[0x10])];
         assert_eq!(
             root(three.into()).to_string(),
@@ -131,6 +135,7 @@ mod tests {
                         "{at} at {other} of {count}"
                     );
                 }
+
                 let longer: Vec<_> = path.iter().copied().chain([whole]).collect();
                 assert_ne!(root_of(*leaf, at, count, &longer), Some(whole));
                 if let Some((_, shorter)) = path.split_last() {

@@ -117,6 +117,7 @@ impl State {
         let own = self.usage.get(new).unwrap_or_default();
         self.usage.set(new, Some(Usage { records: own.records.max(used.records), bytes: own.bytes.max(used.bytes) }));
         fx.writes.push(self.usage.row(new));
+
         // A member can change its owner in every round, and must not leave a counter behind each time.
         if self.usage.counters(old.day) > AUTHOR_COUNTERS && self.role_of(&old.author).is_stranger() {
             self.usage.set(old, None);

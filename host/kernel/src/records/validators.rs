@@ -175,12 +175,14 @@ impl Evidence {
         let (Ok(first), Ok(second)) = (read(&self.first), read(&self.second)) else {
             return Err(EvidenceError::Undecodable);
         };
+
         if (&first.cluster, first.batch, first.attempt) != (&second.cluster, second.batch, second.attempt) {
             return Err(EvidenceError::Unrelated);
         }
         if first.root == second.root {
             return Err(EvidenceError::SameRoot);
         }
+
         let signed = |attested: &SignedAttestation| {
             verify(&self.validator, ATTESTATION_TYPE, &attested.payload, &attested.signature)
         };
@@ -218,6 +220,7 @@ impl State {
         {
             return Err(Rejection::WrongRole);
         }
+
         let known = self.validators.get(&validator.node);
         if known.is_some_and(|known| known.name == validator.name && known.address == validator.address) {
             return Ok(Reply::Changed { count: 0 });
@@ -228,11 +231,13 @@ impl State {
         if known.is_none() && self.has(Feature::KeptRecords) {
             self.validators.check_keys(self.validators.set.len() + 1)?;
         }
+
         let has_connected =
             known.is_some_and(|known| known.has_connected) || self.validators.former.contains(&validator.node);
         let from = known.map_or_else(String::new, |known| known.address.clone());
         // A new name or address does not start a new version of the set, so earlier signatures stay valid.
         let is_new = known.is_none();
+
         let set = &mut self.validators;
         set.set.retain(|old| old.node != validator.node);
         set.set.push(Validator { has_connected, ..validator.clone() });
@@ -241,6 +246,7 @@ impl State {
         if is_new {
             set.start_version(self.meta.level);
         }
+
         self.store_validators(fx);
         decision.log_change(ChangeSubject::Validator(validator.node), from, validator.address.clone(), fx);
         Ok(Reply::Changed { count: 1 })
@@ -255,6 +261,7 @@ impl State {
     ) -> Result<(), Rejection> {
         self.require(Feature::ReturningNodes)?;
         self.validators.check_keys(set.len())?;
+
         self.validators.set = set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
         self.validators.start_version(self.meta.level);
         self.store_validators(fx);
@@ -285,6 +292,7 @@ impl State {
         if attestation.cluster != self.meta.cluster {
             return Err(Rejection::Unsigned { why: "the attestations are for another cluster".into() });
         }
+
         let from = self.validators.get(&evidence.validator).ok_or(Rejection::UnknownValidator)?.address.clone();
         self.drop_validator(evidence.validator, fx);
         let reason = format!("signed two roots for batch {}, attempt {}", attestation.batch, attestation.attempt);
@@ -304,6 +312,7 @@ impl State {
             let over = set.former.len().saturating_sub(FORMER_VALIDATORS);
             set.former.drain(..over);
         }
+
         // The validator's acknowledgements of policies are dropped as well.
         for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.slot == Slot::Signing) {
             let before = (row.ready_validators.len(), row.unready_validators.len());
@@ -342,6 +351,7 @@ impl State {
         let name = if validator.name.is_empty() { validator.node.short() } else { validator.name.clone() };
         let row = self.policies.get_mut(&readiness.policy).filter(|row| row.slot == Slot::Signing);
         let row = row.ok_or(Rejection::UnknownPolicy)?;
+
         let before = (row.ready_validators.clone(), row.unready_validators.clone());
         row.ready_validators.retain(|node| *node != readiness.validator);
         row.unready_validators.retain(|(node, _)| *node != readiness.validator);
@@ -352,16 +362,21 @@ impl State {
         }
         row.ready_validators.sort_unstable();
         row.unready_validators.sort_unstable();
+
         if before == (row.ready_validators.clone(), row.unready_validators.clone()) {
             return Ok(Reply::Done);
         }
+
         fx.writes.push(RowWrite::Policy(readiness.policy, Some(Box::new(row.clone()))));
         fx.events.push(ClusterEvent::Policy {
             slot: Slot::Signing,
             policy: Some(readiness.policy),
             kind: if why.is_none() { PolicyEventKind::Ready } else { PolicyEventKind::Unready },
             round: self.meta.settled,
-            detail: why.map_or_else(|| name.clone(), |why| format!("{name}: {why}")),
+            detail: match why {
+                Some(why) => format!("{name}: {why}"),
+                None => name,
+            },
         });
         Ok(Reply::Done)
     }

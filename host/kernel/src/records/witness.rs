@@ -41,6 +41,7 @@ impl Witness {
         if let Some(evidence) = self.find_evidence(validator, attestation, signature) {
             return Some(evidence);
         }
+
         if self.attestations.len() >= MAX_ATTESTATIONS && !self.attestations.contains_key(&key) {
             self.attestations.pop_first();
         }
@@ -82,7 +83,7 @@ impl Witness {
             second: signed(attestation, signature),
             now_ms: 0,
         };
-        evidence.check().is_ok().then_some(evidence)
+        if evidence.check().is_ok() { Some(evidence) } else { None }
     }
 }
 
@@ -126,7 +127,8 @@ mod tests {
 
     #[test]
     fn equivocation_is_detected_and_a_repeated_signature_is_not() {
-        let (key, mut witness) = (signer(1), Witness::default());
+        let key = signer(1);
+        let mut witness = Witness::default();
         let truth = attestation(7, Digest([1; 32]));
         let lie = Attestation { root: Digest([2; 32]), ..truth.clone() };
         let later = Attestation { set_version: truth.set_version + 1, ..truth.clone() };
@@ -135,9 +137,11 @@ mod tests {
             assert_eq!(witness.record_attestation(key.id(), honest, key.sign(honest)), None);
         }
         assert!(!witness.has_conflict(&truth) && witness.has_conflict(&lie), "another root was signed");
+
         let evidence = witness.record_attestation(key.id(), &lie, key.sign(&lie)).unwrap();
         let (one, other) = evidence.check().unwrap();
         assert_eq!((evidence.validator, one.root, other.root), (key.id(), truth.root, lie.root));
+
         // An attestation of another validator, or with an invalid signature, proves nothing.
         assert_eq!(witness.record_attestation(signer(2).id(), &lie, signer(2).sign(&lie)), None);
         assert_eq!(witness.record_attestation(key.id(), &lie, signer(2).sign(&lie)), None);
@@ -145,14 +149,18 @@ mod tests {
 
     #[test]
     fn a_certificate_proves_the_equivocation_of_a_signer() {
-        let (liar, honest, mut witness) = (signer(1), signer(2), Witness::default());
+        let liar = signer(1);
+        let honest = signer(2);
+        let mut witness = Witness::default();
         let truth = attestation(7, Digest([1; 32]));
         let lie = Attestation { root: Digest([2; 32]), ..truth.clone() };
         assert_eq!(witness.record_attestation(liar.id(), &lie, liar.sign(&lie)), None);
+
         let signatures = [&liar, &honest].map(|key| (key.id(), key.sign(&truth))).to_vec();
         let certificate = Certificate { attestation: truth.clone(), signatures, times: None };
         let evidence = witness.detect_equivocation(&certificate);
         assert_eq!(evidence.iter().map(|item| item.validator).collect::<Vec<_>>(), [liar.id()]);
+
         // The same signature also proves it as a single attestation, without the certificate.
         assert_eq!(
             witness.record_attestation(liar.id(), &truth, liar.sign(&truth)).map(|evidence| evidence.validator),
@@ -162,23 +170,30 @@ mod tests {
 
     #[test]
     fn only_the_same_signature_of_the_same_signer_and_attestation_is_not_verified_again() {
-        let (known, other, mut witness) = (signer(1), signer(2), Witness::default());
+        let known = signer(1);
+        let other = signer(2);
+        let mut witness = Witness::default();
         let truth = attestation(7, Digest([1; 32]));
         // No verification accepts this signature, so a certificate with it passes only if none takes place.
         let stored = Signature([3; 64]);
         witness.record_attestation(known.id(), &truth, stored);
-        let (set, verified) = ([known.id(), other.id()].into(), witness.verified_signatures(&truth));
+        let set = [known.id(), other.id()].into();
+        let verified = witness.verified_signatures(&truth);
+
         let check = |attestation: &Attestation, signatures: &[(NodeId, Signature)]| {
             let certificate =
                 Certificate { attestation: attestation.clone(), signatures: signatures.to_vec(), times: None };
             certificate.check_with(&set, 2, &verified)
         };
-        let (first, second) = ((known.id(), stored), (other.id(), other.sign(&truth)));
+
+        let first = (known.id(), stored);
+        let second = (other.id(), other.sign(&truth));
         assert_eq!(check(&truth, &[first, second]), Ok(()));
         assert_eq!(check(&truth, &[first]), Err(ProofError::Quorum { signatures: 1, needed: 2 }));
         assert_eq!(check(&truth, &[first, first]), Err(ProofError::DuplicateSigner(known.id())));
         assert_eq!(check(&truth, &[first, (other.id(), stored)]), Err(ProofError::Signature(other.id())));
         assert_eq!(check(&truth, &[(known.id(), Signature([4; 64])), second]), Err(ProofError::Signature(known.id())));
+
         for changed in [attestation(7, Digest([2; 32])), Attestation { set_version: 2, ..truth.clone() }] {
             let signatures = [first, (other.id(), other.sign(&changed))];
             assert_eq!(check(&changed, &signatures), Err(ProofError::Signature(known.id())));
@@ -187,7 +202,8 @@ mod tests {
 
     #[test]
     fn memory_is_bounded_and_the_oldest_batch_is_dropped_first() {
-        let (key, mut witness) = (signer(1), Witness::default());
+        let key = signer(1);
+        let mut witness = Witness::default();
         let signed = key.sign(&attestation(0, Digest([1; 32])));
         for batch in 0..2 * MAX_ATTESTATIONS as u64 {
             witness.record_attestation(key.id(), &attestation(batch, Digest([1; 32])), signed);

@@ -60,7 +60,9 @@ pub struct Difference {
 
 impl Difference {
     fn new(subject: &str, recorded: impl ToString, derived: impl ToString) -> Box<Self> {
-        let (subject, recorded, derived) = (subject.into(), recorded.to_string(), derived.to_string());
+        let subject = subject.into();
+        let recorded = recorded.to_string();
+        let derived = derived.to_string();
         Box::new(Self { round: RoundId(0), index: LogIndex(0), node: None, subject, recorded, derived })
     }
 
@@ -171,9 +173,11 @@ impl Totals {
             self.forgeries += 1;
             return;
         }
+
         self.operator_commands += u64::from(command.operation().is_some() && is_logged());
         self.payouts += u64::from(outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..))));
         self.restores += u64::from(matches!(command, Command::Restore(_)) && outcome.reply.is_ok());
+
         let claims = u64::from(matches!(command, Command::Claim(_)) && moves_points());
         let transfers = u64::from(matches!(command, Command::Transfer(_)) && moves_points());
         let requests =
@@ -251,6 +255,7 @@ impl Auditor {
             return Err(Difference::new("kind of the command", command.kind(), "settle").at(round, index));
         };
         compare::value("round of the settlement", &settle.round, &round).map_err(|found| found.at(round, index))?;
+
         if !self.is_announced(index, settle) {
             let is_checked = round <= self.trusted_until;
             self.announced = Some(AnnouncedSettlement { index, settle: (**settle).clone(), is_checked });
@@ -272,10 +277,12 @@ impl Auditor {
         if index <= meta.applied {
             return Err(self.here(Difference::new("next log index", index, format!("more than {}", meta.applied))));
         }
+
         self.check_announced(index, policies)?;
         let wrong_verdict = if let Command::Seal(seal) = command { self.wrong_verdict(seal, policies)? } else { None };
         let outcome = self.state.apply(index, command);
         self.totals.count_command(command, &outcome, self.state.has(Feature::AuthorSignatures));
+
         let is_accepted = outcome.reply.is_ok();
         if let Command::Settle(settle) = command {
             // A rejected settlement, such as the late one of a former leader, has no effect and needs no check.
@@ -305,6 +312,7 @@ impl Auditor {
         if *is_checked || next <= settle.state_index && next < *index {
             return Ok(());
         }
+
         let mut totals = self.totals;
         let unavailable = settlement::check(&self.state, &self.bases, settle, policies, &mut totals);
         if let Some(why) = unavailable.map_err(|found| found.at(settle.round, *index))? {
@@ -313,6 +321,7 @@ impl Auditor {
             }
             totals.skipped_rounds += u64::from(self.last_skipped.replace(settle.round) != Some(settle.round));
         }
+
         (*is_checked, self.totals) = (true, totals);
         Ok(())
     }

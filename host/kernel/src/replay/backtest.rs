@@ -116,13 +116,15 @@ impl Run {
             (Step::TraceRound { .. }, Cluster::Trace(cluster)) => cluster.is_next_round_suspect(),
             (Step::TraceRound { .. }, _) => false,
         };
-        is_suspect.then(|| {
-            let cluster = match self.cluster.clone() {
-                Cluster::Recorded(state) => Cluster::Shadow(Box::new(Shadow::with_policies_of_log(*state))),
-                simulated @ (Cluster::Shadow(_) | Cluster::Trace(_)) => simulated,
-            };
-            Self { cluster, rules: Rules { ignores_guard: true, ..self.rules }, score: self.score.clone() }
-        })
+        if !is_suspect {
+            return None;
+        }
+
+        let cluster = match self.cluster.clone() {
+            Cluster::Recorded(state) => Cluster::Shadow(Box::new(Shadow::with_policies_of_log(*state))),
+            simulated @ (Cluster::Shadow(_) | Cluster::Trace(_)) => simulated,
+        };
+        Some(Self { cluster, rules: Rules { ignores_guard: true, ..self.rules }, score: self.score.clone() })
     }
 
     /// Takes one step. A run ends when the cluster would have rolled its policy back.
@@ -130,6 +132,7 @@ impl Run {
         if self.score.rollback_round.is_some() {
             return;
         }
+
         match (&mut self.cluster, step) {
             (Cluster::Recorded(state), Step::Entry(index, command)) if !is_about_records(command) => {
                 let outcome = state.replay(*index, command);
@@ -152,7 +155,9 @@ impl Run {
 /// What the real cluster knows about a node after a settlement.
 fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
     let Some(member) = real.members.get(node) else { return Sighting::Down };
-    let (hot, settled) = (&member.hot, real.meta.settled);
+    let hot = &member.hot;
+    let settled = real.meta.settled;
+
     // A hello proves that the member is up, even before its first ping.
     let has_joined = hot.queue_state == QueueState::Queued && member.profile.hellos.0.next() == settled;
     if hot.last_up == settled || has_joined {
@@ -161,6 +166,7 @@ fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
     if hot.queue_state.is_queued() {
         return hot.presence.into();
     }
+
     match member.ban(settled) {
         _ if hot.left_at == settled || hot.queue_state == QueueState::OutOutdated => Sighting::Unknown,
         Some(_) if !member.stays_away_after_ban(&real.meta) => Sighting::InRealBan,

@@ -63,6 +63,7 @@ impl Outlook {
             .collect();
         let condition = if self.fails_check { "if its checks keep failing" } else { "if it stays away" };
         let steps = last.map(|_| format!("{condition} it is {}", steps.join(" and ")));
+
         let hold = match self.lasting_hold() {
             Some(held) => {
                 Some(format!("the ban policy wants it {held} {condition}, but a guardrail holds this for an operator"))
@@ -70,6 +71,7 @@ impl Outlook {
             None => self.held.map(|_| "an operator can allow this earlier".into()),
         };
         let future = steps.into_iter().chain(hold).reduce(|steps, hold| format!("{steps}; {hold}"))?;
+
         // Some policies use strikes for a score. They count misses only if each miss adds one. During a hold, the
         // misses go beyond the policy's limit.
         let counts_misses = |last: &&Threshold| {
@@ -81,6 +83,7 @@ impl Outlook {
             (None, true) => future,
             (None, false) => format!("the node is missing; {future}"),
         };
+
         let cause = |step: &Threshold| {
             if step.standing == Standing::Banned { WarningCause::Ban } else { WarningCause::Suspension }
         };
@@ -134,7 +137,9 @@ impl Projection {
         };
         let mut outlooks: BTreeMap<_, _> =
             self.away.keys().map(|node| (*node, self.state.members.get(node).map(start).unwrap_or_default())).collect();
-        let (start_ms, mut seed) = (self.state.meta.settled_ms, self.state.meta.settled_digest);
+
+        let start_ms = self.state.meta.settled_ms;
+        let mut seed = self.state.meta.settled_digest;
         for misses in 1..=OUTLOOK_ROUNDS {
             let report = self.next_report();
             if report.guard_result.is_suspect() {
@@ -142,13 +147,16 @@ impl Projection {
                 away.for_each(|(_, outlook)| outlook.ends_suspect = true);
                 break;
             }
+
             let meta = &self.state.meta;
-            let (index, now_ms) = (meta.applied, meta.settled_ms.saturating_add(meta.settings.interval_ms));
+            let index = meta.applied;
+            let now_ms = meta.settled_ms.saturating_add(meta.settings.interval_ms);
             let outcome = self.state.simulate_round(index, report, (now_ms, seed), Rules::default(), &mut |inputs| {
                 inputs.run(Some(policy), None, "").0
             });
             let is_judged = |record: &&RoundRecord| record.slots.iter().all(|slot| slot.fault.is_none());
             let Some(record) = record(&outcome).filter(is_judged) else { break };
+
             self.note_round(record, (misses, now_ms.saturating_sub(start_ms)), &mut outlooks);
             seed = Digest::of(&seed.0);
             if self.away.is_empty() || self.state.slot(Slot::Ban).row.active != Some(self.policy) || !has_time() {
@@ -167,9 +175,11 @@ impl Projection {
                 outlook.held = outlook.held.max(Some(held));
             }
         }
+
         self.away.retain(|node, worst| {
             let (Some(member), Some(outlook)) = (self.state.members.get(node), all.get_mut(node)) else { return false };
-            let (standing, strikes) = (member.hot.standing, member.hot.strikes);
+            let standing = member.hot.standing;
+            let strikes = member.hot.strikes;
             outlook.rounds = misses;
             if standing.is_worse_than(*worst) {
                 *worst = standing;
@@ -181,18 +191,22 @@ impl Projection {
 
     /// A report in which the same supers ping each member as in the last round.
     fn next_report(&self) -> Report {
-        let (state, meta) = (&self.state, &self.state.meta);
+        let state = &self.state;
+        let meta = &self.state.meta;
         let mut report = Report {
             round: meta.settled.next(),
             term: meta.settled_term,
             return_requests: Bits::zeros(state.queue.len()),
             ..Report::default()
         };
-        let (mut away, mut round_trips) = (SortedLookup::new(self.away.iter()), Vec::with_capacity(state.queue.len()));
+
+        let mut away = SortedLookup::new(self.away.iter());
+        let mut round_trips = Vec::with_capacity(state.queue.len());
         for (at, (node, member)) in state.queued().enumerate() {
             let hot = &member.hot;
             let presence = if away.get(node).is_some() { Presence::Down } else { hot.presence };
             let is_up = presence == Presence::Up;
+
             report.presence.push(presence.code());
             report.facts.push(if presence == Presence::Down { fact::MISSED } else { 0 });
             report.pinged.push(if presence == Presence::Unknown { 0 } else { hot.last_pinged_by });
@@ -203,6 +217,7 @@ impl Projection {
                 report.return_requests.set(at);
             }
         }
+
         for row in &meta.seats {
             let measured = |(code, seats): (&u16, &u8)| if row.seat.is_in(*seats) { *code } else { 0 };
             report.seats.push(SeatReport {
@@ -216,6 +231,7 @@ impl Projection {
                 rtt: round_trips.iter().zip(&report.answered).map(measured).collect(),
             });
         }
+
         report.guard_result = guard::evaluate(&report, state);
         report
     }

@@ -55,12 +55,14 @@ impl Rehearsal {
         let row = state.policies.get(&policy).filter(|row| Slot::OF_ROUNDS.contains(&row.slot))?;
         let mut copy = state.copy_for(row.slot);
         copy.activate_candidate(row.slot, policy, row);
+
         let mut report = Report { round: state.meta.settled.next(), ..report.reorder(order, &state.queue) };
         // A ban policy is rarely called in a suspect round. Its answers are certain, so only the misses are left out.
         if report.guard_result.is_suspect() {
             report.guard_result.causes = 0;
             report.presence.iter_mut().filter(|code| **code != presence::UP).for_each(|code| *code = presence::UNKNOWN);
         }
+
         let now_ms = state.meta.settled_ms.saturating_add(state.meta.settings.interval_ms);
         DecisionInputs::gather(&copy, report, Vec::new(), now_ms).inputs(row.slot).map(Self)
     }
@@ -68,7 +70,11 @@ impl Rehearsal {
     pub fn run(&self, policy: &dyn Policy) -> Option<Concern> {
         let result = if self.0.slot == Slot::Ban { self.judge(policy) } else { self.pay(policy) };
         // A timeout may come from this machine.
-        result.unwrap_or_else(|fault| fault.kind.is_deterministic().then_some(Concern::Fails(fault)))
+        match result {
+            Ok(concern) => concern,
+            Err(fault) if fault.kind.is_deterministic() => Some(Concern::Fails(fault)),
+            Err(_) => None,
+        }
     }
 
     fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
@@ -76,7 +82,7 @@ impl Rehearsal {
         let members = &self.0.members;
         let excluded = count(&self.0.judge(policy).result?.standing);
         let is_alarming = excluded * 2 > members.len() && excluded > count(&members.standing);
-        Ok(is_alarming.then_some(Concern::ExcludesMost { excluded, members: members.len() }))
+        Ok(if is_alarming { Some(Concern::ExcludesMost { excluded, members: members.len() }) } else { None })
     }
 
     fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
@@ -139,6 +145,7 @@ mod tests {
         }
         world.settle(&SimulatedRound::default());
         world.stage(name, true).reply.unwrap();
+
         let round = SimulatedRound { down: down.iter().copied().map(node).collect(), causes, ..Default::default() };
         let rehearsal =
             Rehearsal::gather(&world.state, policy(name), &world.settlement(&round).report, &world.state.queue);

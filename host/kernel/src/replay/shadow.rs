@@ -139,7 +139,8 @@ impl Shadow {
         let mut real = state;
         // Drop the records: no policy that can be shadowed sees them.
         (real.batches, real.contents, real.record_index) = Default::default();
-        let (simulated, tally) = (real.clone(), Tally { since: real.meta.settled, ..Tally::default() });
+        let simulated = real.clone();
+        let tally = Tally { since: real.meta.settled, ..Tally::default() };
         Self {
             slot: Slot::Ban,
             policy: None,
@@ -212,7 +213,9 @@ impl Shadow {
             }
             return None;
         }
-        let (order, seed) = (self.real.queue.clone(), self.real.meta.settled_digest);
+
+        let order = self.real.queue.clone();
+        let seed = self.real.meta.settled_digest;
         let outcome = self.real.replay(index, command);
         let settle = if let Command::Settle(settle) = command { Some(settle) } else { None };
         match (command, settle) {
@@ -246,6 +249,7 @@ impl Shadow {
         } else {
             Some(command.clone())
         };
+
         let is_about_the_slot = |command: &Command| {
             self.policy.is_some() && command.operation().and_then(Operation::slot) == Some(self.slot)
         };
@@ -253,6 +257,7 @@ impl Shadow {
             Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
             None => self.simulated.meta.applied = index,
         }
+
         // The simulation refuses an objection of a member that it has not excluded, but the answer must find it.
         if let Command::Owner(request) = command
             && let Some(real) = self.real.members.get(&request.node)
@@ -260,6 +265,7 @@ impl Shadow {
         {
             member.profile.owner.clone_from(&real.profile.owner);
         }
+
         // The contested decision is a real one. If the answer ends it, the member's simulated standing ends too.
         if let Some(Operation::AnswerObjection { node, accepted: true, .. }) = command.operation()
             && self.real.members.get(node).is_some_and(|real| real.hot.is_overridden && real.hot.standing.is_paid())
@@ -275,7 +281,7 @@ impl Shadow {
             Amount::Exactly(points) if i64::try_from(points).is_ok_and(|points| points <= earned.0) => claim.amount,
             Amount::Exactly(_) | Amount::All => Amount::All,
         };
-        (earned > Points::ZERO).then_some(Claim { amount, ..claim.clone() })
+        if earned > Points::ZERO { Some(Claim { amount, ..claim.clone() }) } else { None }
     }
 
     fn settle(
@@ -291,6 +297,7 @@ impl Shadow {
         let mut report = settle.report.reorder(order, &queue);
         self.simulated.complete_report(&mut report, &self.real);
         let simulated = self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, decide);
+
         for (old, new) in real.replaced_keys() {
             let row = self.tally.members.remove(&old);
             self.tally.members.extend(row.map(|row| (new, row)));
@@ -298,6 +305,7 @@ impl Shadow {
                 self.unlisted.insert(new);
             }
         }
+
         let round = self.compare((record(real)?, real, order), (record(&simulated)?, &simulated, &queue));
         if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
             self.tally.rollback_round = Some(round.round);
@@ -315,6 +323,7 @@ impl Shadow {
         let returning: Vec<&NodeId> =
             up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
         drop(members);
+
         for node in returning {
             // A settlement queues a listed member again.
             let Some(real) = self.real.members.get(node).filter(|real| !real.is_listed()) else { continue };
@@ -334,7 +343,8 @@ impl Shadow {
         let mut real_paid = SortedLookup::new(real_queue.iter().zip(&real.points));
         let mut simulated_paid = SortedLookup::new(simulated_queue.iter().zip(&simulated.points));
         let sum = |paid: &[i64]| paid.iter().fold(Points::ZERO, |sum, points| sum.plus(Points(*points)));
-        let (real_points, simulated_points) = (sum(&real.points), sum(&simulated.points));
+        let real_points = sum(&real.points);
+        let simulated_points = sum(&simulated.points);
         let mut round = RoundDifference {
             round: real.round,
             differing_points: 0,
@@ -343,16 +353,21 @@ impl Shadow {
             simulated_points,
             fault: simulated.slots.iter().find(|part| part.slot == self.slot).and_then(|part| part.fault.clone()),
         };
+
         let mut real_members = SortedLookup::new(self.real.members.iter());
         let mut simulated_members = SortedLookup::new(self.simulated.members.iter());
         while let Some(node) = real_members.next_key().into_iter().chain(simulated_members.next_key()).min() {
             let of = |paid: Option<&i64>| Points(paid.copied().unwrap_or_default());
-            let (real_points, simulated_points) = (of(real_paid.get(&node)), of(simulated_paid.get(&node)));
-            let (real_member, simulated_member) = (real_members.get(&node), simulated_members.get(&node));
+            let real_points = of(real_paid.get(&node));
+            let simulated_points = of(simulated_paid.get(&node));
+            let real_member = real_members.get(&node);
+            let simulated_member = simulated_members.get(&node);
             let standing_of = |member: Option<&Member>| member.map(|member| member.hot.standing);
-            let (real_standing, simulated_standing) = (standing_of(real_member), standing_of(simulated_member));
+            let real_standing = standing_of(real_member);
+            let simulated_standing = standing_of(simulated_member);
             round.differing_points += u32::from(real_points != simulated_points);
             round.differing_standings += u32::from(real_standing != simulated_standing);
+
             let known = self.tally.members.contains_key(&node);
             if !known && real_points == simulated_points && real_standing == simulated_standing {
                 continue;
@@ -361,6 +376,7 @@ impl Shadow {
                 self.tally.differing_members += u64::from(self.unlisted.insert(node));
                 continue;
             }
+
             self.tally.differing_members += u64::from(!known);
             let row = self.tally.members.entry(node).or_insert(MemberDifference {
                 first: real.round,
@@ -377,6 +393,7 @@ impl Shadow {
             row.simulated_points = row.simulated_points.plus(simulated_points);
             row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, &self.real.meta));
         }
+
         let tally = &mut self.tally;
         tally.rounds += 1;
         tally.suspect += u64::from(real.guard_result.is_suspect());
@@ -384,6 +401,7 @@ impl Shadow {
             tally.differing_rounds += 1;
             tally.first.get_or_insert(real.round);
         }
+
         tally.real.add(&self.real, real, real_outcome, real_points, self.slot);
         tally.simulated.add(&self.simulated, simulated, simulated_outcome, simulated_points, self.slot);
         if let Some(fault) = &round.fault {
@@ -413,6 +431,7 @@ impl ShadowTotals {
                 Standing::Good | Standing::Probation => {}
             }
         }
+
         self.points = self.points.plus(points);
         self.held += u64::from(record.held) + u64::from(record.deferred);
         self.clamped += u64::from(record.clamped);

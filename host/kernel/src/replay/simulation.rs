@@ -77,7 +77,8 @@ impl State {
     /// Adds to a real report what supers would have seen of the members whose simulated standing is another one.
     pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
-            let (presence, real_member) = (report.presence(at), || real.members.get(node));
+            let presence = report.presence(at);
+            let real_member = || real.members.get(node);
             // If the same suspension is due in reality too, the report shows whether the follower asked.
             let is_due_too = |other: &Member| {
                 other.hot.excluded_at == member.hot.excluded_at && other.asks_to_return(self.meta.settled, presence)
@@ -87,6 +88,7 @@ impl State {
             {
                 report.return_requests.set(at);
             }
+
             // Otherwise a milder policy would never judge a dead member that the real one has banned.
             if presence == Presence::Unknown
                 && real_member().is_some_and(|other| other.stays_away_after_ban(&real.meta))
@@ -109,6 +111,7 @@ impl State {
         if rules.ignores_guard {
             report.guard_result.causes = 0;
         }
+
         let settle = decide(DecisionInputs::gather(self, report, Vec::new(), now_ms).simulated(seed));
         let outcome = self.apply_in(Mode::Simulated, index, &Command::Settle(Box::new(settle)));
         if rules.accepts && self.slot(Slot::Ban).row.has_held_moves {
@@ -164,20 +167,24 @@ impl Report {
             let node = order.get(at as usize)?;
             u32::try_from(queue.binary_search(node).ok()?).ok()
         };
+
         fn column<T: Copy>(from: &[T], old_positions: &[Option<usize>], missing: T) -> Vec<T> {
             old_positions.iter().map(|old| old.and_then(|at| from.get(at).copied()).unwrap_or(missing)).collect()
         }
+
         let mut returns = Bits::zeros(queue.len());
         for (at, old) in old_positions.iter().enumerate() {
             if old.is_some_and(|old| self.return_requests.get(old)) {
                 returns.set(at);
             }
         }
+
         let addresses = self.addresses.iter();
         let seats = self.seats.iter().map(|seat| {
             let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
             crate::round::SeatReport { rtt, ..seat.clone() }
         });
+
         let mut report = Self {
             round: self.round,
             term: self.term,
@@ -200,6 +207,7 @@ impl Report {
                 .map(|checks| Box::new(checks.select(queue.len(), |at| *old_positions.get(at)?))),
             excuses: None,
         };
+
         for (at, old) in old_positions.iter().enumerate() {
             if let Some(excuse) = old.and_then(|old| self.stored_excuse(old)) {
                 report.set_excuse(at, excuse);

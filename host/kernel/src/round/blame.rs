@@ -102,6 +102,7 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     if observation == Observation::Served {
         return Blame { presence: Presence::Up, excuse: None };
     }
+
     let is_absent = observation == Observation::NotSeen;
     let is_silent = is_absent || observation == Observation::NoAnswer;
     if allows(NoResult) && (observation == Observation::Unobserved || is_silent && pings.void != 0) {
@@ -110,6 +111,7 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     if allows(Leaving) && is_leaving(member, round.base) {
         return excused(Leaving, None);
     }
+
     if allows(CutOff)
         && is_silent
         && let Some(until) = link_excuse_end(round, member, pings)
@@ -119,6 +121,7 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     if allows(Reconnecting) && is_absent && grace.excuses(pings, &member.hot) {
         return excused(Reconnecting, Some(grace.last_round(report.round, &member.hot)));
     }
+
     // For a member that was up, the guard makes the round suspect instead.
     if allows(CutOff) && is_silent && report.has_fact(at, fact::UNCONFIRMED) && !member.hot.trusted_up {
         return excused(CutOff, None);
@@ -126,6 +129,7 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     if allows(Outage) && is_absent && member.hot.is_unseen_since_outage {
         return excused(Outage, None);
     }
+
     // A new list always has dead rows. Their suspensions would use up the guardrail that protects the others.
     if allows(NeverPassed) && member.is_listed() && member.hot.last_up == RoundId(0) {
         return excused(NeverPassed, None);
@@ -144,6 +148,7 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
         if allows(CutOff) && (is_doubted || member.is_listed() && pings.is_link_doubted) {
             return excused(CutOff, None);
         }
+
         if allows(CommonCause) && failure.is_explained(report.round, evidence.has_reply(at)) {
             return excused(CommonCause, Some(failure.catch_up_end().unwrap_or(deadline).min(deadline)));
         }
@@ -152,6 +157,7 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
             return excused(Patience, Some(report.round.plus(further_rounds.into())));
         }
     }
+
     Blame { presence: Presence::Down, excuse: None }
 }
 
@@ -165,13 +171,15 @@ fn link_excuse_end(round: &Circumstances<'_>, member: &Member, pings: Pings) -> 
     } else {
         RECENT_ANSWER_ROUNDS
     };
+
     let until = if pings.is_link_doubted {
         // When the path returns, its followers reconnect one by one.
         now.plus(round.grace.rounds)
     } else {
         hot.last_seen?.facts.excuse.filter(|excuse| excuse.kind == ExcuseKind::CutOff)?.until?
     };
-    Some(until.min(hot.last_up.plus(longest))).filter(|until| *until >= now)
+    let until = until.min(hot.last_up.plus(longest));
+    if until >= now { Some(until) } else { None }
 }
 
 /// Whether the supers closed the member's stream, or the member did so properly, while a round with this base was open.
@@ -274,6 +282,7 @@ impl Report {
         if self.presence(at) == Presence::Up {
             return None;
         }
+
         let stored = self.stored_excuse(at);
         // A suspect round uses up no patience.
         if self.guard_result.is_suspect() && stored.is_none_or(|excuse| excuse.kind == ExcuseKind::Patience) {
@@ -313,6 +322,7 @@ impl Report {
         {
             *rounds = u32::try_from(until.since(self.round)).unwrap_or(u32::MAX).saturating_add(1);
         }
+
         if let Some(checks) = &mut self.checks
             && let Some(facts) = self.facts.get_mut(at).filter(|facts| **facts & fact::FAILED_CHECK != 0)
         {

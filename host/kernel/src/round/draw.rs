@@ -34,11 +34,13 @@ impl Draw {
         hasher.update(open.term.0.to_le_bytes());
         hasher.update(position.to_le_bytes());
         let bytes = hasher.finish().0;
+
         let (words, _) = bytes.as_chunks::<8>();
         let mut words = words.iter().map(|word| u64::from_le_bytes(*word));
         let mut word = || words.next().unwrap_or_default();
         let order = word();
         let nonces = [word(), word()];
+
         let last = word();
         let chance = ((last & 0xffff_ffff) * 10_000) >> 32;
         let second = if chance < second_ping_bp { Some((last >> 32) as u32) } else { None };
@@ -68,6 +70,7 @@ pub fn schedule(
     let draws = (0..len as u32).map(|position| (position, Draw::of(secret, open, position, second_ping_bp)));
     let mut draws: Vec<(u32, Draw)> = draws.collect();
     draws.sort_unstable_by_key(|(position, draw)| (draw.order, *position));
+
     let mut schedule = Vec::with_capacity(len + len / 8);
     for (rank, (position, draw)) in draws.into_iter().enumerate() {
         let [first, second] = draw.nonces;
@@ -79,6 +82,7 @@ pub fn schedule(
             schedule.push(PlannedPing { at_us, position, nonce: second });
         }
     }
+
     schedule.sort_unstable_by_key(|ping| (ping.at_us, ping.position));
     schedule
 }

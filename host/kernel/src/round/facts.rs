@@ -148,6 +148,7 @@ impl Report {
         if presence == Presence::Up {
             return Observation::Served;
         }
+
         if self.is_listed(at) || self.answered.get(at).is_some_and(|seats| *seats != 0) {
             return match self.deciding_checks(at).map(|checks| checks.outcome(at)) {
                 None if self.is_listed(at) => Observation::Unobserved,
@@ -156,6 +157,7 @@ impl Report {
                 Some(CheckOutcome::Unknown) => Observation::Unobserved,
             };
         }
+
         if self.has_fact(at, fact::MISSED) {
             return Observation::NoAnswer;
         }

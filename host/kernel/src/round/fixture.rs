@@ -72,6 +72,7 @@ pub(crate) fn state(seats: u8, members: u8) -> State {
     state.meta.settled = RoundId(9);
     state.meta.settled_term = Term(1);
     state.meta.trusted = RoundId(9);
+
     for i in 0..members {
         let mut member = Member::new(profile(i.into()));
         member.hot = Hot {
@@ -84,6 +85,7 @@ pub(crate) fn state(seats: u8, members: u8) -> State {
         state.numbers.insert(MemberNumber(i.into()), node(i));
         state.members.insert(node(i), member);
     }
+
     requeue(&mut state);
     state
 }

@@ -64,6 +64,7 @@ impl Grace {
         if u64::from(rounds) >= self.reconnect_rounds {
             return false;
         }
+
         let was_never_pinged = hot.last_pinged_by == 0;
         let has_lost_its_super = self.seats & hot.last_pinged_by != 0;
         let may_have_lost_the_next = rounds > 0 && self.seats != 0;
@@ -105,6 +106,7 @@ pub fn seat_report(
         seat.open_since_ms = partial.open_since_ms;
         seat.refused = partial.refused;
     }
+
     let until = round.plus(grace_rounds);
     let started = seat.open_since_ms != row.open_since_ms;
     let failed = !seat.reported && row.reported;
@@ -114,6 +116,7 @@ pub fn seat_report(
     if started || failed || paused {
         seat.grace_until = seat.grace_until.max(until);
     }
+
     // A series of loaded rounds continues until its grace period ends. After that, each quiet round reduces the count
     // by one. If one quiet round reset the count, a super could extend its grace period without end.
     let loaded = seat.refused > 0;

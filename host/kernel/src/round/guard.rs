@@ -33,15 +33,18 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
             is_cut_off |= report.has_fact(at, fact::UNCONFIRMED);
         }
     }
+
     for seat in report.seats.iter().filter(|seat| seat.reported) {
         result.partials += 1;
         result.lagging += u32::from(is_lagging(seat.lag_ms, settings));
     }
+
     for (pinged, answered) in report.pinged.iter().zip(&report.answered).filter(|(pinged, _)| pinged.count_ones() >= 2)
     {
         result.pinged_twice += 1;
         result.disputed += u32::from(*answered != 0 && answered & pinged != *pinged);
     }
+
     result.causes = causes(&result, report.term, settings);
     if Lone::of(state).is_some_and(|lone| lone.is_only_member && !report.is_cut_off(lone.at)) {
         result.causes &= !cause::MISSING;
@@ -78,6 +81,7 @@ pub fn causes(result: &GuardResult, term: Term, settings: &Settings) -> u8 {
         let share = BasisPoints(u32::try_from(share_bp).unwrap_or(u32::MAX));
         u64::from(part) >= min && share.reached_by(part.into(), whole.into())
     };
+
     let mut causes = 0;
     if reached(result.missing, result.trusted_up, settings.suspect_share_bp, settings.suspect_min)
         || nearly_all(result.missing, result.trusted_up)

@@ -109,11 +109,13 @@ impl LeaderRounds {
         if state.meta.term != self.term() {
             return None;
         }
+
         // A settlement of the previous leader may still be applied. It replaces the round that is open here.
         let settled = state.meta.settled;
         while self.rounds.front().is_some_and(|round| round.open.round <= settled) {
             self.rounds.pop_front();
         }
+
         self.apply_shorter_interval(now_us, state);
         self.next_settlement(now_us, state).or_else(|| self.open_round(now_us, state))
     }
@@ -150,6 +152,7 @@ impl LeaderRounds {
         if round.is_settling || round.partials.contains_key(&partial.seat) {
             return Err(PartialError::Duplicate);
         }
+
         round.partials.insert(partial.seat, (partial, signed));
         Ok(())
     }
@@ -177,6 +180,7 @@ impl LeaderRounds {
         if round.is_settling || !is_time {
             return None;
         }
+
         round.is_settling = true;
         let (partials, signed) = round.partials.values().cloned().unzip();
         Some(LeaderStep::Settle(Box::new(MergeInput {

@@ -152,10 +152,12 @@ impl LinkTest {
         let Some(log) = self.paths.get(&silence.path) else { return Vec::new() };
         let Some(last) = log.witnesses.last() else { return Vec::new() };
         let asked: Vec<u32> = log.attempts_at(silence).take(CONTROLS).map(|attempt| attempt.position).collect();
+
         let first = (random % (u64::from(*last) + 1)) as u32;
         let drawn = log.witnesses.range(first..).chain(log.witnesses.range(..first)).copied();
         // In a large outage of members, a random choice would miss the few that show that the path works.
         let candidates = log.last_answered.into_iter().chain(drawn.filter(|at| Some(*at) != log.last_answered));
+
         let free = candidates.filter(|at| *at != silence.position && !asked.contains(at));
         let chosen: Vec<u32> = free.clone().filter(|at| !is_spared(*at)).take(CONTROLS - asked.len()).collect();
         // Without any witness, the member would be blamed for a lost path.
@@ -226,6 +228,7 @@ impl PathLog {
                 members.insert(attempt.position);
             }
         }
+
         members.len() >= LOSSY_MEMBERS && losses * LOSS_SHARE >= attempts
     }
 }
@@ -248,6 +251,7 @@ impl LinkResults<'_> {
             asked += 1;
             answered += usize::from(attempt.answered_us.is_some_and(|at_us| at_us <= silence.deadline_us()));
         }
+
         if asked == 0 {
             PathState::Untested
         } else if answered == 0 {

@@ -101,6 +101,7 @@ pub(crate) fn check_signer(
     if !verify(&signed.signer, PARTIAL_TYPE, &signed.payload, &signed.signature) {
         return Err(PartialError::Signature);
     }
+
     let partial: PartialReport = minicbor::decode(&signed.payload).map_err(|_| PartialError::Encoding)?;
     if partial.seat != row.seat {
         return Err(PartialError::WrongSeat { expected: row.seat, found: partial.seat });
@@ -119,6 +120,7 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
     fn fits<T>(list: &[Indexed<T>], len: usize) -> bool {
         list.is_sorted_by(|a, b| a.index < b.index) && list.last().is_none_or(|last| (last.index as usize) < len)
     }
+
     let addresses = &partial.addresses;
     let columns = [
         ("pinged", partial.pinged.is_well_formed(len)),
@@ -131,6 +133,7 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
         ("data", fits(&partial.data, len)),
         ("addresses", fits(addresses, len) && addresses.iter().all(|a| is_printable(&a.value, PONG_ADDRESS_CHARS))),
     ];
+
     for (what, is_valid) in columns {
         if !is_valid {
             return Err(PartialError::Length { what });
@@ -191,6 +194,7 @@ pub fn merge_without(
         checks: CheckReport::merge(state, open.base, &partials, |at| positions.to_base(at)).map(Box::new),
         excuses: None,
     };
+
     let unconfirmed = seats_with_fact(fact::UNCONFIRMED, &partials, &positions);
     let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, &partials, &positions);
     let can_confirm =
@@ -198,6 +202,7 @@ pub fn merge_without(
     let doubted_lone = Lone::of(state).filter(|lone| {
         lone.is_doubted(state, &report, doubting.get(lone.at).copied().unwrap_or_default(), grace_rounds)
     });
+
     let mut all_pings = Vec::with_capacity(len);
     for (at, (_, member)) in state.queued().enumerate() {
         let mut pings = match positions.to_base(at) {
@@ -213,42 +218,65 @@ pub fn merge_without(
         } else if state.has(Feature::LinkDoubts) {
             pings.is_link_doubted = all_agree(&doubting) || doubted_lone.is_some_and(|lone| lone.at == at);
         }
+
         report.facts.push(facts);
         report.pinged.push(pings.pinged);
         report.answered.push(pings.answered);
         all_pings.push(pings);
     }
+
     for partial in &partials {
         merge_lists(&mut report, partial, &positions, state.meta.level);
     }
+
     if !state.has(Feature::Blame) {
         legacy::presence::decide(&mut report, state, open.base, grace, &all_pings);
         legacy::presence::guard_and_excuse(&mut report, state, &partials, |at| positions.to_base(at));
         return report;
     }
+
     note_failed_checks(&mut report);
-    let has_failures = report.facts.iter().any(|facts| facts & fact::FAILED_CHECK != 0);
-    let evidence = report.checks.as_deref().filter(|_| has_failures).map(|checks| Evidence::gather(state, checks));
-    let round = Circumstances { state, report: &report, base: open.base, grace, evidence, without };
-    let mut blames = Vec::with_capacity(len);
-    for (at, (_, member)) in state.queued().enumerate() {
-        let pings = all_pings.get(at).copied().unwrap_or_default();
-        blames.push(blame(&round, at, member, pings));
-    }
-    report.presence = blames.iter().map(|blame| blame.presence.code()).collect();
-    for (at, blame) in blames.into_iter().enumerate() {
-        if let Some(excuse) = blame.excuse {
-            report.set_excuse(at, excuse);
-        }
-    }
+    assign_blame(&mut report, state, open, grace, &all_pings, without);
+
     // A listed member has no follower that would ask to return from a suspension.
     for (at, (_, member)) in state.queued().enumerate() {
         if member.is_listed() && member.asks_to_return(state.meta.settled, report.presence(at)) {
             report.return_requests.set(at);
         }
     }
+
     report.guard_result = guard::evaluate(&report, state);
     report
+}
+
+/// Fills in each member's presence, and its excuse if it has one. `all_pings` is in queue order.
+fn assign_blame(
+    report: &mut Report,
+    state: &State,
+    open: &OpenRound,
+    grace: Grace,
+    all_pings: &[Pings],
+    without: Option<ExcuseKind>,
+) {
+    let has_failures = report.facts.iter().any(|facts| facts & fact::FAILED_CHECK != 0);
+    let evidence = match report.checks.as_deref() {
+        Some(checks) if has_failures => Some(Evidence::gather(state, checks)),
+        Some(_) | None => None,
+    };
+    let round = Circumstances { state, report: &*report, base: open.base, grace, evidence, without };
+
+    let mut blames = Vec::with_capacity(state.queue.len());
+    for (at, (_, member)) in state.queued().enumerate() {
+        let pings = all_pings.get(at).copied().unwrap_or_default();
+        blames.push(blame(&round, at, member, pings));
+    }
+
+    report.presence = blames.iter().map(|blame| blame.presence.code()).collect();
+    for (at, blame) in blames.into_iter().enumerate() {
+        if let Some(excuse) = blame.excuse {
+            report.set_excuse(at, excuse);
+        }
+    }
 }
 
 /// Marks the members whose failed check counts. Their silence at another super does not matter.
@@ -345,6 +373,7 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
             *facts |= value & fact::REJECTED;
         }
     }
+
     let is_lowest = |answered: &[u8], at: usize| {
         answered.get(at).is_some_and(|seats| seats.trailing_zeros() == bit.trailing_zeros())
     };
@@ -363,6 +392,7 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
             report.addresses.push(Indexed { index: at as u32, value: value.clone() });
         }
     }
+
     for at in (0..partial.return_requests.len()).filter(|at| partial.return_requests.get(*at)) {
         if let Some(at) = positions.to_current(at as u32) {
             report.return_requests.set(at);
@@ -385,6 +415,7 @@ impl PositionMap {
         if base == current {
             return map;
         }
+
         map.base = vec![None; current.len()];
         map.current = vec![None; base.len()];
         let mut position = 0;

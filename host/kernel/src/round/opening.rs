@@ -89,6 +89,7 @@ impl RoundOpener {
         if now_us < self.due_us {
             return Err(WaitReason::Due(self.due_us));
         }
+
         // The first round of a new leader is never late. The guard notices the change of leader by the term.
         let waited_us = if self.opened.is_some() { now_us - self.due_us } else { 0 };
         Ok((OpenRound { round, term: self.term, base: settled }, waited_us))
@@ -122,6 +123,7 @@ pub fn needed_policies(state: &State) -> Vec<Digest> {
         let scheduled = row.scheduled.filter(|scheduled| scheduled.round <= next.next());
         [row.active, scheduled.and_then(|scheduled| scheduled.policy)]
     };
+
     let mut all: Vec<Digest> = Slot::OF_ROUNDS.into_iter().flat_map(policies_of).flatten().collect();
     all.sort_unstable();
     all.dedup();
@@ -166,6 +168,7 @@ impl Availability {
         if lag_us / 1_000 >= self.unreported_lag_us / 1_000 {
             self.unreported_lag_us = 0;
         }
+
         self.unsettled_reports.push_back((round, lag_us));
         // At most two rounds are open, but a new leader may open the same rounds again, which adds reports.
         while self.unsettled_reports.len() > STORED_QUEUES {
@@ -203,6 +206,7 @@ impl Availability {
         let (covered, later): (VecDeque<_>, VecDeque<_>) =
             self.unsettled_reports.drain(..).partition(|(reported, _)| *reported <= round);
         self.unsettled_reports = later;
+
         self.is_report_lost =
             !row.reported && (self.is_report_lost || covered.iter().any(|(reported, _)| *reported == round));
         if !row.reported {

@@ -157,6 +157,7 @@ mod tests {
         let mut partial = exact.clone();
         partial.coarsen_times(FeatureLevel::FOUR);
         assert_eq!(partial, exact);
+
         partial.coarsen_times(FeatureLevel::FIVE);
         assert_eq!(partial.rtt.pop(), Some(0), "no round trip");
         assert!(partial.rtt.is_sorted() && partial.rtt.iter().all(|code| *code != 0 && code % CODE_STEP == 0));

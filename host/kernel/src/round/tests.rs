@@ -113,12 +113,14 @@ impl Sim {
             cut: None,
             validators_until_us: Vec::new(),
         };
+
         let settings = Settings { interval_ms: I / 1_000, ..Settings::default() };
         sim.apply(testing::create(testing::creation(row(0).holder.node, settings, 0)));
         sim.apply(testing::raise_level(FeatureLevel::NEWEST, 0));
         for seat in 1..seats {
             sim.state.meta.seats.push(SeatRow { open_since_ms: 0, ..row(seat) });
         }
+
         for seat in 0..seats {
             sim.observers.push(Observer {
                 walks: VecDeque::new(),
@@ -129,11 +131,13 @@ impl Sim {
                 lone_watch: LoneWatch::default(),
             });
         }
+
         let ready: Vec<u8> = (0..seats).collect();
         for command in [BAN, REWARD].into_iter().flat_map(|text| PolicyUpload::native(text).installation(&ready, 0)) {
             sim.apply(command);
         }
         sim.start_term(1);
+
         for i in 0..members {
             sim.apply(Command::Join(testing::join(node(i), "", 0)));
             let streams = (0..seats).map(|seat| ((seat + i) % seats < connections).then_some(0)).collect();
@@ -151,6 +155,7 @@ impl Sim {
         self.index += 1;
         let outcome = self.state.apply(LogIndex(self.index), &command);
         assert_eq!(self.state.sum(), 0);
+
         for event in outcome.events {
             match event {
                 ClusterEvent::Round(record) => {
@@ -209,6 +214,7 @@ impl Sim {
             let is_alone = follower.connected_us.iter().all(|connected| connected.is_none_or(|at_us| at_us > lost_us));
             let answers_us = |to: usize| if to == seat { up_us } else { self.observers[to].asleep_us.max(lost_us) };
             let others = (1..=seats).map(|step| (seat + step) % seats);
+
             let to = if is_alone { others.min_by_key(|to| answers_us(*to)).unwrap() } else { seat };
             follower.connected_us[to] = Some(answers_us(to) + self.random.below(BACKOFF_US));
         }
@@ -238,11 +244,13 @@ impl Sim {
             // The leader is on seat 0.
             let leader_due =
                 self.leader_rounds.next_due_us(self.state.meta.settled).map(|us| awake(&self.observers[0], us));
+
             let next_us = walks.chain(pongs).chain(leader_due).min().unwrap_or(until_us).max(self.now_us);
             self.now_us = next_us.min(until_us);
             if next_us > until_us {
                 return;
             }
+
             self.deliver();
             self.walk();
             self.run_leader();
@@ -250,11 +258,13 @@ impl Sim {
     }
 
     fn deliver(&mut self) {
-        let (now_us, observers) = (self.now_us, &mut self.observers);
+        let now_us = self.now_us;
+        let observers = &mut self.observers;
         let is_due = |(at_us, seat, ..): &(u64, Seat, OpenRound, PingOut), observers: &[Observer]| {
             (*at_us).max(observers[usize::from(seat.0)].asleep_us) <= now_us
         };
         let due: Vec<_> = self.pongs.extract_if(.., |pong| is_due(pong, observers)).collect();
+
         for (_, seat, open, ping) in due {
             let pong = Pong {
                 round: open.round,
@@ -264,6 +274,7 @@ impl Sim {
                 data: 1,
                 address: String::new(),
             };
+
             let mut walks = observers[usize::from(seat.0)].walks.iter_mut();
             if let Some(SimulatedWalk { walk, .. }) = walks.find(|simulated| simulated.walk.open() == open) {
                 walk.receive_pong(&ping.node, &pong, now_us);
@@ -290,10 +301,12 @@ impl Sim {
                         None => walk.detach(node),
                     }
                 }
+
                 let walk = &mut self.observers[seat].walks[at].walk;
                 let mut pings = Vec::new();
                 walk.tick(self.now_us, &mut pings);
                 let open = walk.open();
+
                 for ping in pings {
                     let answers = match self.followers[&ping.node].behaviour {
                         Behaviour::Steady => true,
@@ -305,6 +318,7 @@ impl Sim {
                         self.pongs.push((at_us, Seat(seat as u8), open, ping));
                     }
                 }
+
                 let observer = &mut self.observers[seat];
                 let SimulatedWalk { walk, is_reported, .. } = &mut observer.walks[at];
                 if walk.is_over() && !core::mem::replace(is_reported, true) {
@@ -333,6 +347,7 @@ impl Sim {
         if self.observers[0].asleep_us > self.now_us {
             return;
         }
+
         while let Some(step) = self.leader_rounds.step(self.now_us, &self.state) {
             match step {
                 LeaderStep::Open { open, queue, waited_us } => {
@@ -358,6 +373,7 @@ impl Sim {
         while observer.walks.len() > 1 {
             observer.carry = observer.walks.pop_front().map(|mut oldest| oldest.walk.carry()).unwrap_or_default();
         }
+
         let mut secret = [0; 16];
         secret.iter_mut().for_each(|byte| *byte = self.random.below(256) as u8);
         let walk = Walk::new(WalkStart {
@@ -392,9 +408,11 @@ impl Sim {
             report.guard_result.causes & cause::LEADER != 0,
             report.term > report.guard_result.term_before && !first
         );
+
         let decision_inputs =
             DecisionInputs::gather(&self.state, report, merge_input.signed.clone(), self.now_us / 1_000);
-        let (ban, reward) = (NativePolicy::parse(BAN), NativePolicy::parse(REWARD));
+        let ban = NativePolicy::parse(BAN);
+        let reward = NativePolicy::parse(REWARD);
         let (settle, log) = decision_inputs.run(Some(&ban), Some(&reward), "native");
         assert!(log.is_empty());
         settle
@@ -448,16 +466,19 @@ proptest! {
         for i in 20..24 {
             sim.set_behaviour(i, Behaviour::Flaky);
         }
+
         sim.run(died_us);
         sim.set_behaviour(7, if mute { Behaviour::Mute } else { Behaviour::Dead });
         let rounds = seeds(40, 200, 200);
         sim.run(rounds * I);
+
         prop_assert!(sim.rounds.len() as u64 >= rounds - 5, "{}", sim.rounds.len());
         for i in (0..20).filter(|i| *i != 7) {
             // Round 1 was opened before any member was in the queue.
             let was_up = sim.presence_history(i).all(|(_, presence)| presence == Presence::Up);
             prop_assert!(was_up, "member {} of {}", i, seats);
         }
+
         let after = sim.opened.iter().filter(|(_, at_us)| **at_us > died_us).map(|(round, _)| *round);
         let third = after.into_iter().nth(2).unwrap();
         let suspended = sim.moves.iter().find(|m| m.node == node(7) && m.to == Standing::Suspended).unwrap();
@@ -466,6 +487,7 @@ proptest! {
             "died at {} µs, suspended in round {}, not by round {}", died_us, suspended.round, third
         );
         prop_assert_eq!(sim.state.members[&node(7)].hot.standing, Standing::Banned);
+
         for i in 0..30 {
             sim.check_memory(i);
         }
@@ -483,6 +505,7 @@ proptest! {
         let mut sim = Sim::new(seats, connections, 12, seed);
         let mut term = 1;
         sim.run(10 * I);
+
         for (kind, length_us) in failures {
             let seat = sim.random.below(seats.into()) as usize;
             match kind {
@@ -498,6 +521,7 @@ proptest! {
             if term > sim.state.meta.term.0 {
                 sim.start_term(term);
             }
+
             // Failures may follow each other or overlap.
             let rests = [0, I, 3 * I, 12 * I];
             let longest_us = rests[sim.random.below(4) as usize];
@@ -505,6 +529,7 @@ proptest! {
             let within_us = if sim.random.below(2) == 0 { length_us } else { sim.random.below(length_us) };
             sim.run(sim.now_us + within_us + rest_us);
         }
+
         sim.run(sim.now_us + 10 * I);
         for record in sim.rounds.iter().filter(|record| !record.guard_result.is_suspect()) {
             prop_assert_eq!(record.counts.1, 0, "round {} of {} seats: {:?}", record.round, seats, record.guard_result);
@@ -523,12 +548,14 @@ proptest! {
             sim.set_behaviour(i, Behaviour::Dead);
         }
         sim.run(25 * I);
+
         let suspect = sim.rounds.iter().rev().take(10);
         let is_missing = |record: &RoundRecord| {
             record.guard_result.causes & cause::MISSING != 0 && record.issued.0 == 120
         };
         prop_assert!(suspect.clone().all(is_missing));
         prop_assert!(sim.moves.is_empty());
+
         sim.apply(testing::operate(Operation::AcceptRound, "fire", 0));
         // The super may have considered itself cut off, so that a grace period passes first.
         sim.run(32 * I);
@@ -541,10 +568,12 @@ proptest! {
 fn a_round_is_settled_with_a_neutral_decision_if_a_policy_is_not_compiled() {
     let mut sim = Sim::new(1, 1, 3, 5);
     sim.run(3 * I);
+
     let report = testing::report(&sim.state, |_| Presence::Up);
     let decision_inputs = DecisionInputs::gather(&sim.state, report, Vec::new(), 4_000);
     let (settle, _) = decision_inputs.run(None, Some(&NativePolicy::parse(REWARD)), "native");
     sim.apply(Command::Settle(Box::new(settle)));
+
     let record = sim.rounds.last().unwrap();
     let faults: Vec<Option<&Fault>> = record.slots.iter().map(|slot| slot.fault.as_ref()).collect();
     assert_eq!((faults.len(), faults.iter().flatten().count(), record.issued.0), (2, 1, 30));

@@ -186,6 +186,7 @@ impl Walk {
             };
             queue.len()
         ];
+
         let mut link = LinkTest::default();
         for (position, (member, contact)) in (0..).zip(members.iter_mut().zip(start.contacts)) {
             member.contact = contact;
@@ -193,6 +194,7 @@ impl Walk {
                 link.add_witness(path, position);
             }
         }
+
         let drawn = draw::schedule(&secret, &open, queue.len(), timing.span_us(), timing.second_ping_bp);
         let schedule: Vec<ScheduledPing> = drawn.into_iter().map(ScheduledPing::new).collect();
         for (index, ping) in schedule.iter().enumerate() {
@@ -202,12 +204,14 @@ impl Walk {
                 *free = Some(index as u32);
             }
         }
+
         let mut returns = Bits::zeros(queue.len());
         for node in &start.carry.return_requests {
             if let Ok(position) = queue.binary_search(node) {
                 returns.set(position);
             }
         }
+
         Self {
             cluster: start.cluster,
             open,
@@ -285,6 +289,7 @@ impl Walk {
         if !was_cut_off {
             return;
         }
+
         for index in member.pings.into_iter().flatten() {
             if let Some(ping) = self.schedule.get_mut(index as usize)
                 && ping.state == PingState::Live
@@ -314,6 +319,7 @@ impl Walk {
         if self.is_over() {
             return;
         }
+
         let void_lag_us = self.timing.void_lag_us();
         let late_us = now_us.saturating_sub(self.due_us);
         let stalled = late_us > void_lag_us;
@@ -334,6 +340,7 @@ impl Walk {
                 false if stalled => PingState::Void,
                 false => PingState::Absent,
             };
+
             if ping.state == PingState::Live
                 && let Some(node) = self.queue.get(ping.position as usize)
             {
@@ -346,6 +353,7 @@ impl Walk {
             }
             self.next += 1;
         }
+
         self.send_control_pings(now_us, pings);
         self.close_windows(now_us);
         self.due_us = self.next_us(now_us);
@@ -375,6 +383,7 @@ impl Walk {
         if late_us <= self.timing.void_lag_us() {
             return;
         }
+
         let since_us = now_us.saturating_sub(late_us);
         self.link.note_delay(since_us.saturating_sub(self.timing.timeout_us));
         for ping in self.schedule.get_mut(..self.next).unwrap_or_default().iter_mut().rev() {
@@ -408,6 +417,7 @@ impl Walk {
             {
                 break;
             }
+
             if let Some(ping) = self.schedule.get_mut(self.judged)
                 && ping.state == PingState::Live
             {
@@ -431,6 +441,7 @@ impl Walk {
             }
         });
         let Some(closes) = closes else { return next.unwrap_or(now_us) };
+
         // While a window is open, frequent ticks are due. If one is late, this super was delayed.
         let regular_us = now_us.saturating_add((self.timing.timeout_us / 8).max(1));
         closes.min(regular_us).min(next.unwrap_or(u64::MAX))

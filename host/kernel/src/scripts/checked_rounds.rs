@@ -30,6 +30,7 @@ pub(super) fn report(world: &mut World, words: &Words<'_>) -> Result<Vec<String>
             Some(record)
         });
         let record = record.ok_or("the round has no record")?;
+
         let mut groups: Vec<(RoundFacts, Vec<String>)> = Vec::new();
         for (node, member) in world.state.members.iter() {
             let Some(facts) = record.facts_of(member.profile.number) else { continue };
@@ -38,6 +39,7 @@ pub(super) fn report(world: &mut World, words: &Words<'_>) -> Result<Vec<String>
                 None => groups.push((facts, vec![name(*node)])),
             }
         }
+
         for (facts, names) in groups.iter().filter(|(facts, _)| *facts != RoundFacts::SERVED) {
             lines.push(format!("{}: {} {}", record.round, names.join(" "), print::facts(facts)));
         }
@@ -64,9 +66,11 @@ fn partial_report(world: &World, words: &Words<'_>) -> Result<PartialReport, Str
         letters = words.plain(0)?.replace('r', "p");
         results.extend(words.plain(0)?.match_indices('r').map(|(at, _)| (at, refused)));
     }
+
     if letters.len() != world.state.queue.len() {
         return Err(format!("the queue has {} members", world.state.queue.len()));
     }
+
     let mut partial = checked(0, &letters);
     for (at, result) in results {
         partial.checks.as_mut().unwrap().columns.set(at, result);

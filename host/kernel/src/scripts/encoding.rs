@@ -81,6 +81,7 @@ fn the_encoding_of_rows_does_not_change() {
         faults_in_a_row: None,
         failures: None,
     };
+
     let moved = Move {
         index: LogIndex(1),
         node: node("A"),
@@ -93,6 +94,7 @@ fn the_encoding_of_rows_does_not_change() {
         reason: "why".into(),
         by: MoveCause::Operator(AuthMethod::Console),
     };
+
     let line = LedgerLine {
         index: LogIndex(1),
         part: 2,
@@ -105,6 +107,7 @@ fn the_encoding_of_rows_does_not_change() {
         reason: "why".into(),
         now_ms: 5,
     };
+
     let change = ChangeLogEntry {
         index: LogIndex(1),
         part: 2,
@@ -116,6 +119,7 @@ fn the_encoding_of_rows_does_not_change() {
         reason: "why".into(),
         ..ChangeLogEntry::default()
     };
+
     let claim = LastClaim {
         sequence: 1,
         digest: policy("a"),
@@ -127,6 +131,7 @@ fn the_encoding_of_rows_does_not_change() {
         receipts: None,
         total: None,
     };
+
     check(&[
         ("hot", hash(&vec![(MemberNumber(1), hot())]), "8dc4c73a"),
         (
@@ -163,6 +168,7 @@ fn a_last_claim_without_a_round_can_be_read() {
         receipts: None,
         total: None,
     };
+
     let mut bytes = minicbor::to_vec(&claim).unwrap();
     // A list of six fields becomes one of three.
     assert_eq!((bytes[0], bytes.pop(), bytes.pop(), bytes.pop()), (0x86, Some(0), Some(0), Some(0)));
@@ -174,21 +180,27 @@ fn a_last_claim_without_a_round_can_be_read() {
 #[test]
 fn fields_of_level_1_survive_encoding_and_decoding() {
     fn check<T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + std::fmt::Debug>(value: &T, before: &T) {
-        let (new, old) = (minicbor::to_vec(value).unwrap(), minicbor::to_vec(before).unwrap());
+        let new = minicbor::to_vec(value).unwrap();
+        let old = minicbor::to_vec(before).unwrap();
         assert_eq!(minicbor::decode::<T>(&new).unwrap(), *value);
         let fields = |bytes: &[u8]| if bytes[0] == 0x98 { bytes[1] } else { bytes[0] - 0x80 };
         assert!(fields(&new) > fields(&old), "{value:?}");
     }
+
     check(&Hot { pending_ban: Some(PendingBan { rounds: 1, reason: 2 }), ..hot() }, &hot());
     let leaders = DeadlineLeaders { first: node("A"), others: true };
     check(&SlotRow { deadline_leaders: Some(leaders), ..SlotRow::default() }, &SlotRow::default());
     let keys = CompensationKeys(vec![PaidKey { key: policy("a"), round: RoundId(1), now_ms: 2 }]);
     check(&Meta { compensated: keys, ..Meta::default() }, &Meta::default());
+
     let answer = Transferred { amount: Points(1), credited: Points(2), wallet: Points(3) };
     let last = LastTransfer { sequence: 1, digest: policy("a"), answer, expires_ms: 2, to: None, receipts: None };
     check(&LastTransfer { to: Some(node("A")), ..last.clone() }, &last);
+
     let answer = ClaimAnswer::Refused(Rejection::Overclaim { penalty: Points(1), earned: Points(2) });
-    let (sequence, digest, round) = (1, policy("a"), RoundId(1));
+    let sequence = 1;
+    let digest = policy("a");
+    let round = RoundId(1);
     let last = LastClaim {
         sequence,
         digest,
@@ -234,6 +246,7 @@ fn the_encoding_of_a_round_of_level_0_does_not_change() {
     world.settle(&SimulatedRound::default());
     let settle = world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
     let settled = world.apply(Command::Settle(Box::new(settle.clone())));
+
     let mut rows = Vec::new();
     for write in joined.writes.iter().chain(&settled.writes) {
         match write {
@@ -264,6 +277,7 @@ fn the_encoding_of_a_round_of_level_0_does_not_change() {
             | RowWrite::Ban(_) => {}
         }
     }
+
     let staged = world.state.active(Slot::Ban).map(|(_, row)| row.clone());
     check(&[
         ("profile, meta, profile, round, meta", rows.join(" "), "47cd1fa0 67948a43 1ca27929 6515ae31 0f944226"),
@@ -289,6 +303,7 @@ fn the_encoding_of_commands_does_not_change() {
         proof: None,
         via: None,
     };
+
     let line = Compensation { node, points: Points(1), round: RoundId(2), reason: "why".into() };
     let change = SettingChange { key: "key".into(), value: "value".into() };
     let operations = [
@@ -308,12 +323,14 @@ fn the_encoding_of_commands_does_not_change() {
         Operation::EmergencyActivate { slot: Slot::Reward, policy: policy("a"), round: None },
         Operation::SetShadow { slot: Slot::Reward, policy: Some(policy("a")) },
     ];
+
     let operations: Vec<Command> = operations
         .into_iter()
         .map(|operation| {
             Command::Operate(Operate { by: AuthMethod::Socket, reason: "why".into(), now_ms, operation, author: None })
         })
         .collect();
+
     let outdated = ReportOutdated { node, version: ProtocolVersion { major: 1, minor: 2 }, now_ms };
     let start = StartTerm { term: Term(1), leader: node, now_ms };
     let ready = Ready { seat: Seat(1), policy: policy("a") };
@@ -331,6 +348,7 @@ fn the_encoding_of_commands_does_not_change() {
         author: None,
     };
     let only = OperateIf { tag: policy("a"), operate: accept };
+
     check(&[
         ("operations", hash(&operations), "0e6125c8"),
         ("claim", hash(&Command::Claim(claim)), "24c97f37"),

@@ -60,6 +60,7 @@ impl Twins {
     fn settle_round(&mut self) {
         let down: BTreeSet<NodeId> = all().into_iter().skip(self.settled() as usize % 7).step_by(19).take(1).collect();
         let observed = SimulatedRound { down, ..SimulatedRound::default() };
+
         // Banned members try to return in every round, and succeed as soon as their ban is over.
         let banned: Vec<NodeId> =
             self.wrong.state.members.iter().filter(|(_, m)| m.hot.queue_state.is_out()).map(|(n, _)| *n).collect();
@@ -67,7 +68,9 @@ impl Twins {
             let join = self.wrong.join(&super::world::name(node));
             self.wrong.apply(Command::Join(join));
         }
-        let (right, wrong) = (self.right.settle(&observed), self.wrong.settle(&observed));
+
+        let right = self.right.settle(&observed);
+        let wrong = self.wrong.settle(&observed);
         let wrong_paid = paid(&self.wrong, &wrong.writes);
         for (node, points) in paid(&self.right, &right.writes) {
             let wrong_points = wrong_paid.iter().find(|(other, _)| *other == node).map_or(0, |(_, points)| *points);
@@ -108,6 +111,7 @@ impl Twins {
             };
             state.members.iter().map(row).collect()
         };
+
         assert_eq!(members(&self.wrong.state), members(&self.right.state));
         assert_eq!(self.wrong.state.queue, self.right.state.queue);
         for slot in Slot::ALL {
@@ -138,6 +142,7 @@ fn a_policy_that_bans_everybody_excludes_a_fifth_and_can_be_undone() {
     twins.settle_until(WRONG_FROM - 2);
     let since = twins.activate_wrong_policy("tyrant:1000");
     twins.settle_until(WRONG_FROM + 12);
+
     // A round allows 3 bans: 5 % of 40 members are 2, but the minimum is 3. Other exclusions of the round become
     // suspensions. Over time, a fifth of the members can be excluded.
     assert_eq!(twins.excluded_count(), 8, "the caps allow 8 exclusions");
@@ -152,6 +157,7 @@ fn a_policy_that_suspends_members_one_by_one_is_limited_and_can_be_undone() {
     let since = twins.activate_wrong_policy("creep:2");
     twins.settle_until(WRONG_FROM + 5);
     assert_eq!(twins.excluded_count(), 3, "one in every second round");
+
     twins.settle_until(WRONG_FROM + 25);
     assert_eq!(twins.excluded_count(), 8, "at most a fifth of the members");
     assert!(twins.wrong.state.slot(Slot::Ban).row.has_held_moves);
@@ -167,6 +173,7 @@ fn a_policy_that_pays_too_much_pays_nothing_and_can_be_undone() {
     twins.settle_until(from.0 - 1);
     let issued = twins.wrong.state.meta.issued;
     assert!(issued > before);
+
     // The third fault brings the previous policy back, two rounds later.
     twins.settle_until(from.0 + 3);
     assert_eq!(twins.wrong.state.meta.issued, issued, "the wrong policy issued points");
@@ -175,6 +182,7 @@ fn a_policy_that_pays_too_much_pays_nothing_and_can_be_undone() {
         Some(policy("flat:10")),
         "the previous policy did not return"
     );
+
     twins.settle_until(ROUNDS);
     twins.compensate();
     twins.assert_same();

@@ -38,12 +38,14 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
         ("networks", compare_networks),
         ("points", compare_points),
     ];
+
     let mut case_counts: BTreeMap<&str, u32> = BTreeMap::new();
     let levels = [FeatureLevel(0), FeatureLevel::FIVE].into_iter().chain([FeatureLevel::NEWEST; 4]);
     for (level, seed) in levels.zip(1..).skip(seeds(5, 0, 0)) {
         let settings = Settings { interval_ms: 3_600_000, forget_days: 5, ..Settings::default() };
         let mut world = World::at_level(level, settings, &["flat", "strikes:2,3,5,60"]);
-        let (mut generator, mut random) = (CommandGenerator(Random::new(seed)), Random::new(seed + 100));
+        let mut generator = CommandGenerator(Random::new(seed));
+        let mut random = Random::new(seed + 100);
         for step in 0..COMMANDS {
             let mut command = generator.command(&mut world);
             if let Command::Join(Join { ip: Ip::V6(bytes), .. }) = &mut command {
@@ -53,11 +55,13 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
             if world.state.meta.level >= FeatureLevel::SIX && random.below(16) == 0 {
                 command = payout_command(&world, &mut random);
             }
+
             let before = world.state.clone();
             let outcome = world.apply_quickly(command.clone());
             if let Some(case) = compare_dry_run(&before, &command, &outcome).filter(|_| outcome.reply.is_ok()) {
                 *case_counts.entry(case).or_default() += 1;
             }
+
             if step % 20 == 0 && world.state.meta.settings_next.is_none() {
                 for (case, compare) in comparisons {
                     *case_counts.entry(case).or_default() += u32::from(compare(&world, &mut random) > 0);
@@ -65,6 +69,7 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
             }
         }
     }
+
     // The test is meaningful only if each case had an effect.
     assert!(case_counts.len() == 16 && case_counts.values().all(|count| *count >= seeds(1, 3, 3)), "{case_counts:?}");
 }
@@ -101,6 +106,7 @@ fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
         let limits = state.members.values().map(|member| (member.profile.number, Points(random.below(100) as i64)));
         request.until = Some(CutOff::new(state.meta.stamp_ms, state.payouts.len() as u32, limits));
     }
+
     let mut request = crate::points::payout::tests::previewed(state, request);
     if random.below(5) == 0 {
         request.digest = Some(Digest::of(b"another preview"));
@@ -112,7 +118,8 @@ fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
 fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Option<&'static str> {
     let refusal = outcome.reply.as_ref().err();
     if let Command::Join(join) = command {
-        let (cluster, source_port) = (state.meta.cluster.to_string(), join.port);
+        let cluster = state.meta.cluster.to_string();
+        let source_port = join.port;
         let hello = Hello { cluster, join: join.clone(), source_port, port_taken: false, busy_ms: None };
         assert_eq!(state.check_hello(&hello).is_err(), refusal.is_some(), "{join:?}");
         return Some("hello");
@@ -121,11 +128,13 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         assert_eq!(state.check_owner_request(request).err().as_ref(), refusal);
         return Some("owner's request");
     }
+
     let Command::Operate(Operate { operation, reason, now_ms, .. }) = command else { return None };
     if state.check_reason(reason).is_err() {
         assert!(refusal.is_some());
         return None;
     }
+
     if let Operation::Ban { node, rounds } = operation {
         let until = state.check_ban(node, *rounds);
         assert_eq!(until.as_ref().err(), refusal);
@@ -158,7 +167,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
             .filter_map(|write| if let RowWrite::Line(line) = write { Some(line.points.0) } else { None })
             .collect();
         assert_eq!((share.members as usize, share.points.0), (lines.len(), lines.iter().sum()));
-        (share.members > 0).then_some("return")
+        if share.members > 0 { Some("return") } else { None }
     } else if let Operation::RemoveAbsentMembers { days } = operation
         && state.has(operation.feature())
     {
@@ -168,12 +177,13 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
             .filter_map(|write| if let RowWrite::Profile(node, None) = write { Some(*node) } else { None })
             .collect();
         assert!(state.absent_members(*days).all(|node| removed.contains(&node)));
+
         // Time passes before the command applies, so more signed requests may have expired. A dry run at that time must
         // name every removal. Raising the level to 0 only advances the time.
         let mut later = state.clone();
         later.apply(LogIndex(state.meta.applied.0 + 1), &testing::raise_level(FeatureLevel(0), *now_ms)).reply.unwrap();
         assert_eq!(later.absent_members(*days).collect::<Vec<_>>(), removed);
-        (!removed.is_empty()).then_some("removal")
+        if removed.is_empty() { None } else { Some("removal") }
     } else if let Operation::ChangeSettings(changes) = operation {
         assert_eq!(state.preview_settings(changes).err().as_ref(), refusal);
         let changes_form = changes.iter().any(|change| change.key == "payouts.addresses");
@@ -210,6 +220,7 @@ fn compare_bans(world: &World, random: &mut Random) -> u64 {
     let mut unchanged = copy(world);
     settle(&mut changed);
     settle(&mut unchanged);
+
     let both = changed.state.members.values().zip(unchanged.state.members.values());
     let ends: Vec<RoundId> = both.filter(|(a, b)| a.hot.until != b.hot.until).map(|(a, _)| a.hot.until).collect();
     assert_eq!(effect.members as usize, ends.len(), "{effect:?}");
@@ -224,6 +235,7 @@ fn compare_versions(world: &World, _: &mut Random) -> u64 {
     }
     let first = changed.state.meta.settled.next();
     assert!(effect.members == 0 || effect.text.contains(&format!("from round {first} on")), "{effect:?} {first}");
+
     let mut unchanged = copy(world);
     let present = world.state.members.iter().filter(|(_, member)| !member.hot.queue_state.is_out());
     let excluded = present.filter(|(node, member)| {
@@ -246,10 +258,12 @@ fn compare_queue(world: &World, random: &mut Random) -> u64 {
 fn compare_networks(world: &World, random: &mut Random) -> u64 {
     let limit = 1 + random.below(15);
     let (effect, _) = preview_and_change(world, "guardrails.group_members", limit);
+
     // A network has more members than a limit if it is full at the next higher limit.
     let mut higher = copy(world);
     higher.state.meta.settings.group_members = limit + 1;
     higher.state.meta.settings.rows_factor = 100;
+
     let mut known = BTreeMap::new();
     let holders = world.state.members.values().filter(|member| world.state.holds_place(member));
     let ips = holders.map(|member| member.profile.ip);
@@ -260,7 +274,9 @@ fn compare_networks(world: &World, random: &mut Random) -> u64 {
 
 /// Settles a round, and compares the preview after it with the same round under the new limit.
 fn compare_points(world: &World, random: &mut Random) -> u64 {
-    let (mut unchanged, mut limited, limit) = (copy(world), copy(world), random.below(20));
+    let mut unchanged = copy(world);
+    let mut limited = copy(world);
+    let limit = random.below(20);
     limited.state.meta.settings.points_member = limit;
     let [paid, cut] = [&mut unchanged, &mut limited].map(settle);
     let has_paid = paid.writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 > 0));
@@ -269,6 +285,7 @@ fn compare_points(world: &World, random: &mut Random) -> u64 {
     {
         return 0;
     }
+
     let (effect, _) = preview_and_change(&unchanged, "guardrails.points_member", limit);
     let is_unpaid = cut.writes.iter().any(|write| matches!(write, RowWrite::Round(record) if record.issued.0 == 0));
     assert_eq!(effect.members > 0, is_unpaid, "{effect:?}");
@@ -290,7 +307,8 @@ fn apply(world: &mut World, command: &Command) -> Outcome {
 fn preview_and_change(world: &World, setting: &'static str, value: impl ToString) -> (SettingEffect, World) {
     let changes = vec![SettingChange { key: setting.into(), value: value.to_string() }];
     let effect = world.state.preview_settings(&changes).unwrap().into_iter().find(|effect| effect.setting == setting);
-    let (operation, mut changed) = (Operation::ChangeSettings(changes), copy(world));
+    let operation = Operation::ChangeSettings(changes);
+    let mut changed = copy(world);
     let operate = Operate { by: AuthMethod::Socket, reason: String::new(), now_ms: 0, operation, author: None };
     apply(&mut changed, &Command::Operate(operate)).reply.unwrap();
     (effect.unwrap_or(SettingEffect { setting, members: 0, text: String::new(), nodes: Vec::new() }), changed)

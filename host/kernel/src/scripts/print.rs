@@ -32,6 +32,7 @@ pub(crate) fn outcome(world: &World, outcome: &Outcome, short: bool) -> Vec<Stri
         }
     }
     lines.extend(moves.into_iter().map(|(nodes, text)| format!("{} {text}", names(&nodes))));
+
     match &outcome.reply {
         Ok(Reply::Settled { .. }) => {
             let round = format!("{}: ", world.state.meta.settled);
@@ -65,7 +66,8 @@ fn event_line(world: &World, event: &ClusterEvent, short: bool) -> Option<String
         ClusterEvent::Validators { version } => format!("validators, version {version}"),
         ClusterEvent::Disconnect(nodes) => format!("closed {}", names(nodes)),
         ClusterEvent::Changed(change) => {
-            let (from, to) = (replace_digests(world, &change.from), replace_digests(world, &change.to));
+            let from = replace_digests(world, &change.from);
+            let to = replace_digests(world, &change.to);
             let reason = if change.reason.is_empty() {
                 String::new()
             } else {
@@ -168,9 +170,11 @@ pub(crate) fn member(state: &State, node: &NodeId) -> String {
     if hot.probation_left > 0 {
         text += &format!(", probation {}", hot.probation_left);
     }
+
     let wallet = state.wallets.get(node).map_or(0, |wallet| wallet.balance.0);
     text +=
         &format!(", age {}, earned {}, wallet {wallet}, {:?}, {}", hot.age, hot.earned, hot.queue_state, hot.presence);
+
     let mut memory = Vec::new();
     for slot in Slot::ALL {
         state.slot(slot).memory.read(member.profile.number, &mut memory);

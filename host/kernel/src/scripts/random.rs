@@ -73,6 +73,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
     ] {
         settings.set_unchecked(key, value).unwrap();
     }
+
     let mut generator = CommandGenerator(Random::new(SEED));
     let mut world = World::at_level(level_at(0), settings, &["flat", "strikes:1,2,3,4"]);
     let mut case_counts: BTreeMap<&'static str, u32> = BTreeMap::new();
@@ -80,6 +81,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
         if world.state.meta.level < level_at(step) {
             world.raise_level(level_at(step));
         }
+
         let command = generator.command(&mut world);
         if step % 20 == 0 {
             check_roundtrip(&command);
@@ -88,6 +90,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
         if step % 20 == 0 {
             check_encoding(&outcome.writes);
         }
+
         for case in cases(&outcome) {
             *case_counts.entry(case).or_default() += 1;
         }
@@ -96,6 +99,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
         }
     }
     world.check_consistency();
+
     // At the latest possible time, no computation may overflow.
     world.now_ms = u64::MAX;
     for _ in 0..seeds(200, 1_000, 1_000) {
@@ -103,6 +107,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
         world.apply_quickly(command);
     }
     world.check_consistency();
+
     let (min_common, min_rare) = seeds((1, 0), (min_per_case, min_per_case), (min_per_case, min_per_case));
     for (names, min) in [(COMMON_CASES, min_common), (RARE_CASES, min_rare)] {
         for case in names.split(", ") {
@@ -114,7 +119,10 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
 /// The cases that a command caused. The test counts them.
 fn cases(outcome: &Outcome) -> Vec<&'static str> {
     let mut all = Vec::new();
-    all.extend(outcome.writes.iter().any(|write| matches!(write, RowWrite::Profile(_, None))).then_some("forgotten"));
+    if outcome.writes.iter().any(|write| matches!(write, RowWrite::Profile(_, None))) {
+        all.push("forgotten");
+    }
+
     all.extend(match &outcome.reply {
         Ok(Reply::Settled { .. }) => Some("settled"),
         Ok(Reply::Joined { .. }) => Some("joined"),
@@ -130,6 +138,7 @@ fn cases(outcome: &Outcome) -> Vec<&'static str> {
         Err(Rejection::Overclaim { .. }) => Some("overclaim"),
         Err(_) => None,
     });
+
     for event in &outcome.events {
         all.extend(match event {
             ClusterEvent::Moved(moved) if moved.to == Standing::Probation => Some("readmitted"),
@@ -202,6 +211,7 @@ impl CommandGenerator {
             1 => world.now_ms.saturating_sub(self.below(10_000_000)),
             _ => world.now_ms.saturating_add(self.below(60_000)),
         };
+
         let now_ms = world.now_ms;
         match self.below(100) {
             0..30 => Command::Settle(Box::new(self.settle(world))),
@@ -280,6 +290,7 @@ impl CommandGenerator {
                 missing.insert(*node);
             }
         }
+
         observed.causes = if self.one_in(4) { self.below(16) as u8 } else { 0 };
         let kinds = [FaultKind::Trap, FaultKind::Deadline, FaultKind::NotPrepared, FaultKind::Fuel];
         observed.ban_fault = self.one_in(30).then(|| self.choose(&kinds));
@@ -328,6 +339,7 @@ impl CommandGenerator {
                 _ => columns.standing.fill(3),
             }
         }
+
         if let Answer::Columns(columns) = &mut settle.reward.answer {
             match self.below(6) {
                 0 => columns.points.push(1),
@@ -336,7 +348,8 @@ impl CommandGenerator {
                 3 => columns.reasons.iter_mut().for_each(|code| *code = self.below(3) as u16),
                 4 => columns.delta = self.bytes(200),
                 _ => {
-                    let (bp, min) = (self.any_number() as u32, self.below(1_200) as u32);
+                    let bp = self.any_number() as u32;
+                    let min = self.below(1_200) as u32;
                     columns.tariff = Tariff { overclaim_bp: bp, overclaim_min: min, record_fee: 0, record_fee_kib: 0 };
                 }
             }
@@ -352,6 +365,7 @@ impl CommandGenerator {
             1 => next.saturating_sub(1),
             _ => next.saturating_add(self.below(3)),
         };
+
         let digest = match last {
             Some(last) if self.one_in(5) => last.digest,
             _ => Digest::of(&self.next().to_le_bytes()),
@@ -361,6 +375,7 @@ impl CommandGenerator {
             1 => Amount::Exactly(self.any_number()),
             _ => Amount::Exactly(1 + self.below(60)),
         };
+
         let ahead = if self.one_in(10) { self.below(200_000_000) } else { 600_000 };
         let to = if self.one_in(3) { self.node() } else { node };
         let expires_ms = world.state.meta.stamp_ms.saturating_add(ahead).saturating_sub(self.choose(&[0, 0, 900_000]));
@@ -374,6 +389,7 @@ impl CommandGenerator {
         let policy_name =
             draws.into_iter().find(|name| world.state.policies.contains_key(&policy(name))).unwrap_or(draws[0]);
         let settled = world.state.meta.settled;
+
         match self.below(14) {
             0 => Operation::AcceptRound,
             1 if self.one_in(4) => Operation::RemoveAbsentMembers { days: self.below(2) },
@@ -452,6 +468,7 @@ impl CommandGenerator {
             ("round.ping_timeout_ms", 9_000),
             ("no.such_key", 2),
         ];
+
         let count = self.below(3);
         let change = |generator: &mut Self| {
             let (key, below) = generator.choose(&keys);
@@ -476,11 +493,13 @@ impl CommandGenerator {
             2 => upload.chunks().remove(0),
             3 => {
                 let component = Digest::of(&[self.below(6) as u8]);
-                let (size, offset) = (self.below(9) as u32, self.below(9) as u32);
+                let size = self.below(9) as u32;
+                let offset = self.below(9) as u32;
                 Command::Chunk(Chunk { component, size, offset, bytes: self.bytes(9) })
             }
             _ if self.one_in(4) => {
-                let (seat, why) = (Seat(self.below(2) as u8), "é".repeat(self.below(150) as usize));
+                let seat = Seat(self.below(2) as u8);
+                let why = "é".repeat(self.below(150) as usize);
                 Command::Unready(Unready { seat, policy: policy(policy_name), reason: why })
             }
             _ => {

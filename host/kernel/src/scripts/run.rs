@@ -108,6 +108,7 @@ impl ScriptRunner {
                 self.world.operate("", operation).reply.map_err(|why| format!("{why:?}"))?;
             }
         }
+
         let validators = &self.world.state.validators;
         let (oldest, _) = validators.sets.first().ok_or("no set is known")?;
         Ok(vec![format!("the sets {oldest} to {} are known", validators.version)])
@@ -140,10 +141,12 @@ impl ScriptRunner {
             self.key = None;
             return printed;
         }
+
         let mut words = line.split_whitespace();
         let command = words.next().unwrap_or_default();
         let (named, plain): (Vec<&str>, Vec<&str>) = words.partition(|word| word.contains('='));
         let words = Words { plain, named: named.iter().filter_map(|word| word.split_once('=')).collect() };
+
         match command {
             "cluster" => self.cluster(&words),
             "join" => self.join(&words),
@@ -171,7 +174,8 @@ impl ScriptRunner {
             "report" => checked_rounds::report(&mut self.world, &words),
             "stale" => self.stale(&words),
             "unready" => {
-                let (policy, why) = (policy(words.plain(0)?), words.plain(1)?.to_string());
+                let policy = policy(words.plain(0)?);
+                let why = words.plain(1)?.to_string();
                 let outcome = self.world.apply(Command::Unready(Unready { seat: Seat(0), policy, reason: why }));
                 Ok(self.print(&outcome, false))
             }
@@ -199,7 +203,8 @@ impl ScriptRunner {
                 Ok(Vec::new())
             }
             "earn" => {
-                let (node, points) = (node(words.plain(0)?), Points(words.number(1)? as i64));
+                let node = node(words.plain(0)?);
+                let points = Points(words.number(1)? as i64);
                 let line = Compensation { node, points, round: RoundId(0), reason: String::new() };
                 self.world.operate("", Operation::Compensate(vec![line]));
                 Ok(Vec::new())
@@ -313,6 +318,7 @@ impl ScriptRunner {
             }
             _ => return Err("there is no such command".into()),
         };
+
         let outcome = match self.key {
             Some(key) => self.world.operate_once(key, None, operation),
             None => self.world.operate("", operation),
@@ -356,6 +362,7 @@ impl ScriptRunner {
                 _ => lines.push((text, vec![name(node)])),
             }
         }
+
         let names = |names: Vec<String>| match names.as_slice() {
             [first, .., last] if names.len() > 4 => format!("{first}..{last}"),
             _ => names.join(" "),
@@ -372,10 +379,11 @@ impl ScriptRunner {
                 Some(other) => return Err(format!("there is no fault {other}")),
             })
         };
-        let causes = words.named.get("suspect").map_or(Ok(0), |text| {
-            let bit = cause::NAMES.iter().position(|name| name == text).ok_or("there is no such cause")?;
-            Ok::<u8, String>(1 << bit)
-        })?;
+        let causes: u8 = match words.named.get("suspect") {
+            Some(text) => 1 << cause::NAMES.iter().position(|name| name == text).ok_or("there is no such cause")?,
+            None => 0,
+        };
+
         Ok(SimulatedRound {
             down: words.nodes("down"),
             unknown: words.nodes("unknown"),
@@ -412,6 +420,7 @@ impl ScriptRunner {
             "report" => settle.report.facts.push(0),
             other => return Err(format!("there is no error {other}")),
         }
+
         let before = self.world.state.clone();
         let outcome = self.world.apply(Command::Settle(Box::new(settle)));
         let mut after = self.world.state.clone();
@@ -435,6 +444,7 @@ impl ScriptRunner {
         let to = words.named.get("to").map_or(signer, |to| node(to));
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{signer:?} {amount:?} {sequence} {to:?} {expires_ms}").as_bytes());
+
         let now_ms = self.world.now_ms;
         let claim = Claim { expires_ms, to, digest, key: self.key, ..testing::claim(signer, sequence, amount, now_ms) };
         let outcome = self.world.apply(Command::Claim(claim));
@@ -442,11 +452,13 @@ impl ScriptRunner {
     }
 
     fn transfer(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
-        let (from, amount) = (node(words.plain(0)?), words.number(1)?);
+        let from = node(words.plain(0)?);
+        let amount = words.number(1)?;
         let sequence = words.named("seq")?.ok_or("seq=.. is missing")?;
         let to = node(words.named.get("to").ok_or("to=.. is missing")?);
         let expires_ms = START_MS + words.named::<u64>("expires")?.unwrap_or(3_600_000);
         let digest = Digest::of(format!("{from:?} {amount} {sequence} {to:?} {expires_ms}").as_bytes());
+
         let now_ms = self.world.now_ms;
         let transfer =
             Transfer { expires_ms, digest, key: self.key, ..testing::transfer(from, to, sequence, amount, now_ms) };

@@ -96,6 +96,7 @@ impl StoredRows {
         for (key, row) in &self.wallets {
             state.load(RowWrite::Wallet(*key, Some(row.clone())));
         }
+
         for (slot, row) in &self.slots {
             state.load(RowWrite::Slot(*slot, row.clone()));
         }
@@ -111,6 +112,7 @@ impl StoredRows {
         for ((slot, saved, block), bytes) in &self.memory {
             state.load(RowWrite::Memory { slot: *slot, saved: *saved, block: *block, bytes: Some(bytes.clone()) });
         }
+
         if let Some(row) = &self.validators {
             state.load(RowWrite::Validators(row.clone()));
         }
@@ -123,6 +125,7 @@ impl StoredRows {
         for (key, row) in &self.usage {
             state.load(RowWrite::Usage(*key, Some(*row)));
         }
+
         for (index, row) in &self.answered {
             state.load(RowWrite::Answered(*index, Some(row.clone())));
         }
@@ -132,6 +135,7 @@ impl StoredRows {
         for row in self.payouts.values() {
             state.load(RowWrite::Payout(row.clone()));
         }
+
         if let Some(meta) = &self.meta {
             state.load(RowWrite::Meta(meta.clone()));
         }

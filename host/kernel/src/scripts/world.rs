@@ -86,6 +86,7 @@ impl World {
         if world.state.meta.level < level {
             world.raise_level(level);
         }
+
         for policy_name in policies {
             world.stage(policy_name, true);
             world.operate("", PolicyUpload::native(policy_name).activation());
@@ -113,7 +114,8 @@ impl World {
     pub(crate) fn apply_quickly(&mut self, command: Command) -> Outcome {
         self.index = LogIndex(self.index.0 + 1);
         let settles = matches!(command, Command::Settle(_));
-        let (index, checks_proofs) = (self.index, self.checks_proofs);
+        let index = self.index;
+        let checks_proofs = self.checks_proofs;
         let apply = |state: &mut State| {
             if checks_proofs {
                 return state.apply(index, &command);
@@ -123,6 +125,7 @@ impl World {
             state.write_shared(shared, &mut outcome.writes);
             outcome
         };
+
         let outcome = apply(&mut self.state);
         assert!(outcome == apply(&mut self.replica), "two replicas answer differently");
         self.stored_rows.store(&outcome.writes);
@@ -143,18 +146,23 @@ impl World {
         assert!(state.meta.treasury <= Points::ZERO);
         assert!(state.wallets.values().all(|wallet| wallet.balance >= Points::ZERO));
         assert!(state.queue.is_sorted());
+
         let memories = state.slots.iter().flat_map(|slot| [&slot.memory, &slot.saved_memory]);
-        let mut blocks = memories.flat_map(|memory| memory.blocks.values());
-        assert!(blocks.all(|bytes| bytes.iter().any(|byte| *byte != 0)), "a block of memory is all zero");
+        for block in memories.flat_map(|memory| memory.blocks.values()) {
+            assert!(block.iter().any(|byte| *byte != 0), "a block of memory is all zero");
+        }
+
         let entering = state.members.values().filter(|member| member.hot.queue_state == QueueState::Entering).count();
         let returned = state.meta.restored.as_ref().map_or(0, |restored| restored.returned);
         assert_eq!((state.meta.joins + returned) as usize, entering, "the counted joins are not the entering members");
+
         let seats: BTreeSet<u8> =
             state.meta.seats.iter().chain(&state.meta.removed_seats).map(|row| row.seat.0).collect();
         let supers: BTreeSet<NodeId> = state.meta.seats.iter().map(|row| row.holder.node).collect();
         assert_eq!(seats.len(), state.meta.seats.len() + state.meta.removed_seats.len(), "two supers on one seat");
         assert_eq!(supers.len(), state.meta.seats.len(), "a super on two seats");
         assert!(!supers.is_empty() && seats.iter().all(|seat| *seat < SEATS));
+
         for (node, member) in state.members.iter() {
             let hot = &member.hot;
             assert!(!supers.contains(node) || hot.queue_state.is_out(), "{} has two roles", name(*node));
@@ -165,6 +173,7 @@ impl World {
                 "{} is banned and in the queue",
                 name(*node)
             );
+
             if let Some(claim) = &member.profile.claim {
                 // A forgotten member that joins again gets a new number, and its sequences start again.
                 let number = member.profile.number.0;
@@ -175,6 +184,13 @@ impl World {
                 assert!(last.is_none_or(is_valid) || outcome.events.iter().any(has_new_owner), "a sequence decreased");
             }
         }
+
+        self.post_to_balances(outcome, settles);
+    }
+
+    /// Repeats the outcome's payments in the balances that `check_balances` compares with the state.
+    fn post_to_balances(&mut self, outcome: &Outcome, settles: bool) {
+        let state = &self.state;
         for event in &outcome.events {
             // A member's account follows its key.
             if let ClusterEvent::Owner { node, change: OwnerChange::KeyReplaced { old }, .. } = event {
@@ -182,6 +198,7 @@ impl World {
                 post(&mut self.balances, Account::Earned(*old), Account::Earned(*node), earned);
             }
         }
+
         for write in &outcome.writes {
             match write {
                 RowWrite::Round(record) => {
@@ -232,6 +249,7 @@ impl World {
         let all = all.into_iter().chain(earned).chain(wallets);
         let balances: BTreeMap<Account, i64> = all.filter(|(_, balance)| *balance != 0).collect();
         assert!(balances == self.balances, "a balance is not the sum of its ledger lines");
+
         for payout in state.payouts.values() {
             let rows = &self.stored_rows.payout_rows[&payout.number];
             let points = rows.iter().map(|row| row.points.0).sum();
@@ -290,7 +308,9 @@ impl World {
             (false, true) => Presence::Unknown,
             (false, false) => Presence::Up,
         };
-        let (report, len) = (testing::report(state, presence), state.queue.len());
+
+        let report = testing::report(state, presence);
+        let len = state.queue.len();
         let grace_until = state.meta.seats[0].grace_until;
         let report = Report {
             term: self.term,
@@ -300,6 +320,7 @@ impl World {
             guard_result: GuardResult { causes: observed.causes, ..GuardResult::default() },
             ..report
         };
+
         let inputs = DecisionInputs::gather(state, report.clone(), Vec::new(), self.now_ms);
         let ban = self.decide(&inputs, Slot::Ban, observed.ban_fault, |policy, call| {
             let Judgement { strikes, standing, until, reasons, memory } = policy.judge(call).result?;
@@ -309,6 +330,7 @@ impl World {
             let Reward { points, reasons, memory, tariff } = policy.reward(call).result?;
             Ok(RewardColumns { points, reasons, delta: encode_delta(call.memory, &memory), tariff })
         });
+
         Settle {
             round: report.round,
             term: report.term,

@@ -102,6 +102,7 @@ impl State {
         if member.hot.standing != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
         }
+
         let starts_afresh = self.meta.level.has(Feature::FreshStartAfterBan);
         member.hot.standing = Standing::Probation;
         member.hot.serves_ban = false;
@@ -112,6 +113,7 @@ impl State {
         if starts_afresh {
             member.hot.strikes = 0;
         }
+
         let number = member.profile.number;
         fx.store_profile(node, member);
         fx.store_hot(number);
@@ -127,9 +129,12 @@ impl State {
             reason: member.profile.reason.clone(),
             by: MoveCause::Host,
         });
+
         // Misses from before the ban must not cause another ban.
-        for saved in [false, true].into_iter().filter(|_| starts_afresh) {
-            self.clear_memory(Slot::Ban, saved, number, fx);
+        if starts_afresh {
+            for saved in [false, true] {
+                self.clear_memory(Slot::Ban, saved, number, fx);
+            }
         }
     }
 
@@ -148,6 +153,7 @@ impl State {
         if self.members.len() == self.queue.len() || !self.has(Feature::BannedCount) {
             return (0, 0);
         }
+
         let mut banned = 0;
         let mut left = 0;
         for (node, member) in self.members.iter() {
@@ -184,8 +190,10 @@ impl State {
         let member = self.members.get(&node).ok_or(Rejection::UnknownNode)?;
         let from = member.hot.standing;
         let strikes = member.hot.strikes;
+
         self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
         self.record_bans(None, fx);
+
         decision.log_change(
             ChangeSubject::Ban(node, until),
             from.to_string(),
@@ -211,6 +219,7 @@ impl State {
         if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(node)) {
             return Err(self.no_member(node));
         }
+
         for node in &nodes {
             self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
             let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
@@ -218,6 +227,7 @@ impl State {
                 self.clear_memory(Slot::Ban, saved, number, fx);
             }
         }
+
         if let Some(node) = nodes.first()
             && nodes.len() == 1
         {
@@ -246,12 +256,14 @@ impl State {
             let is_affected = hot.standing.is_excluded() || hot.standing == Standing::Probation;
             is_affected && hot.excluded_at >= since && (member.profile.decided_by == Some(policy) || was_held(member))
         };
+
         let affected: Vec<(NodeId, bool)> = self
             .members
             .iter()
             .filter(|(_, member)| is_excluded(member) || was_held(member))
             .map(|(node, member)| (*node, is_excluded(member)))
             .collect();
+
         for (node, is_excluded) in &affected {
             let Some(member) = self.members.get(node) else { continue };
             if *is_excluded {
@@ -261,6 +273,7 @@ impl State {
             }
             self.clear_memory_of(policy, *node, fx);
         }
+
         let all = affected.len();
         let lifted = affected.iter().filter(|(_, is_excluded)| *is_excluded).count();
         let from = format!("by {policy} since round {since}");
@@ -276,11 +289,13 @@ impl State {
         let row = &self.slot(Slot::Ban).row;
         let is_active = row.active == Some(policy);
         let is_previous = row.previous == Some(policy);
+
         let row_of = |digest: Option<Digest>| digest.and_then(|d| self.policies.get(&d));
         let has_separate_memory = match (row_of(row.active), row_of(row.previous)) {
             (Some(active), Some(previous)) => !self.inherits(active, previous),
             _ => !self.slot(Slot::Ban).saved_memory.blocks.is_empty(),
         };
+
         if is_active || !(is_previous && has_separate_memory) {
             self.clear_memory(Slot::Ban, false, number, fx);
         }
@@ -303,12 +318,14 @@ impl State {
         let from = member.recorded_standing(self.meta.level);
         let hot = &mut member.hot;
         let is_same = hot.standing == to && hot.until == until;
+
         hot.standing = to;
         hot.strikes = strikes;
         hot.until = until;
         if to != Standing::Probation {
             hot.probation_left = 0;
         }
+
         hot.is_overridden = true;
         hot.held_by = None;
         hot.held_at = RoundId(0);
@@ -317,6 +334,7 @@ impl State {
             hot.excluded_at = RoundId(0);
         }
         fx.store_hot(member.profile.number);
+
         if !is_same {
             member.hot.serves_ban = false;
             member.override_contested();
@@ -325,6 +343,7 @@ impl State {
             if from.is_excluded() || to.is_excluded() {
                 member.note_restriction_change(self.meta.level, decision.now_ms);
             }
+
             fx.store_profile(node, member);
             fx.add_move(Move {
                 index: LogIndex(0),

@@ -129,6 +129,7 @@ impl RoundRecord {
         if is_earlier {
             self.add_exception(member, Exception::EarlierBan);
         }
+
         let exception = match ruling {
             Ruling::Held if wanted == Some(Standing::Banned) => Exception::BanHeld,
             Ruling::Held => Exception::SuspensionHeld,

@@ -133,6 +133,7 @@ impl Grounds {
                 rtt_us: seat.rtt.get(at).copied().map(rtt_us).unwrap_or_default(),
             }
         };
+
         let verdict = || {
             let Answer::Columns(columns) = &settle.ban.answer else { return None };
             Some(Verdict {
@@ -142,6 +143,7 @@ impl Grounds {
                 reason: *columns.reasons.get(at)?,
             })
         };
+
         Self {
             presence: report.presence(at),
             facts: report.facts.get(at).copied().unwrap_or_default(),
@@ -227,6 +229,7 @@ impl State {
         if !self.has(Feature::BanGrounds) {
             return;
         }
+
         let mut hits = Hits::default();
         let mut bans = Vec::new();
         for write in &fx.writes {
@@ -236,6 +239,7 @@ impl State {
                 bans.push((**moved).clone());
             }
         }
+
         let others = Hits { banned: hits.banned.saturating_sub(1), ..hits };
         let seats = self.meta.seats.iter().chain(&self.meta.removed_seats);
         let observers: Vec<_> = seats.map(|row| (row.seat, row.holder.node)).collect();
@@ -249,6 +253,7 @@ impl State {
                 };
                 checks.texts = checks.results.iter().map(|(_, result)| result.verdict.text(reasons)).collect();
             }
+
             let last_up = self.members.get(&moved.node).map(|member| member.hot.last_up).unwrap_or_default();
             fx.writes.push(RowWrite::Ban(Box::new(BanRecord { moved, last_up, others, grounds })));
         }

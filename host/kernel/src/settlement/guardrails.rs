@@ -151,6 +151,7 @@ impl State {
         if !self.has(Feature::LoweredLimits) {
             return;
         }
+
         for slot in Slot::OF_ROUNDS {
             let raised = raised_limits(self.slot(slot).row.raised_limits.as_deref(), &self.meta.settings);
             let row = &mut self.slot_mut(slot).row;
@@ -168,10 +169,12 @@ impl State {
         if !self.has(Feature::LoweredLimits) {
             return None;
         }
+
         let raised = self.slot(slot).row.raised_limits.as_deref();
         let is_stricter =
             |name: &str| self.meta.settings.number(name).is_some_and(|now| now < highest_limit(name, raised));
         let (_, name) = LIMITS.iter().find(|(kind, name)| *kind == fault && is_stricter(name))?;
+
         // The requested points are known, so a policy that also exceeds the earlier limit is still to blame.
         if fault == FaultKind::Points
             && let Some(needed) = self.meta.policy_usage
@@ -241,6 +244,7 @@ fn memory_change<'a>(
     if mode == Mode::Simulated {
         return Ok(Cow::Borrowed(delta));
     }
+
     check_delta(delta, population, settings)?;
     let size = population.saturating_mul(description.memory_bytes as usize);
     inflate_delta(delta, size)
@@ -284,6 +288,7 @@ pub(crate) fn limit_exclusions(
     let cap = |bp: u64, min: u64| BasisPoints(bp as u32).of(queue_len as u64).max(min);
     let mut moves_left = cap(settings.moves_bp, settings.moves_min).saturating_sub(counted as u64);
     let mut bans_left = cap(settings.bans_round_bp, settings.bans_round_min);
+
     requests.sort_by_key(|request| (request.last_up, request.index));
     let mut ruling = |request: ExclusionRequest| {
         if !request.counted {
@@ -378,6 +383,7 @@ mod tests {
             tariff_fits(&tariff, &Settings { tariff_max: 500, ..Settings::default() })
         };
         assert!(fits(&|_| {}));
+
         type Set = fn(&mut Tariff, u32);
         let numbers: [(&str, Set, u32); 4] = [
             ("overclaim_bp", |tariff, n| tariff.overclaim_bp = n, 10_000),

@@ -39,16 +39,19 @@ impl<'a> Settlement<'a> {
         if self.settle.report.guard_result.is_suspect() {
             return self.judge_answers(fx);
         }
+
         self.count_probation();
         self.drop_answered_strikes(fx);
         if self.ban.row.active.is_none() {
             return self.end_probations(fx);
         }
+
         let answer = match self.check_answer(self.ban.row.active, &self.settle.ban.answer, guardrails::check_ban) {
             Ok(Some(answer)) => answer,
             Ok(None) => return,
             Err(fault) => return self.set_fault(Slot::Ban, fault),
         };
+
         let requests = self.requested_standings(answer.columns);
         let rulings = self.limit_exclusions(&requests);
         for (at, (ruling, request)) in rulings.into_iter().zip(&requests).enumerate() {
@@ -62,6 +65,7 @@ impl<'a> Settlement<'a> {
                 self.record.note_unjudged(member);
             }
         }
+
         let Self { rows, ban, meta, .. } = self;
         let applies_to = |member: &Member| is_judged(member, meta.settled);
         apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, applies_to, fx);
@@ -76,6 +80,7 @@ impl<'a> Settlement<'a> {
             let Some(&code) = columns.standing.get(at) else { break };
             let Some(&rounds) = columns.until.get(at) else { break };
             let Some(&reason) = columns.reasons.get(at) else { break };
+
             let standing = Standing::from_policy(code);
             let mut request = StandingRequest { standing, rounds, reason, pending: false, is_for_ban: false };
             if let Some(PendingBan { rounds, reason }) = member.hot.pending_ban
@@ -84,6 +89,7 @@ impl<'a> Settlement<'a> {
                 request =
                     StandingRequest { standing: Some(Standing::Banned), rounds, reason, pending: true, ..request };
             }
+
             let is_ban = request.standing == Some(Standing::Banned);
             let drops_length = is_ban && !self.meta.level.has(Feature::ListedBanLength);
             if member.is_listed() && (drops_length || stays_suspended(member, request.standing)) {
@@ -121,6 +127,7 @@ impl<'a> Settlement<'a> {
         if bytes == 0 {
             return member.hot.strikes > 0 && answer.columns.strikes.get(at) == Some(&0);
         }
+
         let mut before = Vec::with_capacity(bytes);
         self.ban.memory.read(member.profile.summary().number, &mut before);
         // The change is the XOR of before and after, so it equals `before` when the result is all zeros.
@@ -135,12 +142,14 @@ impl<'a> Settlement<'a> {
         if !only_strikes || self.ban.saved_memory.row_bytes != STRIKES_BYTES {
             return;
         }
+
         let mut changed_blocks = BTreeSet::new();
         for (_, member) in self.rows.iter().filter(|(_, member)| member.hot.presence == Presence::Up) {
             if self.ban.saved_memory.clear(member.profile.summary().number) {
                 changed_blocks.insert(member.profile.summary().number.0 / BLOCK_MEMBERS);
             }
         }
+
         for block in changed_blocks {
             let bytes = self.ban.saved_memory.block_to_store(block);
             fx.writes.push(RowWrite::Memory { slot: Slot::Ban, saved: true, block, bytes });
@@ -166,6 +175,7 @@ impl<'a> Settlement<'a> {
             if !is_over || !is_judged(member, settled) {
                 continue;
             }
+
             let strikes = member.hot.strikes;
             let decision = StandingDecision {
                 to: Standing::Good,
@@ -192,6 +202,7 @@ impl<'a> Settlement<'a> {
             if !to.is_excluded() || to == hot.standing || !is_judged(member, self.meta.settled) {
                 continue;
             }
+
             let is_recent = self.settle.round.since(hot.excluded_at) < settings.moves_rounds;
             exclusions.push(ExclusionRequest {
                 last_up: hot.last_up,
@@ -200,6 +211,7 @@ impl<'a> Settlement<'a> {
                 counted: is_recent && hot.excluded_at > self.ban.row.moves_accepted,
             });
         }
+
         let mut rulings = alloc::vec![Ruling::Allowed; self.rows.len()];
         for (exclusion, ruling) in
             guardrails::limit_exclusions(exclusions, self.rows.len(), self.excluded_count, settings)
@@ -226,12 +238,14 @@ impl<'a> Settlement<'a> {
         if !is_judged(member, self.meta.settled) {
             return None;
         }
+
         let hot = &member.hot;
         let strikes = *answer.columns.strikes.get(at)?;
         let from = hot.standing;
         let to = from.after(request.standing?, hot.probation_left == 0);
         let reason = answer.description.reason_text(request.reason);
         let requested_rounds = u64::from(request.rounds);
+
         let round = self.settle.round;
         let by = MoveCause::Policy(answer.policy);
         let decision = |to, until, reason, by| StandingDecision {
@@ -243,6 +257,7 @@ impl<'a> Settlement<'a> {
             updates_reason: true,
             held: false,
         };
+
         Some(match (ruling, to) {
             (Ruling::Held, _) => {
                 StandingDecision { updates_reason: false, held: true, ..decision(from, hot.until, "", by) }
@@ -285,12 +300,14 @@ impl<'a> Settlement<'a> {
         let profile = &mut member.profile;
         let from = hot.standing;
         let moves = from != decision.to;
+
         // Keep the reason until standing or strikes change. A later reason of the policy, such as "was not observed",
         // does not explain why the member is suspended.
         let has_changed = moves
             || hot.strikes != decision.strikes
             || decision.reason == BAN_DEFERRED
             || (decision.to == Standing::Good && decision.reason.is_empty());
+
         hot.standing = to;
         hot.serves_ban = serves_ban;
         hot.strikes = decision.strikes;
@@ -301,6 +318,7 @@ impl<'a> Settlement<'a> {
         if moves && decision.to.is_excluded() {
             hot.excluded_at = self.settle.round;
         }
+
         if decision.held {
             // The strikes come from the first policy whose request was held. `bans lift` must find the member by that
             // policy, so another policy does not replace it within `moves_rounds` rounds.
@@ -312,6 +330,7 @@ impl<'a> Settlement<'a> {
                 hot.held_at = round;
             }
         }
+
         // `decided_by` of an excluded member is the policy that last confirmed the exclusion, because `bans lift` finds
         // the member by it. For other members, a change of policy alone does not update the profile.
         let decided_by = match decision.by {
@@ -320,6 +339,7 @@ impl<'a> Settlement<'a> {
         };
         let has_new_reason = decision.updates_reason && has_changed && !profile.has_reason(decision.reason);
         let has_new_author = decision.updates_reason && decision.to.is_excluded() && profile.decided_by != decided_by;
+
         if moves || has_new_reason || has_new_author {
             if moves || has_new_reason {
                 profile.reason = decision.reason.to_string();
@@ -330,6 +350,7 @@ impl<'a> Settlement<'a> {
             }
             fx.store_profile(**node, member);
         }
+
         if moves {
             self.record.moves += 1;
             fx.add_move(Move {
@@ -353,6 +374,7 @@ impl<'a> Settlement<'a> {
         if self.ban.row.has_held_moves == held {
             return;
         }
+
         self.ban.row.has_held_moves = held;
         fx.writes.push(RowWrite::Slot(Slot::Ban, Box::new(self.ban.row.clone())));
         if held {

@@ -14,6 +14,7 @@ impl Settlement<'_> {
         let suspect = self.settle.report.guard_result.is_suspect();
         let level = self.meta.level;
         let settled = self.meta.settled;
+
         // A policy may pay for `unknown`, which normally is the fault of the supers.
         let is_away = move |member: &Member| level.has(Feature::UnpaidGoodbye) && member.is_excused_by_goodbye(settled);
         let is_included = move |member: &Member| {
@@ -23,6 +24,7 @@ impl Settlement<'_> {
                 && (!member.is_listed() || member.owner_key().is_some() && member.hot.last_up > RoundId(0))
                 && (!suspect || member.hot.presence == Presence::Up)
         };
+
         let checked = self.check_answer(
             self.reward.row.active,
             &self.settle.reward.answer,
@@ -38,11 +40,13 @@ impl Settlement<'_> {
                 return self.set_fault(Slot::Reward, fault);
             }
         };
+
         let columns = answer.columns;
         for (at, (_, member)) in self.rows.iter_mut().enumerate() {
             // `check_reward` has checked the lengths of the columns.
             let Some(points) = columns.points.get(at) else { break };
             let Some(reason) = columns.reasons.get(at) else { break };
+
             let is_included = is_included(member);
             let requested = Points(if is_included { *points } else { 0 });
             let granted = match requested {
@@ -51,6 +55,7 @@ impl Settlement<'_> {
                 Points(1..) => self.meta.issue(&mut member.hot, requested),
                 Points(..0) => Points::ZERO.minus(self.meta.take(&mut member.hot, Points::ZERO.minus(requested))),
             };
+
             if is_away(member) {
                 self.record.note_away(member);
             }
@@ -60,12 +65,14 @@ impl Settlement<'_> {
             self.record.points.push(granted.0);
             self.record.reasons.push(if is_included { *reason } else { 0 });
         }
+
         if guardrails::tariff_fits(&columns.tariff, &self.meta.settings) {
             self.meta.tariff = columns.tariff;
             self.meta.tariff_policy = Some(answer.policy);
         } else {
             self.record.clamped += 1;
         }
+
         let Self { rows, reward, .. } = self;
         apply_memory_change(Slot::Reward, &mut reward.memory, &answer.memory_change, rows, is_included, fx);
     }

@@ -70,6 +70,7 @@ impl State {
         if !self.has(Feature::PayFlow) {
             return;
         }
+
         let mut usage = self.meta.policy_usage.unwrap_or_default();
         let flow = usage.pay_flow.get_or_insert_default();
         if record.issued > Points::ZERO {
@@ -119,10 +120,12 @@ mod tests {
     fn pay_that_used_to_flow_has_stopped_until_it_returns_or_the_pause_is_accepted() {
         let mut world = cluster();
         assert_eq!(stops(&mut world, "........"), "........", "the network has never paid");
+
         stops(&mut world, &"$".repeat(20));
         assert_eq!(stops(&mut world, ".......$"), ".....!!$");
         stops(&mut world, &"$".repeat(20));
         assert_eq!(stops(&mut world, "......"), ".....!");
+
         world.operate("", Operation::AcceptMoves(Slot::Reward)).reply.unwrap();
         assert_eq!(stops(&mut world, "......"), "......");
         world.check_consistency();

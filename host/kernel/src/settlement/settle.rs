@@ -40,12 +40,14 @@ impl State {
             self.renew_lone_excuse(&settle.report);
             self.note_facts(&settle.report, &mut record, fx);
         }
+
         let members_for_points = self.members_for_points(self.queue.len());
         self.note_most_members(members_for_points);
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
         settlement.judge(fx);
         settlement.pay(members_for_points, fx);
+
         if fx.mode != Mode::Simulated {
             if !self.has(Feature::RoundExceptions) {
                 record.exceptions = None;
@@ -59,6 +61,7 @@ impl State {
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);
         self.note_settled(&record);
+
         self.replace_keys(fx);
         self.update_queue(round, fx);
         self.drop_empty_wallets(self.meta.confirmed_ms(), fx);
@@ -66,17 +69,20 @@ impl State {
         if self.has(Feature::LongTermLimits) {
             self.drop_expired_answers(fx);
         }
+
         self.store_policy_usage(settle);
         self.note_pay(&record);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, round, part.fault.as_ref(), fx);
         }
+
         self.drop_stale_policies(round, fx);
         for slot in Slot::ALL {
             self.stop_unapproved(slot, round.next(), fx);
             self.activate_scheduled(slot, round.next(), fx);
         }
         self.activate_scheduled_settings(round.next(), fx);
+
         let is_compared = self.has(Feature::HoldingsDigest) && fx.mode != Mode::Simulated;
         self.meta.holdings_digest = if is_compared { Some(self.holdings_digest()) } else { None };
 
@@ -100,6 +106,7 @@ impl State {
         if report.round != settle.round || report.term != settle.term {
             return stale(format!("its report is of round {} in term {}", report.round, report.term));
         }
+
         // The policies saw maintenance windows by the time before the jump.
         if self.meta.has_jumped_since(settle.state_index, settle.now_ms) {
             return stale("the cluster's time has jumped since".into());
@@ -107,6 +114,7 @@ impl State {
         if settle.settings_version != self.meta.settings_version {
             return stale(format!("settings version {} is active", self.meta.settings_version));
         }
+
         let check = report.checks.as_ref().map(|checks| (Slot::Check, checks.policy));
         for (slot, policy) in
             [(Slot::Reward, settle.reward.policy), (Slot::Ban, settle.ban.policy)].into_iter().chain(check)
@@ -117,6 +125,7 @@ impl State {
                 return stale(format!("the active {slot} policy is {active}"));
             }
         }
+
         if !report.is_well_formed(self.queue.len()) {
             return stale(format!("its columns do not fit a queue of {} members", self.queue.len()));
         }
@@ -128,6 +137,7 @@ impl State {
         let members = self.queue.len();
         let (banned, left) = if fx.mode == Mode::Simulated { (0, 0) } else { self.count_outside_queue() };
         let judged = !settle.report.guard_result.is_suspect() || self.has(Feature::RecoveryInSuspectRounds);
+
         RoundRecord {
             round: settle.round,
             term: settle.term,
@@ -168,6 +178,7 @@ impl State {
             let at = member.hot.excluded_at;
             at > accepted && round.since(at) < span
         };
+
         let mut rows = Vec::with_capacity(self.queue.len());
         let mut excluded_count = 0;
         for (node, member) in self.members.iter_mut() {
@@ -177,6 +188,7 @@ impl State {
                 rows.push((node, member));
             }
         }
+
         Settlement {
             mode,
             settle,
@@ -211,6 +223,7 @@ impl State {
             self.meta.trusted = record.round;
             return;
         }
+
         self.meta.suspect_rounds = self.meta.suspect_rounds.saturating_add(1);
         let rounds = self.meta.suspect_rounds;
         if u64::from(rounds).is_multiple_of(self.meta.settings.suspect_rounds) {
@@ -223,6 +236,7 @@ impl State {
         self.meta.settled_ms = record.now_ms;
         self.meta.settled_term = record.term;
         self.meta.settled_digest = record.digest;
+
         self.meta.joins = 0;
         self.meta.group_joins.clear();
         if let Some(restored) = &mut self.meta.restored {
@@ -236,6 +250,7 @@ impl State {
         if !self.has(Feature::PolicyUsage) {
             return;
         }
+
         let mut usage = self.meta.policy_usage.unwrap_or_default();
         if let Answer::Columns(columns) = &settle.reward.answer
             && let points @ 1.. = guardrails::sum_positive(&columns.points)
@@ -258,6 +273,7 @@ impl State {
         if !are_settings_due && !are_versions_due {
             return;
         }
+
         if are_settings_due && let Some((_, settings)) = self.meta.settings_next.take() {
             if settings.check_mode() == CheckMode::Off && self.check_mode() != CheckMode::Off {
                 self.forget_checks(fx);
@@ -268,6 +284,7 @@ impl State {
         if are_versions_due && let Some((_, versions)) = self.meta.versions_next.take() {
             self.set_accepted_versions(&versions);
         }
+
         self.meta.settings_version = self.meta.settings_version.saturating_add(1);
         self.shorten_bans(fx);
     }
@@ -285,10 +302,12 @@ fn sort_by_number(record: &mut RoundRecord) {
     fn sorted<T: Copy>(column: &[T], order: &[u64]) -> Vec<T> {
         order.iter().filter_map(|at| column.get(*at as u32 as usize).copied()).collect()
     }
+
     // Number and position are one integer, which is sorted much faster than a pair.
     let mut order: Vec<u64> =
         record.members.iter().zip(0..).map(|(number, at)| u64::from(number.0) << 32 | at).collect();
     order.sort_unstable();
+
     record.members = sorted(&record.members, &order);
     record.presence = sorted(&record.presence, &order);
     record.points = sorted(&record.points, &order);
@@ -338,6 +357,7 @@ impl<'a> Settlement<'a> {
         let report = &self.settle.report;
         let trusted = !report.guard_result.is_suspect();
         let outage = SuperOutage::of(report, self.meta);
+
         let mut up = 0;
         let mut down = 0;
         let mut unknown = 0;
@@ -346,6 +366,7 @@ impl<'a> Settlement<'a> {
             hot.presence = report.presence(at);
             hot.rtt_us = report.rtt_us(at);
             hot.age = hot.age.saturating_add(1);
+
             let pinged = report.pinged.get(at).copied().unwrap_or_default();
             if pinged != 0 {
                 hot.last_pinged_by = pinged;
@@ -357,6 +378,7 @@ impl<'a> Settlement<'a> {
                     Presence::Up => hot.absence,
                 };
             }
+
             let leaves = if self.meta.level.has(Feature::Blame) {
                 report.stored_excuse(at).is_some_and(|excuse| excuse.kind == ExcuseKind::Outage)
             } else {
@@ -366,6 +388,7 @@ impl<'a> Settlement<'a> {
                 hot.leave_after_outage();
             }
             hot.note_outage(outage.filter(|_| !report.is_listed(at)), pinged);
+
             match hot.presence {
                 Presence::Up => {
                     up += 1;
@@ -383,12 +406,18 @@ impl<'a> Settlement<'a> {
                 }
                 Presence::Unknown => unknown += 1,
             }
+
             self.record.members.push(member.profile.summary().number);
             self.record.presence.push(hot.presence.code());
             fx.store_hot(member.profile.summary().number);
         }
         self.record.counts = (up, down, unknown);
-        for reported in &report.addresses {
+
+        self.store_reported_addresses(fx);
+    }
+
+    fn store_reported_addresses(&mut self, fx: &mut Effects) {
+        for reported in &self.settle.report.addresses {
             let Some((node, member)) = self.rows.get_mut(reported.index as usize) else { continue };
             let address = if reported.value.is_empty() { None } else { Some(reported.value.clone()) };
             if is_printable(&reported.value, PONG_ADDRESS_CHARS) && member.profile.address != address {
@@ -413,6 +442,7 @@ impl<'a> Settlement<'a> {
             Answer::Fault(fault) => return Err(Fault::new(fault.kind, &fault.message)),
             Answer::NotCalled => return Ok(None),
         };
+
         let description = &row.description;
         let change = check(columns, self.rows.len(), description, &self.meta.settings, self.mode)?;
         Ok(Some(CheckedAnswer { policy, description, columns, memory_change: change }))
@@ -438,6 +468,7 @@ pub(crate) fn apply_memory_change(
     if row_bytes == 0 {
         return;
     }
+
     let mut changes = change
         .chunks_exact(row_bytes)
         .zip(rows)
@@ -445,6 +476,7 @@ pub(crate) fn apply_memory_change(
         .filter(|(xor, (_, member))| xor.iter().fold(0, |bits, byte| bits | byte) != 0 && applies_to(member))
         .map(|(xor, (_, member))| (member.profile.summary().number.0, xor))
         .peekable();
+
     let mut changed_blocks = BTreeSet::new();
     // Neighbours in one block share its lookup.
     while let Some(block) = changes.peek().map(|(number, _)| number / BLOCK_MEMBERS) {
@@ -457,6 +489,7 @@ pub(crate) fn apply_memory_change(
             changed_blocks.insert(block);
         }
     }
+
     fx.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {
         slot,
         saved: false,

@@ -64,12 +64,16 @@ impl State {
     /// Checks that a signed request is what its author signed. Below feature level 5, supers of earlier releases cannot
     /// check that, so none does.
     pub(crate) fn authenticate(&mut self, command: &Command, fx: &mut Effects) -> Result<(), Rejection> {
-        let Some(evidence) = command.evidence().filter(|_| self.has(Feature::AuthorSignatures)) else { return Ok(()) };
-        let Evidence { payload_type, proof, now_ms, key } = evidence;
+        if !self.has(Feature::AuthorSignatures) {
+            return Ok(());
+        }
+        let Some(Evidence { payload_type, proof, now_ms, key }) = command.evidence() else { return Ok(()) };
+
         let mut derived = proof.and_then(|proof| proof.command(payload_type, &self.meta.cluster, now_ms, key).ok());
         if let (Some(derived), Some(via)) = (&mut derived, command.via()) {
             derived.set_via(via);
         }
+
         if derived.as_ref() == Some(command) {
             return Ok(());
         }
@@ -81,12 +85,15 @@ impl State {
         let meta = &mut self.meta;
         let leader = meta.leader.unwrap_or(NodeId([0; 32]));
         let via = via.filter(|via| meta.has_seat(*via)).unwrap_or(leader);
-        let (time_ms, round) = (meta.stamp_ms, meta.settled);
+        let time_ms = meta.stamp_ms;
+        let round = meta.settled;
+
         let all = meta.forgeries.get_or_insert_default();
         let before = all.iter().position(|forgery| forgery.via == via).map(|at| all.remove(at));
         all.truncate(FORGERIES - 1);
         let count = before.as_ref().map_or(0, |before| before.count).saturating_add(1);
         all.insert(0, Forgery { via, leader, count, time_ms, round, kind: kind.into() });
+
         if before.is_none_or(|before| before.round != round) {
             let change = ChangeLogEntry::new(ChangeSubject::Forgery(kind.into(), via), String::new(), "refused".into());
             fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });

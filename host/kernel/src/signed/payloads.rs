@@ -148,23 +148,29 @@ impl Proof {
         key: Option<Digest>,
     ) -> Result<Command, ProofError> {
         self.verify(payload_type)?;
+
         let (named, command) = match payload_type {
             CLAIM_TYPE => {
                 let ClaimPayload { cluster, sequence, expires_ms, node, amount, to } = parse(&self.payload)?;
                 let signer = self.author(None)?;
-                let (node, to) = (key_or("node", node.as_deref(), signer)?, key_or("to", to.as_deref(), signer)?);
+                let node = key_or("node", node.as_deref(), signer)?;
+                let to = key_or("to", to.as_deref(), signer)?;
                 let amount = match amount {
                     ClaimAmount::Exactly(points) => Amount::Exactly(points),
                     ClaimAmount::All(All::All) => Amount::All,
                 };
-                let (digest, proof) = (self.digest(), self.boxed());
+
+                let digest = self.digest();
+                let proof = self.boxed();
                 let claim = Claim { node, sequence, expires_ms, amount, to, digest, now_ms, key, proof, via: None };
                 (cluster, Command::Claim(claim))
             }
             TRANSFER_TYPE => {
                 let TransferPayload { cluster, sequence, expires_ms, to, amount } = parse(&self.payload)?;
-                let (from, to, digest, proof) =
-                    (self.author(None)?, parse_key("to", &to)?, self.digest(), self.boxed());
+                let from = self.author(None)?;
+                let to = parse_key("to", &to)?;
+                let digest = self.digest();
+                let proof = self.boxed();
                 let transfer =
                     Transfer { from, sequence, expires_ms, to, amount, digest, now_ms, key, proof, via: None };
                 (cluster, Command::Transfer(transfer))
@@ -190,6 +196,7 @@ impl Proof {
                 (cluster, Command::Owner(Box::new(request)))
             }
         };
+
         check_cluster(named, cluster).map(|()| command)
     }
 
@@ -249,8 +256,10 @@ impl Proof {
         self.verify(APPROVERS_TYPE)?;
         let ApproversPayload { cluster: named, expires_ms, version, threshold, keys, require } = parse(&self.payload)?;
         check_cluster(named, cluster)?;
+
         let approver = |NamedKey { name, key }| Ok(Approver { name, key: parse_key("keys", &key)? });
         let keys = keys.into_iter().map(approver).collect::<Result<_, _>>()?;
+
         let scope = |name: &String| {
             Scope::parse(name).ok_or_else(|| invalid("require", "expected compensations, payouts or settings"))
         };

@@ -65,6 +65,7 @@ impl World {
 fn a_super_cannot_invent_or_change_a_request() {
     let mut world = World::with_keys(&[1]);
     world.submit(CLAIM_TYPE, &[1], r#""sequence":1,"amount":10"#).unwrap();
+
     let of = |payload_type, signer, fields: &str| signed(&world.state, payload_type, &[signer], fields).unwrap();
     let to_2 = format!(r#""sequence":1,"amount":5,"to":"{}""#, id(2));
     let (Command::Claim(claim), Command::Transfer(transfer), Command::Transfer(of_thief), Command::Owner(retirement)) = (
@@ -75,6 +76,7 @@ fn a_super_cannot_invent_or_change_a_request() {
     ) else {
         panic!("other commands")
     };
+
     let forged = [
         Command::Claim(Claim { proof: None, ..claim.clone() }),
         Command::Claim(Claim { to: id(9), ..claim.clone() }),
@@ -85,13 +87,16 @@ fn a_super_cannot_invent_or_change_a_request() {
         Command::Transfer(Transfer { proof: claim.proof.clone(), ..transfer.clone() }),
         Command::Owner(Box::new(crate::members::owner::OwnerRequest { node: id(1), ..*retirement })),
     ];
-    let (holdings, mut lines) = (world.state.holdings_digest(), 0);
+
+    let holdings = world.state.holdings_digest();
+    let mut lines = 0;
     for mut command in forged {
         command.set_via(node("super"));
         let outcome = world.apply(command);
         assert_eq!((outcome.reply, world.state.holdings_digest()), (Err(Rejection::Forged), holdings));
         lines += outcome.writes.iter().filter(|write| matches!(write, RowWrite::Change(_))).count();
     }
+
     let open: Vec<_> = world.state.open_forgeries().map(|forgery| (forgery.via, forgery.count)).collect();
     assert_eq!((open, lines), (vec![(node("super"), 8)], 1));
     world.apply(Command::Transfer(transfer)).reply.unwrap();
@@ -101,7 +106,8 @@ fn a_super_cannot_invent_or_change_a_request() {
 fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
     let state = World::with_keys(&[]).state;
     let other = ClusterId { genesis: Genesis([8; 16]), ..state.meta.cluster.clone() };
-    let (one, two) = (id(1), id(2));
+    let one = id(1);
+    let two = id(2);
     let requests = [
         (CLAIM_TYPE, &[1][..], r#""sequence":1,"amount":"all""#.to_string()),
         (TRANSFER_TYPE, &[1], format!(r#""sequence":1,"amount":1,"to":"{two}""#)),
@@ -114,6 +120,7 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
         (PAYOUT_ADDRESS_TYPE, &[1], r#""sequence":1,"address":"bank 1""#.into()),
         (APPROVAL_TYPE, &[1], format!(r#""slot":"ban","policy":"{}""#, policy("strikes"))),
     ];
+
     for (payload_type, signers, fields) in &requests {
         let proof = sign(payload_type, signers, &payload(&state, fields));
         let read = |proof: &Proof, payload_type, cluster| proof.command(payload_type, cluster, 0, None).map(|_| ());
@@ -122,14 +129,18 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
         for (other_type, ..) in requests.iter().filter(|(other_type, ..)| other_type != payload_type) {
             assert!(matches!(read(&proof, other_type, &state.meta.cluster), Err(ProofError::Signature(_))));
         }
+
         // These copies come from a proof that has been verified.
-        let (mut other_payload, mut other_signature, mut other_signer) = (proof.clone(), proof.clone(), proof.clone());
+        let mut other_payload = proof.clone();
+        let mut other_signature = proof.clone();
+        let mut other_signer = proof.clone();
         other_payload.payload.push(b' ');
         other_signature.signatures[0].1.0[0] ^= 1;
         other_signer.signatures[0].0 = id(9);
         for proof in [other_payload, other_signature, other_signer] {
             assert!(matches!(read(&proof, payload_type, &state.meta.cluster), Err(ProofError::Signature(_))));
         }
+
         let fewer = Proof { signatures: proof.signatures[1..].to_vec(), ..proof.clone() };
         let twice = Proof { signatures: [&proof.signatures[..1], &proof.signatures[..1]].concat(), ..proof.clone() };
         for proof in [fewer, twice] {
@@ -144,6 +155,7 @@ fn a_payload_is_read_as_people_save_it_and_has_one_meaning() {
     let is_valid =
         |text: String| sign(CLAIM_TYPE, &[1], &text).command(CLAIM_TYPE, &state.meta.cluster, 0, None).is_ok();
     assert!(is_valid(format!("\u{feff}{}\r\n", payload(&state, r#""sequence":1,"amount":1,"to":null"#))));
+
     for fields in
         [r#""sequence":1,"amount":1,"amount":2"#, r#""sequence":1,"amount":1,"x":2"#, r#""sequence":1,"amount":1.5"#]
     {

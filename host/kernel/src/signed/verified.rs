@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn only_a_success_for_the_same_content_is_remembered() {
-        let (verified, content) = (Verified::default(), Digest::of(b"content"));
+        let verified = Verified::default();
+        let content = Digest::of(b"content");
         for (result, expected) in [(Err(()), Err(())), (Err(()), Err(())), (Ok(()), Ok(())), (Err(()), Ok(()))] {
             assert_eq!(verified.or_verify(content, || result), expected);
         }

@@ -43,7 +43,8 @@ mod tests {
     }
 
     fn jump(world: &mut World, jump_ms: i64) {
-        let (after, clocks) = (world.state.meta.time_changed_at(), ClockOffsets::default());
+        let after = world.state.meta.time_changed_at();
+        let clocks = ClockOffsets::default();
         world.apply(Command::AdjustTime(AdjustTime { now_ms: world.now_ms, after, jump_ms, clocks })).reply.unwrap();
         world.now_ms = world.state.meta.stamp_ms;
     }
@@ -64,6 +65,7 @@ mod tests {
             if is_made_while_wrong {
                 record(&mut world).unwrap();
             }
+
             world.now_ms += 5_000;
             jump(&mut world, -864_000_000);
             assert_eq!(world.state.backup_age_ms(world.now_ms), Some(5_000));

@@ -193,6 +193,7 @@ impl State {
     ) -> Result<(), Rejection> {
         self.require(Feature::ReturningNodes)?;
         let digest = Digest::of(&return_secret(&self.meta.cluster, node));
+
         // The restoring machine's clock may be behind the cluster's time.
         self.issue_permit(
             (digest, TrustedRole::Super, RETURN_MS),
@@ -221,6 +222,7 @@ impl State {
         if self.permits(decision.now_ms).any(|permit| permit.digest == digest) {
             return Ok(Reply::Changed { count: 0 });
         }
+
         let is_same_kind = |permit: &&Permit| permit.invitation.is_some() == invitation.is_some();
         // An invitation that is used up serves only a better error message, so it makes room for a new one.
         if self.permits(decision.now_ms).filter(is_same_kind).count() >= PERMITS
@@ -236,11 +238,13 @@ impl State {
         if self.permits(decision.now_ms).filter(is_same_kind).count() >= PERMITS {
             return Err(Rejection::Full { what: format!("the list of join tokens: at most {PERMITS}; revoke one") });
         }
+
         self.drop_expired_permits();
         let creator = self.creator(fx).filter(|_| invitation.is_none());
         let latest_ms = creator.and_then(|creator| creator.expires_ms).unwrap_or(u64::MAX);
         let expires_ms = decision.now_ms.saturating_add(valid_ms).min(latest_ms);
         let creator = creator.map(|creator| creator.name.clone());
+
         let permit =
             Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation, creator };
         self.meta.permits.get_or_insert_default().push(permit);
@@ -286,6 +290,7 @@ impl State {
         if is_validator {
             self.add_validator(&applicant.to_validator(), decision, fx)?;
         }
+
         if let Some(permit) = self.permit_mut(digest).filter(|_| is_first_use) {
             (permit.used_by, permit.is_spent) = (Some(applicant.node), is_validator);
             decision.log_change(

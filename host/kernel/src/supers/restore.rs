@@ -87,6 +87,7 @@ impl State {
             (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
             fx.store_hot(member.profile.number);
         }
+
         self.queue = [].into();
         self.meta.joins = 0;
         self.meta.group_joins.clear();
@@ -101,17 +102,20 @@ impl State {
         if self.members.get(&restore.founder.node).is_some_and(|member| !member.hot.queue_state.is_out()) {
             return Err(Rejection::WrongRole);
         }
+
         let backup_ms = self.meta.stamp_ms;
         let was_unconfirmed = self.unconfirmed_restore().is_some();
         let now_ms = self.resume_time(restore.now_ms, fx);
         let record_facts = self.record_facts();
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
+
         let level_before = self.meta.level;
         self.meta.level = level_before.max(restore.level);
         self.restart_high_sequences(level_before, fx);
         self.upgrade_checks(level_before, fx);
         self.keep_restored_pool(fx);
         self.forget_passes(u8::MAX, fx);
+
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
         let earlier_sets = if restore.level.has(Feature::RestoreHistory) {
             self.detach_members(fx);
@@ -119,26 +123,31 @@ impl State {
             ancestors.push(before);
             let surplus = ancestors.len().saturating_sub(ANCESTORS);
             ancestors.drain(..surplus);
+
             let report =
                 RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings: Vec::new() };
-            let (report, first_new_member) =
-                (restore.level.has(Feature::RestoreRecovery)).then_some((report, self.meta.next_number)).unzip();
+            let recovers = restore.level.has(Feature::RestoreRecovery);
+            let report = if recovers { Some(report) } else { None };
+            let first_new_member = if recovers { Some(self.meta.next_number) } else { None };
             self.meta.restored =
                 Some(RestoreHistory { ancestors, returned: 0, report, first_new_member, confirmed: None });
             self.validators.newest_earlier_sets(before)
         } else {
             None
         };
+
         self.meta.leader = None;
         self.meta.last_backup_ms = None;
         self.meta.membership_index = LogIndex(0);
         self.meta.removed_seats.clear();
+
         // An approval may have been used after the backup was made.
         self.meta.change_requests = None;
         self.drop_attachments(fx);
         if was_unconfirmed {
             self.report_differences(Vec::from([Difference::lost(Subject::Restores, &from, "")]), fx);
         }
+
         // A permit may have been used, and any token revoked, after the backup was made.
         (self.meta.permits, self.meta.operators, self.meta.forgeries) = (None, None, None);
         self.meta.seats = Vec::from([SeatRow {
@@ -151,18 +160,8 @@ impl State {
             first_base: self.meta.settled.next(),
         }]);
         self.forget_all_files(fx);
-        // The restoring super has pinged no member and compiled no policy yet.
-        for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
-            member.hot.last_pinged_by = 0;
-            fx.store_hot(member.profile.number);
-        }
-        for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_acknowledged()) {
-            row.ready_seats.clear();
-            row.unready_seats.clear();
-            row.ready_validators.clear();
-            row.unready_validators.clear();
-            fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
-        }
+        self.forget_pings_and_readiness(fx);
+
         // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
         self.forget_records(fx);
         if restore.level.has(Feature::KeptRecords) {
@@ -173,16 +172,38 @@ impl State {
         if self.validators != Validators::default() {
             fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         }
+
         self.drop_undone_requests(fx);
-        // Uploads in progress belong to the original cluster.
+        self.drop_uploads_in_progress(fx);
+
+        let to = self.meta.cluster.to_string();
+        fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
+        Ok(Reply::Done)
+    }
+
+    /// The restoring super has pinged no member and compiled no policy yet.
+    fn forget_pings_and_readiness(&mut self, fx: &mut Effects) {
+        for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
+            member.hot.last_pinged_by = 0;
+            fx.store_hot(member.profile.number);
+        }
+
+        for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_acknowledged()) {
+            row.ready_seats.clear();
+            row.unready_seats.clear();
+            row.ready_validators.clear();
+            row.unready_validators.clear();
+            fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
+        }
+    }
+
+    /// Uploads in progress belong to the original cluster.
+    fn drop_uploads_in_progress(&mut self, fx: &mut Effects) {
         let uploads: Vec<Digest> = self.uploads.keys().copied().collect();
         self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
         for component in uploads {
             self.remove_upload(component, fx);
         }
-        let to = self.meta.cluster.to_string();
-        fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
-        Ok(Reply::Done)
     }
 }
 
@@ -223,7 +244,9 @@ mod tests {
         let before = world.state.clone();
         assert!(world.apply(restore("new", 99)).reply.is_ok());
         world.check_consistency();
-        let (old, new) = (&before.meta, &world.state.meta);
+
+        let old = &before.meta;
+        let new = &world.state.meta;
         assert_eq!((&new.cluster.id, new.cluster.genesis), (&old.cluster.id, Genesis([99; 16])));
         assert_eq!(
             (new.settled, new.term, new.issued, new.treasury),
@@ -232,6 +255,7 @@ mod tests {
         assert_eq!((&new.settings, new.settings_version), (&old.settings, old.settings_version));
         assert_eq!((new.seats.len(), new.seats[0].holder.node, new.leader), (1, node("new"), None));
         assert_eq!((world.state.sum(), world.state.wallets.clone()), (0, before.wallets.clone()));
+
         for (key, member) in world.state.members.iter() {
             let was = &before.members[key].hot;
             assert_eq!(
@@ -240,6 +264,7 @@ mod tests {
             );
             assert_eq!(member.hot.last_pinged_by, 0, "the earlier super pinged nobody in this cluster");
         }
+
         for slot in [0, 1] {
             assert_eq!(world.state.slots[slot].row, before.slots[slot].row, "the same policies decide");
             assert_eq!(world.state.slots[slot].memory, before.slots[slot].memory);
@@ -253,7 +278,8 @@ mod tests {
         let join = world.join("A");
         world.apply(Command::Join(join));
         world.settle(&SimulatedRound::default());
-        let (genesis, before) = (world.state.meta.cluster.genesis.0[0], world.state.meta.seats.clone());
+        let genesis = world.state.meta.cluster.genesis.0[0];
+        let before = world.state.meta.seats.clone();
         assert_eq!(world.apply(restore("new", genesis)).reply, Err(Rejection::AlreadyFounded));
         assert_eq!(world.apply(restore("A", 99)).reply, Err(Rejection::WrongRole));
         assert_eq!(world.state.meta.seats, before);
@@ -274,6 +300,7 @@ mod tests {
         assert_eq!(read_file_setting(&mut world, "4"), 4, "the founder's file, at feature level 0");
         world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
         assert_eq!(read_file_setting(&mut world, "5"), 5, "the founder's file, still the only super");
+
         assert!(world.apply(restore("super", 99)).reply.is_ok());
         assert!(!world.state.follows_file());
         assert_eq!(
@@ -301,6 +328,7 @@ mod tests {
         for (key, value) in [("guardrails.joins_round", "1"), ("guardrails.joins_group_round", "1")] {
             settings.set_unchecked(key, value).unwrap();
         }
+
         let mut world = World::create(settings, &["flat", "strikes"]);
         for name in ["A", "B", "C", "banned"] {
             let join = world.join(name);
@@ -310,6 +338,7 @@ mod tests {
         world.settle(&SimulatedRound { down: [node("C")].into(), ..SimulatedRound::default() });
         world.operate("by hand", Operation::Ban { node: node("banned"), rounds: 50 });
         world.settle(&SimulatedRound::default());
+
         let before = world.state.clone();
         world.apply(restore("new", 99)).reply.unwrap();
         world.check_consistency();
@@ -317,8 +346,10 @@ mod tests {
         for _ in 0..10 {
             world.settle(&SimulatedRound::default());
         }
+
         let assert_unchanged = |world: &World, name: &str| {
-            let (was, now) = (&before.members[&node(name)].hot, &world.state.members[&node(name)].hot);
+            let was = &before.members[&node(name)].hot;
+            let now = &world.state.members[&node(name)].hot;
             assert_eq!(
                 (now.standing, now.strikes, now.earned, now.age, now.until),
                 (was.standing, was.strikes, was.earned, was.age, was.until),
@@ -327,6 +358,7 @@ mod tests {
         };
         ["A", "B", "C", "banned"].into_iter().for_each(|name| assert_unchanged(&world, name));
         assert_eq!(world.state.slots[1].memory, before.slots[1].memory);
+
         let banned = world.join("banned");
         assert!(matches!(world.apply(Command::Join(banned)).reply, Err(Rejection::Banned { .. })));
 
@@ -337,6 +369,7 @@ mod tests {
         }
         let late = world.join("too-late");
         assert_eq!(world.apply(Command::Join(late)).reply, Err(Rejection::SlowDown));
+
         // A return does not count as a join, so leaving again before the settlement does not free one.
         world.apply(Command::Leave(Leave { node: node("B"), now_ms: world.now_ms })).reply.unwrap();
         assert_eq!(world.state.meta.joins, 1);
@@ -357,16 +390,19 @@ mod tests {
             Err(HelloRejection::WrongCluster { ancestors, .. }) => ancestors,
             other => panic!("{other:?}"),
         };
+
         world.apply(restore("new", 99)).reply.unwrap();
         assert_eq!(ancestors(&world, &hello), [first.genesis]);
         world.apply(restore("new", 100)).reply.unwrap();
         assert_eq!(ancestors(&world, &hello), [first.genesis, Genesis([99; 16])]);
+
         hello.cluster = ClusterId { genesis: Genesis([7; 16]), ..first.clone() }.to_string();
         assert_eq!(ancestors(&world, &hello), [first.genesis, Genesis([99; 16])], "another restore of the backup");
         for stranger in ["other", "other#63636363636363636363636363636363"] {
             hello.cluster = stranger.into();
             assert_eq!(ancestors(&world, &hello), [], "{stranger}");
         }
+
         for genesis in 101..=130 {
             world.apply(restore("new", genesis)).reply.unwrap();
         }
@@ -381,6 +417,7 @@ mod tests {
         let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
         world.operate("", Operation::AddValidator(validator));
         let sets = world.state.validators.sets.clone();
+
         world.apply(restore("new", 99)).reply.unwrap();
         world.check_consistency();
         let validators = &world.state.validators;
@@ -394,12 +431,15 @@ mod tests {
         let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
         let add = Operation::AddValidator(validator);
         let class = Operation::SetClass { node: node("A"), class: 1 };
-        let (validator_key, class_key) = (Digest::of(b"validator"), Digest::of(b"class"));
+        let validator_key = Digest::of(b"validator");
+        let class_key = Digest::of(b"class");
         world.operate_once(validator_key, None, add.clone()).reply.unwrap();
         world.operate_once(class_key, None, class).reply.unwrap();
+
         world.apply(restore("new", 99)).reply.unwrap();
         let is_answered = |key| world.state.answered_request(&key).is_some();
         assert_eq!((is_answered(validator_key), is_answered(class_key)), (false, true));
+
         world.operate_once(validator_key, None, add).reply.unwrap();
         assert_eq!(world.state.validators.set.len(), 1);
     }

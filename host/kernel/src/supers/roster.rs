@@ -31,12 +31,13 @@ impl State {
             seats.into_iter().partition(|row| roster.supers.iter().any(|new| new.node == row.holder.node));
         for row in &removed {
             let reason = roster.reason.clone().filter(|_| self.has(Feature::SuperRemovalReason)).unwrap_or_default();
-            let (subject, seat) =
-                (ChangeSubject::SuperRemoved(row.holder.display_name()), format!("seat {}", row.seat));
+            let subject = ChangeSubject::SuperRemoved(row.holder.display_name());
+            let seat = format!("seat {}", row.seat);
             fx.add_change(ChangeLogEntry { now_ms, reason, ..ChangeLogEntry::new(subject, seat, String::new()) });
             self.forget_readiness(row.seat, fx);
             self.forget_file(row.holder.node);
         }
+
         // The order of removal matters: if no other seat is free, the seat of the super that was removed first is
         // freed.
         self.meta.removed_seats.extend(removed);
@@ -45,6 +46,7 @@ impl State {
                 row.holder = new.clone();
             }
         }
+
         // Sort the new supers, so that seats do not depend on their order in the command.
         let mut new: Vec<&Super> =
             roster.supers.iter().filter(|new| !remaining.iter().any(|row| row.holder.node == new.node)).collect();
@@ -53,6 +55,7 @@ impl State {
         let surplus = self.meta.removed_seats.len().saturating_sub(free_seats);
         let freed_seats: Vec<Seat> = self.meta.removed_seats.iter().take(surplus).map(|row| row.seat).collect();
         self.forget_seats(|row| freed_seats.contains(&row.seat), fx);
+
         for holder in new {
             let taken = |seat: u8| remaining.iter().chain(&self.meta.removed_seats).any(|row| row.seat.0 == seat);
             let Some(seat) = (0..SEATS).find(|seat| !taken(*seat)) else { break };
@@ -65,12 +68,14 @@ impl State {
                 load_rounds: 0,
                 first_base: self.meta.settled.next(),
             };
-            let (subject, seat) =
-                (ChangeSubject::SuperPromoted(row.holder.display_name()), format!("seat {}", row.seat));
+
+            let subject = ChangeSubject::SuperPromoted(row.holder.display_name());
+            let seat = format!("seat {}", row.seat);
             fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(subject, String::new(), seat) });
             remaining.push(row);
             self.spend_permits(holder.node);
         }
+
         remaining.sort_unstable_by_key(|row| row.seat);
         self.meta.seats = remaining;
         if self.only_super().is_none() {
@@ -88,7 +93,8 @@ impl State {
     }
 
     fn check_roster(&self, roster: &UpdateSupers) -> Result<(), Rejection> {
-        let (supers, last) = (&roster.supers, self.meta.membership_index);
+        let supers = &roster.supers;
+        let last = self.meta.membership_index;
         if roster.membership_index < last {
             return Err(Rejection::OutOfBounds { what: "the change of the group".into(), min: last.0, max: u64::MAX });
         }
@@ -96,11 +102,13 @@ impl State {
             let what = "the number of supers".to_string();
             return Err(Rejection::OutOfBounds { what, min: 1, max: SEATS.into() });
         }
+
         let mut nodes: Vec<_> = supers.iter().map(|new| new.node).collect();
         nodes.sort_unstable();
         if nodes.windows(2).any(|pair| matches!(pair, [a, b] if a == b)) {
             return Err(Rejection::Malformed { what: "a super that is named twice".into() });
         }
+
         // A key has one role at a time.
         if nodes.iter().any(|node| self.members.get(node).is_some_and(|member| !member.hot.queue_state.is_out())) {
             return Err(Rejection::WrongRole);
@@ -116,6 +124,7 @@ impl State {
         if bits == 0 {
             return;
         }
+
         for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by & bits != 0) {
             member.hot.last_pinged_by &= !bits;
             fx.store_hot(member.profile.number);

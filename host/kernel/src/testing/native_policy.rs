@@ -42,6 +42,7 @@ impl NativePolicy {
             "count" => (4, "count", vec!["counted"]),
             _ => (0, "", vec!["paid"]),
         };
+
         let description = Description {
             name: name.into(),
             version: "1".into(),
@@ -72,8 +73,10 @@ impl NativePolicy {
 
     /// Judges the member at a position; `None` if the policy traps.
     fn judge_member(&self, members: &Members, at: usize, memory: &mut [u8]) -> Option<Ruling> {
-        let (seen, strikes) = (members.presence[at], members.strikes[at]);
+        let seen = members.presence[at];
+        let strikes = members.strikes[at];
         let is_down = seen == presence::DOWN;
+
         Some(match self.name.as_str() {
             // `strikes:WARN,SUSPEND,BAN,ROUNDS` adds a strike for each miss, and removes one for each round up.
             "strikes" => {
@@ -145,6 +148,7 @@ impl NativePolicy {
         if let Some(misses) = memory.first_chunk_mut() {
             *misses = (u32::from_le_bytes(*misses) + u32::from(is_miss)).to_le_bytes();
         }
+
         let strikes = if is_up { 0 } else { members.strikes[at].saturating_add(is_miss.into()) };
         let standing = if self.name == "careful-streak" && !is_up && !is_miss {
             // A policy must not return probation. If it returns good, the kernel decides when probation ends.
@@ -213,8 +217,10 @@ impl Policy for NativePolicy {
             });
             reward.reasons.push(if is_up { reason } else { 0 });
         }
+
         if self.name == "tariff" {
-            let (bp, min) = (self.number(0, 1_000) as u32, self.number(1, 1) as u32);
+            let bp = self.number(0, 1_000) as u32;
+            let min = self.number(1, 1) as u32;
             reward.tariff = Tariff { overclaim_bp: bp, overclaim_min: min, ..Tariff::default() };
         }
         Evaluation::native(Ok(reward))

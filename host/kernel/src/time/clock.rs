@@ -77,6 +77,7 @@ impl Clock {
         if is_newer {
             self.base = (time.stamp_ms, now_us);
         }
+
         self.is_running |= self.seen.is_some_and(|seen| seen.settled != time.settled);
         self.seen = Some(time);
     }
@@ -84,12 +85,15 @@ impl Clock {
     /// The stamp of a new command. `clock_ms` is this machine's clock, which is used only if it agrees with the last
     /// known time plus the elapsed time, or if the cluster does not exist yet.
     pub fn stamp(&self, clock_ms: u64, now_us: u64) -> Stamp {
-        let (last_ms, expected_ms) = (self.last_ms(), self.elapsed_to(now_us));
+        let last_ms = self.last_ms();
+        let expected_ms = self.elapsed_to(now_us);
         let is_used = last_ms == 0 || clock_ms.abs_diff(expected_ms) <= CLOCK_AGREES_MS;
         let now_ms = last_ms.max(if is_used { clock_ms } else { expected_ms });
+
         // After a start, a clock that is ahead may only show how long the cluster was down.
         let is_known = self.is_running || self.compared_us.is_some() || clock_ms < now_ms;
-        let off_ms = Some(offset_ms(now_ms, clock_ms)).filter(|off_ms| is_known && is_off(*off_ms));
+        let off_ms = offset_ms(now_ms, clock_ms);
+        let off_ms = if is_known && is_off(off_ms) { Some(off_ms) } else { None };
         Stamp { now_ms, off_ms }
     }
 
@@ -104,6 +108,7 @@ impl Clock {
     pub fn compare(&mut self, meta: &Meta, clock_ms: u64, others: &[Reading], now_us: u64) -> Option<AdjustTime> {
         self.observe(StateTime::of(meta), now_us);
         let now_ms = self.elapsed_to(now_us).max(self.last_ms());
+
         let read = |reading: &Reading| match reading {
             Reading::Clock(other_ms) => Some(*other_ms),
             // As its own release would, such a super lets the leader end a downtime, and opposes any other jump.
@@ -112,9 +117,11 @@ impl Clock {
         };
         let mut clocks: Vec<u64> = others.iter().filter_map(read).chain([clock_ms]).collect();
         clocks.sort_unstable();
+
         let quorum = others.len().div_ceil(2) + 1;
         // A majority is at least at the first time, and a majority is at most at the second.
-        let (at_least_ms, at_most_ms) = (*clocks.get(clocks.len().checked_sub(quorum)?)?, *clocks.get(quorum - 1)?);
+        let at_least_ms = *clocks.get(clocks.len().checked_sub(quorum)?)?;
+        let at_most_ms = *clocks.get(quorum - 1)?;
         let majority_ms = now_ms.max(at_least_ms).min(at_most_ms);
         let offset = offset_ms(now_ms, majority_ms);
         self.compared_us = Some(now_us);
@@ -124,7 +131,7 @@ impl Clock {
         let may_return = unconfirmed_ms > 0 && offset.unsigned_abs() <= unconfirmed_ms.saturating_add(CLOCK_OFF_MS);
         let is_followed = offset > 0 || !is_off(offset) || may_return;
         let jump_ms = if is_followed && is_off(offset) && has_corrections { offset } else { 0 };
-        self.slew(Some(majority_ms).filter(|_| !is_followed), now_us);
+        self.slew(if is_followed { None } else { Some(majority_ms) }, now_us);
         if is_followed && jump_ms == 0 {
             self.base = (majority_ms, now_us);
         }
@@ -135,9 +142,10 @@ impl Clock {
         if clocks.len() - differing_ms.len() >= quorum {
             differing_ms.clear();
         }
-        let clocks = ClockOffsets { majority_ms: Some(offset).filter(|_| !is_followed), differing_ms };
+        let clocks = ClockOffsets { majority_ms: if is_followed { None } else { Some(offset) }, differing_ms };
+
         let is_due = has_corrections && (jump_ms != 0 || !clocks.is_stored_in(meta));
-        is_due.then(|| AdjustTime { now_ms, after: meta.time_changed_at(), jump_ms, clocks })
+        if is_due { Some(AdjustTime { now_ms, after: meta.time_changed_at(), jump_ms, clocks }) } else { None }
     }
 
     /// Runs the time at half speed if the majority is behind, at `behind_ms`, and has not been set for a while.
@@ -146,6 +154,7 @@ impl Clock {
             let offset = offset_ms(now_us / 1_000, behind_ms);
             self.steady.filter(|(first, _)| first.abs_diff(offset) <= CLOCK_AGREES_MS).unwrap_or((offset, now_us))
         });
+
         let is_slewing = self.steady.is_some_and(|(_, since)| now_us.saturating_sub(since) / 1_000 >= CLOCK_STEADY_MS);
         if is_slewing != self.is_slewing {
             self.base = (self.elapsed_to(now_us), now_us);

@@ -74,11 +74,14 @@ impl Cluster {
     /// One round. The first clock is the leader's.
     fn round(&mut self, own: i64, others: impl Fn(&Self) -> Vec<Reading>) {
         self.true_ms = self.at(ROUND);
-        let (clock_ms, others, now_us) = (self.at(own), others(self), self.now_us());
+        let clock_ms = self.at(own);
+        let others = others(self);
+        let now_us = self.now_us();
         if let Some(adjust) = self.clock.compare(&self.world.state.meta, clock_ms, &others, now_us) {
             self.world.apply(Command::AdjustTime(adjust)).reply.unwrap();
             self.observe();
         }
+
         self.world.now_ms = self.clock.stamp(clock_ms, now_us).now_ms;
         let settle = self.world.settlement(&SimulatedRound::default());
         let inputs = DecisionInputs::gather(&self.world.state, settle.report.clone(), Vec::new(), settle.now_ms);
@@ -97,7 +100,8 @@ impl Cluster {
     fn declare(&mut self, in_ms: i64, duration_ms: i64) -> Result<Reply, Rejection> {
         let action =
             OwnerAction::DeclareMaintenance { start_ms: Some(self.at(in_ms)), duration_ms: duration_ms as u64 };
-        let (sequence, now_ms) = (self.world.state.members[&node("A")].next_owner_sequence(), self.world.now_ms);
+        let sequence = self.world.state.members[&node("A")].next_owner_sequence();
+        let now_ms = self.world.now_ms;
         let request =
             OwnerRequest { expires_ms: now_ms + 1, ..testing::owner_request(node("A"), sequence, action, now_ms) };
         self.world.apply(Command::Owner(Box::new(request))).reply
@@ -127,6 +131,7 @@ fn a_leader_with_a_wrong_clock_does_not_move_the_time_even_at_a_start() {
             cluster.restart(HOUR);
             let first = cluster.clock.stamp(cluster.at(wrong), cluster.now_us());
             assert_eq!(first.now_ms, cluster.meta().stamp_ms, "before the comparison");
+
             cluster.run(2 * ROUND, &[wrong, 0, 0]);
             assert_eq!((cluster.error_ms(), cluster.meta().clock_offsets_ms()), (0, &[][..]), "{wrong}");
             let off_ms = cluster.clock.stamp(cluster.at(wrong), cluster.now_us()).off_ms;
@@ -143,6 +148,7 @@ fn supers_that_do_not_answer_or_are_older_do_not_make_a_majority_for_a_jump() {
         cluster.round(HOUR, |_| [other; 2].into());
         assert_eq!(cluster.error_ms(), 0);
     }
+
     let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     cluster.restart(HOUR);
     cluster.round(0, |_| [Reading::Unsupported; 2].into());
@@ -176,12 +182,14 @@ fn a_round_is_decided_again_after_a_jump_but_not_after_other_corrections() {
     let mut cluster = Cluster::new();
     let mut settle_after = |jump_ms, differing_ms| {
         let settle = cluster.world.settlement(&SimulatedRound::default());
-        let (now_ms, after) = (settle.now_ms, cluster.meta().time_changed_at());
+        let now_ms = settle.now_ms;
+        let after = cluster.meta().time_changed_at();
         let clocks = ClockOffsets { majority_ms: None, differing_ms };
         cluster.world.apply(Command::AdjustTime(AdjustTime { now_ms, after, jump_ms, clocks })).reply.unwrap();
         cluster.world.now_ms = cluster.meta().stamp_ms;
         cluster.world.apply(Command::Settle(Box::new(settle))).reply
     };
+
     assert!(matches!(settle_after(HOUR, Vec::new()), Err(Rejection::StaleSettlement { .. })));
     assert!(matches!(settle_after(0, Vec::from([MINUTE])), Ok(Reply::Settled { .. })));
 }
@@ -195,6 +203,7 @@ fn a_window_that_a_jump_skipped_is_protected_for_its_length() {
         cluster.run(ROUND, &[2 * HOUR]);
         assert!(cluster.is_excused);
     }
+
     cluster.run(2 * ROUND, &[2 * HOUR]);
     assert!(!cluster.is_excused);
 }
@@ -202,8 +211,11 @@ fn a_window_that_a_jump_skipped_is_protected_for_its_length() {
 #[test]
 fn a_short_start_with_a_wrong_clock_does_no_lasting_harm() {
     let mut cluster = Cluster::new();
-    let (now_ms, digest) = (cluster.true_ms, Digest::of(b"transfer"));
-    let (from, to, expires_ms) = (node("B"), node("A"), cluster.at(HOUR));
+    let now_ms = cluster.true_ms;
+    let digest = Digest::of(b"transfer");
+    let from = node("B");
+    let to = node("A");
+    let expires_ms = cluster.at(HOUR);
     let answer = Transferred { amount: Points(9), credited: Points(9), wallet: Points::ZERO };
     let last = LastTransfer { sequence: 1, digest, answer, expires_ms, to: Some(to), receipts: None };
     let empty = Wallet {
@@ -215,7 +227,9 @@ fn a_short_start_with_a_wrong_clock_does_no_lasting_harm() {
         former: None,
     };
     cluster.world.restore([RowWrite::Wallet(from, Some(empty))]);
-    let (key, class) = (Digest::of(b"key"), Operation::SetClass { node: node("A"), class: 1 });
+
+    let key = Digest::of(b"key");
+    let class = Operation::SetClass { node: node("A"), class: 1 };
     cluster.world.operate_once(key, None, class.clone()).reply.unwrap();
     cluster.declare(5 * MINUTE, 30 * MINUTE).unwrap();
     let hour = cluster.meta().calendar.as_ref().unwrap().hour;
@@ -244,6 +258,7 @@ fn a_jump_is_confirmed_after_a_day_of_running_time() {
     let stamp_ms = cluster.meta().stamp_ms;
     cluster.run(ROUND, &[3 * DAY]);
     assert_eq!(cluster.meta().confirmed_ms(), cluster.true_ms, "the second jump does not age the first");
+
     cluster.world.state.advance_time(stamp_ms + (4 * DAY - HOUR) as u64);
     assert_eq!(cluster.meta().jumps().len(), 1);
     cluster.world.state.advance_time(cluster.meta().stamp_ms + ROUND as u64);
@@ -257,6 +272,7 @@ fn a_confirmed_time_slows_down_for_clocks_that_stay_behind() {
     cluster.declare(MINUTE, MINUTE).unwrap();
     cluster.run(MINUTE + ROUND, &[0]);
     assert!(cluster.is_excused, "by the clock");
+
     cluster.run(9 * MINUTE - ROUND, &[0]);
     assert_eq!(cluster.error_ms(), 3 * MINUTE);
     cluster.run(2 * MINUTE, &[0]);
@@ -270,10 +286,12 @@ fn an_operator_rewinds_the_time_to_the_clocks() {
     let refused = |reply: Result<Reply, Rejection>| matches!(reply, Err(Rejection::Malformed { .. }));
     assert!(refused(Cluster::new().operate(Operation::RewindTime { true_ms: START_MS })), "nothing to rewind");
     assert!(refused(Cluster::at_level(FeatureLevel::FOUR).operate(Operation::ConfirmTime)));
+
     let mut cluster = Cluster::confirmed_ahead(40 * DAY);
     let permit = Operation::IssuePermit { digest: Digest::of(b"p"), role: TrustedRole::Super, valid_ms: 60_000 };
     cluster.operate(permit).unwrap();
-    let (wrong_ms, wrong_index) = (cluster.world.now_ms, cluster.meta().applied);
+    let wrong_ms = cluster.world.now_ms;
+    let wrong_index = cluster.meta().applied;
     let stale = cluster.world.settlement(&SimulatedRound::default());
     assert!(refused(cluster.operate(Operation::ConfirmTime)));
     assert!(refused(cluster.operate(Operation::RewindTime { true_ms: cluster.at(HOUR) })), "the clocks are wrong");
@@ -287,6 +305,7 @@ fn an_operator_rewinds_the_time_to_the_clocks() {
     assert_eq!(cluster.meta().ordered_ms(wrong_index, wrong_ms), cluster.true_ms);
     assert!(cluster.meta().calendar.as_ref().unwrap().hour < cluster.at(DAY) / HOUR as u64);
     assert_eq!(cluster.meta().large_jump_ms(), None, "the operator needs no alert");
+
     // Commands that were in flight do not bring the wrong time back.
     assert!(matches!(
         cluster.world.apply(Command::Settle(Box::new(stale))).reply,
@@ -317,7 +336,8 @@ proptest! {
         errors in prop::collection::vec((-3_i64..=3, any::<bool>()), 1..24),
     ) {
         let mut cluster = Cluster::new();
-        let (mut rounds, mut confirmed_ms) = (Vec::new(), 0);
+        let mut rounds = Vec::new();
+        let mut confirmed_ms = 0;
         for (days, restarts) in errors.into_iter().chain([(0, false)]) {
             if restarts {
                 cluster.restart(0);
@@ -328,6 +348,7 @@ proptest! {
             confirmed_ms = meta.confirmed_ms();
             rounds.push((meta.applied, meta.settled_ms));
         }
+
         prop_assert_eq!(cluster.error_ms(), 0);
         prop_assert!(rounds.iter().map(|(index, ms)| cluster.meta().ordered_ms(*index, *ms)).is_sorted());
     }

@@ -35,11 +35,13 @@ fn keys_and_digests_are_understood_as_people_copy_them() {
         assert_eq!(NodeId::parse(&copied), Ok(id), "{copied:?}");
     }
     assert_eq!(NodeId::parse(&format!("sha256:{id}")), Err(ParseIdError::DigestNotKey));
+
     let digest = Digest::of(b"abc");
     let digits = digest.to_string().replace("sha256:", "");
     for copied in [digits.clone(), format!("SHA256:{digits}"), format!("'Sha256: 0x{}' ", digits.to_uppercase())] {
         assert_eq!(copied.parse(), Ok(digest), "{copied:?}");
     }
+
     let shortened = ParseIdError::Shortened { expected: 64, found: 8 };
     assert_eq!("sha256:ba7816bf…".parse::<Digest>(), Err(shortened));
     assert_eq!(NodeId::parse("ba7816bf..."), Err(shortened));
@@ -53,6 +55,7 @@ fn a_shortened_id_has_at_least_eight_digits() {
     for other in ["", "ba7816b", "follower-1", "ba7816bg", &"a".repeat(65)] {
         assert_eq!(IdPrefix::parse(other), None, "{other}");
     }
+
     let digest = Digest::of(b"abc");
     assert!(IdPrefix::parse("ba7816bf8").unwrap().digests().contains(&digest));
     assert!(!IdPrefix::parse("ba7816bf9").unwrap().digests().contains(&digest));

@@ -56,7 +56,8 @@ impl VersionRange {
     pub fn covers(&self, other: &Self) -> bool {
         // Both ranges can begin and end only at these versions, so it is enough to check them.
         let edges = self.0.comparators.iter().chain(&other.0.comparators).flat_map(|bound| {
-            let (major, minor) = (bound.major, bound.minor.unwrap_or_default());
+            let major = bound.major;
+            let minor = bound.minor.unwrap_or_default();
             [(major, 0), (major, minor), (major, minor.saturating_add(1)), (major.saturating_add(1), 0)]
         });
         core::iter::once((0, 0))

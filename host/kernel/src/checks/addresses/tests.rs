@@ -41,10 +41,12 @@ fn settle(world: &mut World, seats: &[Conclusion], others: &[Ip]) -> [Option<Ip>
             targets.note_conclusion(at, conclusion);
             columns.set(at, conclusion.result);
         }
+
         columns.addresses = targets.tried_addresses(columns);
         columns.ipv6 = targets.ipv6_results();
         partials.push(partial);
     }
+
     world.settle_partials(&partials);
     let data = world.state.members[&node("A")].profile.service.as_deref().unwrap();
     [data.resolved, data.resolved_ipv6]

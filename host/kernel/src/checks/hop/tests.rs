@@ -48,6 +48,7 @@ fn a_location_is_read_as_clients_read_it() {
     ] {
         assert_eq!(hop("http://a.org/a", "same-host").follow(&moved(302, location)).unwrap().url(), url);
     }
+
     for location in ["", "ftp://a.org/", "tcp://a.org:80", "http:/x", "http://a.org@b.org/", "//", "//127.1/"] {
         assert_eq!(hop("http://a.org", "any-host").follow(&moved(302, location)), Err(NotFollowed::Invalid));
     }
@@ -66,6 +67,7 @@ fn a_redirect_stays_within_what_the_component_allows() {
     ] {
         assert_eq!(hop(url, redirects).follow(&moved(301, location)).err(), refusal, "{location}");
     }
+
     let after = |count| (0..count).try_fold(hop("http://a.org", "same-host"), |hop, _| hop.follow(&moved(302, "/")));
     assert_eq!([after(5).err(), after(6).err()], [None, Some(NotFollowed::TooMany)]);
 }
@@ -74,10 +76,12 @@ fn a_redirect_stays_within_what_the_component_allows() {
 fn no_credential_goes_to_another_host() {
     let mut first = hop("http://a.org", "any-host");
     assert!(first.follow(&moved(301, "https://a.org/")).unwrap().request.needs_secret());
+
     let other = first.follow(&moved(301, "http://b.org/")).unwrap();
     assert_eq!(other.request, request("/", &[("Accept", "*/*")]));
     assert_eq!(first.follow(&moved(301, "http://b.org/?{secret}")), Err(NotFollowed::Credential));
     assert_eq!(other.follow(&moved(301, "/?{secret}")), Err(NotFollowed::Credential));
+
     first.request.method = "POST".into();
     first.request.body = "{secret}".into();
     assert_eq!(first.follow(&moved(307, "http://b.org/")), Err(NotFollowed::Credential));

@@ -121,6 +121,7 @@ impl Profile {
         let mut data = self.service.take().unwrap_or_default();
         change(&mut self.ip, &mut data);
         self.service = Some(data).filter(|data| data.declared.is_some() || data.approved.is_some());
+
         let after = self.endpoint();
         // Another spelling may repair a service, but the first sync after an upgrade must not empty the pool.
         let is_same_service =
@@ -161,6 +162,7 @@ impl State {
     /// Checks that an endpoint is valid, approved for no other member, and not the server of another claimed one.
     pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
         endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+
         // One server can be several members, each with its own path.
         let conflicts = |own: &Endpoint| {
             if self.has(Feature::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
@@ -170,6 +172,7 @@ impl State {
             let Some(own) = member.profile.approved_endpoint() else { return false };
             conflicts(own) && !member.is_dropped() || member.is_claimed() && own.place() == place
         };
+
         let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
         if let Some((other, _)) = holder {
             return Err(Rejection::EndpointTaken { node: *other });
@@ -188,6 +191,7 @@ impl State {
         if let Some(endpoint) = endpoint {
             self.check_endpoint(node, endpoint)?;
         }
+
         let settled = self.meta.settled;
         let no_member = self.no_member(node);
         let member = self.members.get_mut(node).ok_or(no_member)?;
@@ -196,10 +200,12 @@ impl State {
                 what: "the node: its list has its URL; change it there, and sync the list".into(),
             });
         }
+
         let before = member.profile.approved_endpoint();
         if before == endpoint {
             return Ok(Reply::Done);
         }
+
         let text = |endpoint: Option<&Endpoint>| match endpoint {
             Some(endpoint) if endpoint.service.name.is_empty() => endpoint.to_string(),
             Some(endpoint) => format!("{endpoint} as {}", endpoint.service.name),

@@ -28,13 +28,16 @@ fn a_url_has_a_scheme_that_decides_about_tls() {
     {
         assert_eq!(parse(text).unwrap().to_string(), text);
     }
+
     let [plain, secure] = ["HTTP://A.org:80/debian/", "https://a.org/debian"].map(|text| parse(text).unwrap());
     assert_eq!([plain.place(), secure.place()], ["a.org/debian"; 2]);
     for text in ["tls://a.org:443/debian", "a.org:80/debian"] {
         assert_eq!(parse(text).map(|it| (it.place(), it.to_string())), Ok((plain.place(), text.into())));
     }
+
     assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Https)), [Transport::Http, Transport::Https]);
     assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Tcp)), [Transport::Tcp, Transport::Tls]);
+
     assert_eq!(parse("rsync://a.org/debian"), Err(ServiceError::Scheme));
     assert_eq!(parse("tcp://a.org"), Err(ServiceError::Port));
     for text in ["http://", "http://user@a.org", "http://a.org/?x", "http://a b.org"] {

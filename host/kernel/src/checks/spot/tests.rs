@@ -75,10 +75,12 @@ fn a_new_changed_or_returned_row_is_due_once_and_stays_in_the_pool_until_the_rou
             sync(&mut world, &[]);
             settle_row(&mut world, PASSED);
         }
+
         sync(&mut world, &[url]);
         assert_eq!(due(&world), [row()]);
         assert!(check(&mut world, row(), PASSED));
         assert_eq!(world.state.pool()[0].address, Some(V4));
+
         for _ in 0..3 {
             assert_eq!((shown(&world, row()), due(&world)), (SERVING, vec![]));
             settle_row(&mut world, PASSED);
@@ -144,6 +146,7 @@ fn a_round_that_may_be_older_has_the_check_repeated_and_a_later_one_decides() {
         world.check_round(round);
         assert!(check(&mut world, node("A"), verdict));
         assert_eq!(shown(&world, node("A")), by_spot);
+
         world.check_round(round);
         assert_eq!((shown(&world, node("A")), due(&world)), (by_spot, vec![node("A")]));
         check(&mut world, node("A"), verdict);
@@ -158,6 +161,7 @@ fn a_pass_ends_the_wait_after_a_relapse() {
     for round in ["fpppp", "ppppp", "fpppp"] {
         world.check_round(round);
     }
+
     check(&mut world, node("A"), PASSED);
     for _ in 0..6 {
         world.check_round("ppppp");
@@ -174,6 +178,7 @@ fn a_void_check_a_silence_a_shared_failure_and_the_last_failure_take_no_place() 
         check(&mut world, node(member), NOT_FOUND);
     }
     assert_eq!(world.pooled(), "E");
+
     let mut world = with_followers();
     world.check_round("fffff");
     assert!(!check(&mut world, node("A"), NOT_FOUND));
@@ -189,6 +194,7 @@ fn strikes_and_pay_are_the_same_with_and_without_spot_checks_and_no_penalty_is_b
         }
         check(&mut world, node("A"), PASSED);
         check(&mut world, node("B"), NOT_FOUND);
+
         let rows = |world: &World| world.state.members.values().map(|member| member.hot.clone()).collect::<Vec<_>>();
         assert_eq!(rows(&world), rows(&plain));
         assert_eq!(shown(&world, node("A")).0, world.state.members[&node("A")].hot.standing.is_paid());

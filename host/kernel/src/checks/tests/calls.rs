@@ -43,6 +43,7 @@ fn a_request_cannot_choose_its_host_or_hide_a_second_one() {
     let is_valid = |transport, request, seeds| {
         exchange::prepare(&Native::new(transport, request), "{}", 0, &vec![[0; 32]; seeds]).result.is_ok()
     };
+
     assert!(is_valid(Transport::Http, header("accept", "text/plain"), 1));
     assert!(!is_valid(Transport::Http, get.clone(), 2) && !is_valid(Transport::Udp, get.clone(), 1));
     for request in [

@@ -16,7 +16,8 @@ fn under_enforce_a_member_is_up_only_if_it_answers_and_passes() {
     let failed: Vec<_> = (0..9).filter(|at| report.facts[*at] & fact::FAILED_CHECK != 0).collect();
     assert_eq!(failed, [2, 3, 4]);
 
-    let (observed, off) = (merged("observe", &seats), merged("off", &seats));
+    let observed = merged("observe", &seats);
+    let off = merged("off", &seats);
     assert_eq!(presence_letters(&off), "uuuuuuudd");
     assert_eq!(observed.checks.as_ref().unwrap().seats, report.checks.unwrap().seats);
     assert_eq!(Report { checks: None, ..observed }, off);
@@ -54,10 +55,12 @@ fn policies_get_the_median_value_and_each_supers_view() {
         let result = CheckResult { verdict: Verdict { value, ..PASSED }, duration_us: value as u32 };
         partial.checks.as_mut().unwrap().columns.set(0, result);
     }
+
     let mut world = World::with_checks("enforce", "ABC");
     let names = ["check.result", "check.reason", "check.value", "check.us", "observer.2.check-result"];
     let names = names.into_iter().chain(["observer.1.check-value", "observer.2.presence", "observer.5.check-result"]);
     world.state.policies.get_mut(&policy("flat")).unwrap().description.extra = names.map(String::from).collect();
+
     let inputs = DecisionInputs::gather(&world.state, merged_partials("enforce", &partials), Vec::new(), 0);
     let members = inputs.inputs(Slot::Reward).unwrap().members;
     let columns: Vec<_> = members.extra.into_iter().map(|column| column.values).collect();
@@ -68,7 +71,8 @@ fn policies_get_the_median_value_and_each_supers_view() {
 
 #[test]
 fn a_reordered_report_keeps_each_members_checks() {
-    let (report, order) = (merged("enforce", &["pfv"]), [0, 1, 2].map(fixture::node));
+    let report = merged("enforce", &["pfv"]);
+    let order = [0, 1, 2].map(fixture::node);
     let checks = report.reorder(&order, &[1, 2, 3].map(fixture::node)).checks.unwrap();
     let verdicts = [0, 1, 2].map(|at| checks.result_of(Seat(0), at).map(|result| result.verdict));
     assert_eq!(verdicts, [Some(NOT_FOUND), Some(HostReason::NoRoute.into()), None]);

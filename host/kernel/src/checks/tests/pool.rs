@@ -47,10 +47,12 @@ fn no_unknown_keeps_a_member_for_long_and_a_steady_pool_writes_nothing() {
         let mut world = World::with_pool("observe", "ABC");
         let profiles = |outcome: Outcome| outcome.writes.iter().filter(|w| matches!(w, RowWrite::Profile(..))).count();
         assert_eq!(["ppp", "vvv", "ppp"].map(|letters| profiles(world.check_round(letters))), [0; 3]);
+
         for _ in 1..PASS_ROUNDS {
             world.check_round(unknown);
             assert_eq!(world.pooled(), "ABC");
         }
+
         world.check_round(unknown);
         assert_eq!(world.pool_state(), ("AC".into(), None));
         world.check_consistency();
@@ -67,6 +69,7 @@ fn the_last_pool_stays_as_an_old_one_only_until_somebody_passes() {
             assert_eq!(world.pool_state(), ("ABC".into(), Some(cause)));
         }
         assert_eq!(world.state.old_pool().unwrap().since, since);
+
         world.check_round("fvp");
         assert_eq!(world.pool_state(), ("BC".into(), Some(OldCause::Unchecked)));
         world.check_round("ffp");
@@ -100,6 +103,7 @@ fn mirrors_that_kept_up_stay_while_their_origin_stops_and_one_that_refuses_leave
             let old = world.state.pool().iter().filter(|entry| entry.is_old).count();
             assert_eq!(old, [0, 5, 10, 15].iter().filter(|lag| now + *lag > LIMIT).count());
         }
+
         world.struck([refused(), measured(AGE, 65), measured(AGE, 70), measured(AGE, 75)]);
         assert_eq!(world.pooled(), "BCD");
         world.struck_by_ages([900, 66, 71, 76]);
@@ -168,7 +172,9 @@ fn services_that_never_passed_have_no_common_cause_and_hide_none() {
     world.check_round("ppvvvv");
     let struck = [(); 3].map(|()| world.struck_by(NOT_FOUND, "--xxxx"));
     assert_eq!(struck, ["", "", "CDEF"], "suspect: {}", world.state.meta.suspect);
-    let (stale, wrong) = (measured(AGE, 31), NOT_FOUND.into());
+
+    let stale = measured(AGE, 31);
+    let wrong = NOT_FOUND.into();
     world.struck([stale, stale, wrong, wrong, wrong, wrong]);
     assert_eq!(world.pooled(), "AB");
 }
@@ -229,6 +235,7 @@ fn a_member_is_listed_at_an_address_that_passes() {
     assert_eq!(address(&world), "127.0.0.1:8000", "the last hello does not decide");
     world.check_by(&["ppp", "ppp"]);
     assert_eq!(address(&world), "127.0.0.1:8000");
+
     // A refused connection is no wrong sample.
     let mut partials = [checked(0, "fpp"), checked(1, "ppp")];
     partials[0].checks.as_mut().unwrap().columns.set(0, refused());
@@ -242,12 +249,14 @@ fn a_member_is_listed_at_an_address_that_passes() {
 #[test]
 fn a_report_names_the_addresses_of_failures_and_of_passes_elsewhere() {
     let world = World::with_pool("enforce", "ABCD");
-    let (mut targets, mut results) = (Targets::of(&world.state, &world.state.queue), CheckColumns::unchecked(4));
+    let mut targets = Targets::of(&world.state, &world.state.queue);
+    let mut results = CheckColumns::unchecked(4);
     let checks = [(PASSED, V4), (PASSED, V6), (NOT_FOUND, V4), (HostReason::Busy.into(), V6)];
     for (at, (verdict, ip)) in checks.into_iter().enumerate() {
         targets.note_tried(at, ip);
         results.set(at, verdict.into());
     }
+
     results.addresses = targets.tried_addresses(&results);
     assert_eq!([0, 1, 2, 3].map(|at| results.address(at)), [None, Some(V6), Some(V4), None]);
 }
@@ -261,6 +270,7 @@ fn a_member_waits_longer_after_each_failure_of_any_kind() {
         // Another super's sample passes.
         |world| drop(world.settle_partials(&[checked(0, "ppp"), checked(1, "fpp")])),
     ];
+
     for fail in failures {
         let mut world = World::with_pool("observe", "ABC");
         let wait = |world: &mut World| {
@@ -289,6 +299,7 @@ fn a_failure_that_all_share_is_no_relapse() {
             world.check_round(letters);
         }
         assert_eq!(world.rounds_to_return(), 1);
+
         world.settle_partials(&[checked(0, "pppppp"), checked(1, "ffffff")]);
         assert_eq!(world.pooled(), "ABCDEF", "one super with wrong replies only");
     }
@@ -312,6 +323,7 @@ fn a_restored_pool_stays_one_until_its_services_reply() {
     world.check_round("");
     world.struck([refused(); 2]);
     assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
+
     world.check_round("ff");
     assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::AllFailed)));
 }
@@ -325,6 +337,7 @@ fn a_pass_from_before_a_restore_is_not_current() {
         world.restore_own_state();
         world.declare("A", service(8_000)).reply.unwrap();
         world.check_round("");
+
         for _ in 0..PASS_ROUNDS {
             assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
             world.check_round("p");

@@ -24,9 +24,11 @@ fn a_failing_service_leaves_the_pool_is_not_paid_and_is_banned_with_the_reason()
     assert_eq!(world.pooled(), "");
     world.check_round("ppp");
     assert_eq!(world.pooled(), "ABC");
+
     let earned = world.state.members[&node("B")].hot.earned;
     world.check_round("pfp");
     assert!(world.pooled() == "AC" && world.state.members[&node("B")].has_answered());
+
     let writes = (0..5).flat_map(|_| world.check_round("pfp").writes).collect::<Vec<_>>();
     let member = &world.state.members[&node("B")];
     assert_eq!((member.hot.standing, member.hot.earned), (Standing::Banned, earned));
@@ -43,6 +45,7 @@ fn void_checks_and_suspect_rounds_change_neither_pool_nor_strikes() {
         assert_eq!(world.pooled(), "ABC", "{letters}");
     }
     assert!(world.state.meta.suspect && world.state.members.values().all(|member| member.hot.strikes == 0));
+
     world.operate("", Operation::AcceptRound).reply.unwrap();
     world.check_round("fff");
     assert!(world.pooled().is_empty() && world.state.members.values().all(|member| member.hot.strikes == 1));
@@ -66,10 +69,12 @@ fn the_pool_lists_only_the_endpoint_that_was_checked() {
     assert_eq!(world.pooled(), "BC");
     world.check_round("ppp");
     assert_eq!(world.pooled(), "BC", "this round may have opened before the change");
+
     let mut partial = checked(0, "ppp");
     partial.checks.as_mut().unwrap().unpublished = vec![0];
     world.settle_partial(partial);
     assert_eq!(world.pooled(), "BC", "it passed at an address that the report does not name");
+
     world.check_round("ppp");
     assert_eq!(world.pooled(), "ABC");
 }
@@ -92,6 +97,7 @@ fn a_follower_is_checked_where_it_connects_from_unless_an_operator_approves() {
     world.declare("C", None).reply.unwrap();
     assert_eq!(targets(&world, LOOPBACK), ["endpoint_taken", "127.0.0.1:8001", "no_service", "127.0.0.1:8003"]);
     assert_eq!(targets(&world, "::1".parse().unwrap())[3], "[::1]:8003");
+
     let trial = |member, port| world.state.trial_endpoint(&node(member), service(port).as_ref(), LOOPBACK).is_ok();
     assert_eq!(
         [trial("A", 8_001), trial("B", 8_001), trial("C", 8_003), trial("C", 9_000)],
@@ -104,6 +110,7 @@ fn a_follower_is_checked_where_it_connects_from_unless_an_operator_approves() {
         targets(&world, LOOPBACK),
         ["127.0.0.1:8003", "127.0.0.1:8001", "mirror.example.org:80/debian", "endpoint_taken"]
     );
+
     let refused = world.operate("", approve("B", "mirror.example.org:80/debian")).reply;
     assert_eq!(refused, Err(Rejection::EndpointTaken { node: node("C") }));
     world.operate("", approve("C", "none")).reply.unwrap();
@@ -137,13 +144,16 @@ fn the_preview_counts_the_members_that_enforce_would_hit() {
         let effects = world.state.preview_settings(&set_mode("enforce")).unwrap();
         effects.into_iter().map(|effect| (effect.members, effect.text)).next()
     };
+
     let mut world = World::with_checks("observe", "ABCD");
     world.check_round("pppp");
     assert_eq!(preview(&world), None);
+
     world.declare("D", None).reply.unwrap();
     world.check_round("pfff");
     let text = "3 of 4 nodes would no longer be up: 2 failed their last check, 1 declares no service.";
     assert_eq!(preview(&world), Some((3, text.into())));
+
     let mut unchecked = World::with_checks("off", "A");
     unchecked.settle(&SimulatedRound::default());
     let ending = "Nobody is paid until a node passes. Set `observe` first to see the results.";

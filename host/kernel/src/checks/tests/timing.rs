@@ -4,7 +4,8 @@ use crate::round::draw;
 const UNCERTAIN: Verdict = Verdict { outcome: CheckOutcome::Unknown, reason: 1, value: 0 };
 
 fn walk(world: &World, secret: u8) -> CheckWalk {
-    let (state, open) = (&world.state, world.next_round());
+    let state = &world.state;
+    let open = world.next_round();
     let targets = Targets::of(state, &state.queue);
     CheckWalk::new(state.check_plan(open.round).unwrap(), &open, state.queue.clone(), targets, [secret; 16], 0)
 }
@@ -31,11 +32,13 @@ fn each_member_is_checked_once_in_time_and_apart_from_its_ping() {
         assert!(walk.is_over(times[7]));
         order
     };
+
     let pings: Vec<_> = draw::schedule(&[1; 16], &world.next_round(), 8, 1_000, 0).iter().map(|p| p.position).collect();
     let mut first = order(1);
     assert!(first == order(1) && first != order(2) && first != pings);
     first.sort_unstable();
     assert_eq!(first, [0, 1, 2, 3, 4, 5, 6, 7]);
+
     let seeds = |secret| walk(&world, secret).upcoming().map(|check| check.seed).collect::<Vec<_>>();
     assert_eq!([seeds(1), seeds(2)].concat().iter().collect::<std::collections::BTreeSet<_>>().len(), 16);
 }
@@ -54,6 +57,7 @@ fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
         let mut walk = walk(&world, 1);
         let (began_us, position) = next_check(&mut walk);
         assert!(walk.begin(position, Some(LOOPBACK)).unwrap().is_published);
+
         let now_us = walk.next_due_us() + late_us;
         walk.record(position, CheckResult { verdict, duration_us: (now_us - began_us) as u32 });
         assert_eq!(walk.finish(now_us, |_| true).columns.get(0).unwrap().verdict, expected);
@@ -63,19 +67,24 @@ fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
 #[test]
 fn a_timeout_is_void_if_many_short_delays_of_the_super_used_up_the_time() {
     let world = World::with_checks("enforce", "A");
-    let (timeout, void) = (Verdict::from(HostReason::Timeout), Verdict::from(HostReason::Busy));
+    let timeout = Verdict::from(HostReason::Timeout);
+    let void = Verdict::from(HostReason::Busy);
     // The delay is the time limit divided by the first number. It hits as many ticks as the second number says.
     for (divisor, delays, expected) in [(5, 99, void), (15, 99, void), (5, 2, void), (5, 1, timeout), (16, 99, timeout)]
     {
         let mut walk = walk(&world, 1);
-        let ((began_us, position), timeout_us) = (next_check(&mut walk), walk.plan().timeout_us);
+        let (began_us, position) = next_check(&mut walk);
+        let timeout_us = walk.plan().timeout_us;
         walk.begin(position, Some(LOOPBACK)).unwrap();
-        let (mut now_us, mut ticks) = (began_us, 0);
+
+        let mut now_us = began_us;
+        let mut ticks = 0;
         while now_us < began_us + timeout_us {
             now_us = walk.next_due_us() + if ticks < delays { timeout_us / divisor } else { 0 };
             walk.tick(now_us);
             ticks += 1;
         }
+
         walk.record(position, CheckResult { verdict: timeout, duration_us: timeout_us as u32 });
         assert_eq!(walk.finish(now_us, |_| true).columns.get(0).unwrap().verdict, expected, "{divisor} {delays}");
     }

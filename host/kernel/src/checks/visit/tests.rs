@@ -13,6 +13,7 @@ fn visit(words: &str) -> Visit {
         b'b' => Err(HostReason::Busy.into()),
         _ => Ok(Reply { body: vec![letter; 64 << 10], ..Reply::default() }),
     };
+
     let attempts = words.split(' ').zip(0..).map(|(word, at)| Attempt {
         address: Some(([192, 0, 2, at], 80).into()),
         is_reached: !word.contains(['r', 'n', 'b']),
@@ -50,6 +51,7 @@ fn an_address_that_answers_wrongly_fails_the_service_and_one_that_clients_skip_d
         ("fp", (Failed, 0, 0, 0)),
         ("up", (Unknown, 0, 0, 0)),
     ];
+
     let conclusions = conclude(cases.iter().map(|(words, _)| visit(words)).collect(), judge);
     for ((words, expected), Conclusion { result, request, passed, .. }) in cases.into_iter().zip(conclusions) {
         assert_eq!((result.verdict.outcome, result.duration_us, request, passed.len()), expected, "{words}");

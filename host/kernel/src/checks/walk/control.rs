@@ -42,6 +42,7 @@ impl Witness {
         if !was_working || state.expects_maintenance(member, 2) {
             return None;
         }
+
         let endpoint = member.profile.endpoint()?;
         let address = match endpoint.host {
             Host::Ip(ip) => ip,
@@ -99,6 +100,7 @@ impl Controls {
         if !state.has(Feature::LinkDoubts) {
             return controls;
         }
+
         for (position, node) in (0..).zip(queue) {
             let Some(member) = state.members.get(node) else { continue };
             let Some(witness) = Witness::of(state, member) else { continue };
@@ -174,6 +176,7 @@ impl Controls {
             let since_us = now_us.saturating_sub(timeout_us / 8);
             let silence = Silence { position: silent, path, since_us, timeout_us };
             self.silences.insert((silent, own_path), silence);
+
             for position in
                 self.link.choose_controls(silence, random(silent), |at| path != Path::Names && is_spared(at))
             {
@@ -184,10 +187,12 @@ impl Controls {
                     Path::Ipv6 => endpoint.host = Host::Ip(witness.ipv6.unwrap_or(witness.address)),
                     Path::Names => {}
                 }
+
                 let id = self.link.note_attempt(path, position, now_us, true);
                 controls.push(Control { id, position, endpoint, deadline_us: silence.deadline_us() });
             }
         }
+
         self.open += controls.len();
         controls
     }
@@ -216,6 +221,7 @@ impl Controls {
             if silence.path == Path::Names && 2 * self.slow_lookups > self.lookups {
                 continue;
             }
+
             let state = link.state_at(*silence);
             let is_doubted = match state {
                 PathState::Working => false,

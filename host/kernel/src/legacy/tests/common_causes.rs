@@ -13,13 +13,16 @@ fn cluster(members: &str, level: FeatureLevel) -> World {
 fn mirrors_get_no_strike_while_their_origin_stops_and_returns() {
     for level in [FeatureLevel::FIVE, FeatureLevel::SIX] {
         let mut world = cluster("ABCDEFGH", level);
-        let (mut synchronised, mut all, mut was_suspect) = ([0, -3, -6, -9, -12, -15, -18, -21], String::new(), false);
+        let mut synchronised = [0, -3, -6, -9, -12, -15, -18, -21];
+        let mut all = String::new();
+        let mut was_suspect = false;
         for now in 0..100 {
             // The origin returns after 60 s. Each mirror tries every 24 s.
             synchronised.iter_mut().filter(|at| now >= 60 && (now - **at) % 24 == 0).for_each(|at| *at = now);
             all += &world.struck_by_ages(synchronised.map(|at| now - at));
             was_suspect |= world.state.meta.suspect;
         }
+
         if level == FeatureLevel::SIX {
             assert_eq!((all.as_str(), was_suspect, world.pooled().len()), ("", true, 8));
         } else {
@@ -97,8 +100,10 @@ fn an_excuse_ends_when_an_operator_accepts_or_after_a_week() {
 
 #[test]
 fn an_expired_certificate_is_excused_while_a_jump_of_the_only_clock_is_unconfirmed() {
-    let (mut world, expired) = (cluster("ABC", FeatureLevel::SIX), HostReason::CertificateExpired.into());
+    let mut world = cluster("ABC", FeatureLevel::SIX);
+    let expired = HostReason::CertificateExpired.into();
     assert_eq!(world.struck_by(expired, "x--"), "A");
+
     let jump = crate::time::Jump { size_ms: 7_200_000, at_ms: world.now_ms, is_checked: false };
     world.change_meta(|meta| meta.time.get_or_insert_default().jumps.push(jump));
     assert_eq!(world.struck_by(expired, "x--"), "");

@@ -32,10 +32,12 @@ fn no_unknown_keeps_a_member_for_long_and_a_steady_pool_writes_nothing() {
         let mut world = World::with_pool_of_level_6("observe", "ABC");
         let profiles = |outcome: Outcome| outcome.writes.iter().filter(|w| matches!(w, RowWrite::Profile(..))).count();
         assert_eq!(["ppp", "vvv", "ppp"].map(|letters| profiles(world.check_round(letters))), [0; 3]);
+
         for _ in 1..PASS_ROUNDS {
             world.check_round(unknown);
             assert_eq!(world.pooled(), "ABC");
         }
+
         world.check_round(unknown);
         assert_eq!(world.pool_state(), ("AC".into(), None));
         world.check_consistency();
@@ -53,6 +55,7 @@ fn the_last_pool_stays_as_an_old_one_only_until_somebody_passes() {
         }
         assert_eq!(world.state.old_pool().unwrap().since, since);
         assert!(world.state.pool().iter().all(|entry| entry.is_old));
+
         world.check_round("fvp");
         assert_eq!(world.pool_state(), ("C".into(), None));
     }
@@ -98,6 +101,7 @@ fn a_member_is_listed_at_an_address_that_passes() {
     assert_eq!(address(&world), "127.0.0.1:8000", "the last hello does not decide");
     world.check_by(&["ppp", "ppp"]);
     assert_eq!(address(&world), "127.0.0.1:8000");
+
     world.check_by(&["fpp", "ppp"]);
     assert_eq!(address(&world), "[101:101:101:101:101:101:101:101]:8000");
 }
@@ -110,10 +114,12 @@ fn a_failure_in_the_other_address_family_alone_gives_no_strike_for_a_week() {
         assert_eq!(world.pooled(), "BC");
         world.state.members[&node("A")].hot.presence
     };
+
     for _ in 0..5 {
         assert_eq!(presence_after(&mut world, ["-pp", "fpp"]), Presence::Unknown);
     }
     assert_eq!(presence_after(&mut world, ["fpp", "fpp"]), Presence::Down);
+
     world.change_meta(|meta| meta.settings.interval_ms = 2 * 86_400_000);
     assert_eq!(presence_after(&mut world, ["-pp", "fpp"]), Presence::Down);
 }
@@ -125,9 +131,11 @@ fn a_member_with_wrong_replies_waits_longer_after_each_relapse() {
         world.check_round("fpp");
         (1..100).find(|_| world.check_round("ppp").reply.is_ok() && world.pooled() == "ABC").unwrap()
     };
+
     assert_eq!([(); 4].map(|()| rounds_to_return(&mut world)), [1, 4, 16, STEADY_ROUNDS]);
     world.check_round("ppp");
     assert_eq!(rounds_to_return(&mut world), 1, "old failures are forgotten");
+
     world.check_round("fpp");
     world.check_round("pvv");
     assert_eq!(world.pooled(), "BC");
@@ -141,6 +149,7 @@ fn a_restored_pool_stays_one_while_all_fail() {
     let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
     let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: 0, level: FeatureLevel::SIX };
     world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
+
     world.declare("A", service(8_000)).reply.unwrap();
     world.declare("B", service(8_001)).reply.unwrap();
     world.check_round("");
@@ -152,12 +161,14 @@ fn a_restored_pool_stays_one_while_all_fail() {
 fn a_restore_keeps_the_pool_as_an_old_one() {
     let mut of_earlier_release = World::with_checks_at(FeatureLevel::FIVE, "enforce", "ABC");
     of_earlier_release.check_round("ppp");
+
     for mut world in [World::with_pool_of_level_6("enforce", "ABC"), of_earlier_release] {
         world.apply(Command::Leave(Leave { node: node("C"), now_ms: world.now_ms })).reply.unwrap();
         let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
         let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: 0, level: FeatureLevel::SIX };
         world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
         assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
+
         world.declare("A", service(8_000)).reply.unwrap();
         world.check_round("");
         assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
@@ -172,6 +183,7 @@ fn the_pool_and_its_waits_outlast_the_upgrade() {
     for letters in ["fpp", "ppp", "fpp", "ppp"] {
         world.check_round(letters);
     }
+
     world.raise_level(FeatureLevel::NEWEST);
     assert_eq!(world.pool_state(), ("BC".into(), None));
     let pools = [(); 3].map(|()| (world.check_round("ppp"), world.pooled()).1);
@@ -188,6 +200,7 @@ fn at_level_5_the_pool_lists_only_the_endpoint_that_was_checked() {
     assert_eq!(world.pooled(), "C");
     world.check_round("ppp");
     assert_eq!(world.pooled(), "C", "this round may have opened before the changes");
+
     let mut partial = checked(0, "ppp");
     partial.checks.as_mut().unwrap().unpublished = vec![1];
     world.settle_partial(partial);

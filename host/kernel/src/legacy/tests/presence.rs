@@ -37,7 +37,9 @@ fn unconfirmed_failures_leave_the_pool_and_are_excused_twice() {
         world.check_round(letters);
         (world.state.members[&node("A")].hot.presence.code(), world.state.meta.suspect, world.pooled().len())
     });
-    let (down, unknown) = ((0, false, 2), (2, false, 2));
+
+    let down = (0, false, 2);
+    let unknown = (2, false, 2);
     assert_eq!(rounds, [unknown, (0, true, 2), unknown, down, (1, false, 3), unknown, down, down]);
 }
 

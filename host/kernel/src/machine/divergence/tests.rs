@@ -30,6 +30,7 @@ fn only_a_majority_of_the_seats_outvotes_a_super() {
     let confirmed = |seats: &[u8]| Comparison::Confirmed { differing: keys(seats) };
     let disputed =
         |seats: &[u8], missing: &[u8]| Comparison::Disputed { differing: keys(seats), missing: keys(missing) };
+
     for (letters, own, expected) in [
         ("a", 'a', confirmed(&[])),
         ("a--", 'a', confirmed(&[])),
@@ -44,11 +45,13 @@ fn only_a_majority_of_the_seats_outvotes_a_super() {
         ("baa--", 'a', disputed(&[0], &[3, 4])),
         ("b", 'a', disputed(&[0], &[])),
     ] {
-        let (state, reports) = (state(letters.len(), own), reports(letters));
+        let state = state(letters.len(), own);
+        let reports = reports(letters);
         let mut check = StateCheck::new(&state);
         assert_eq!(check.outvoted_after(&state, &reports).is_some(), expected == OUTVOTED, "{letters} {own}");
         assert_eq!(check.compare_as_leader(&state, &reports), expected, "{letters} {own}");
     }
+
     for letters in ["abc", "bba--", "bbaa"] {
         let state = state(letters.len(), 'a');
         assert_eq!(StateCheck::new(&state).outvoted_after(&state, &reports(letters)), None, "{letters}");
@@ -58,7 +61,8 @@ fn only_a_majority_of_the_seats_outvotes_a_super() {
 #[test]
 fn repeated_forged_and_unseated_reports_do_not_count() {
     let state = state(3, 'a');
-    let (check, wrong) = (StateCheck::new(&state), reports("-bbb"));
+    let check = StateCheck::new(&state);
+    let wrong = reports("-bbb");
     assert_eq!(check.outvoted_after(&state, &wrong[..2]), Some(RoundId(9)));
     let forged = SignedPartialReport { signature: wrong[0].signature, ..wrong[1].clone() };
     for second in [wrong[0].clone(), forged, wrong[2].clone()] {
@@ -99,20 +103,24 @@ fn a_dispute_lasts_until_a_majority_or_an_operator_ends_it() {
         proof: None,
         via: None,
     });
+
     let voters = |seats: &[u8]| keys(seats).into_iter().collect::<BTreeSet<_>>();
     let three = state(3, 'a');
     let mut check = StateCheck::new(&three);
     assert!(check.allows(&transfer) && check.allows_snapshot(&voters(&[0, 1, 2])));
+
     for letters in ["ab-", "a--", "---"] {
         assert!(matches!(check.compare_as_leader(&three, &reports(letters)), Comparison::Disputed { .. }), "{letters}");
         assert!(!check.allows(&transfer) && !check.allows_snapshot(&voters(&[0, 1, 2])), "{letters}");
     }
     assert!(check.allows_snapshot(&voters(&[0, 2])), "the opponent is being removed");
+
     for (state, letters) in [(&three, "aba"), (&state(1, 'a'), "ab")] {
         let mut check = check.clone();
         assert!(matches!(check.compare_as_leader(state, &reports(letters)), Comparison::Confirmed { .. }), "{letters}");
         assert!(check.allows(&transfer), "{letters}");
     }
+
     let mut later = three;
     later.meta.settled = RoundId(10);
     check.note_settlement(&later);

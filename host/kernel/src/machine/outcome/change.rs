@@ -306,6 +306,7 @@ mod tests {
             #[n(4)]
             subject: String,
         }
+
         let row = ChangeLogEntry::new(ChangeSubject::Policy(Slot::Ban, PolicyStep::Staged), String::new(), "to".into());
         let bytes = minicbor::to_vec(&row).unwrap();
         let mut decoder = minicbor::Decoder::new(&bytes);
@@ -313,7 +314,8 @@ mod tests {
         assert_eq!(decoder.position(), bytes.len());
 
         let others = bytes.strip_suffix(&*minicbor::to_vec(&row.typed_subject).unwrap()).unwrap();
-        let (later_subject, later_step) = ((200, [1]), (0, (Slot::Ban, (200, [1]))));
+        let later_subject = (200, [1]);
+        let later_step = (0, (Slot::Ban, (200, [1])));
         for later in [minicbor::to_vec(later_subject).unwrap(), minicbor::to_vec(later_step).unwrap()] {
             let bytes = [others, &later].concat();
             let mut decoder = minicbor::Decoder::new(&bytes);

@@ -47,6 +47,7 @@ impl<'b, C> Decode<'b, C> for Settings {
         if d.array()? != Some(VERSIONS_POSITION + 1) {
             return Err(decode::Error::message("the settings have the wrong length"));
         }
+
         let mut settings = Self::default();
         for position in 0..VERSIONS_POSITION {
             let field = SettingKey::at(position).and_then(|key| settings.number_mut(key.name));

@@ -57,6 +57,7 @@ impl Effects {
         if self.mode != Mode::Stored {
             return;
         }
+
         let block = (number.0 / BLOCK_MEMBERS) as usize;
         if let Some(is_changed) = self.changed_blocks.get_mut(block) {
             *is_changed = true;
@@ -116,6 +117,7 @@ impl State {
                     rows.push((number, &member.hot));
                 }
             }
+
             for block in changed {
                 let Some(rows) = blocks.get_mut(block as usize) else { continue };
                 rows.sort_unstable_by_key(|(number, _)| *number);
@@ -124,6 +126,7 @@ impl State {
         } else {
             writes.extend(changed.into_iter().map(|block| RowWrite::Hot(block, self.block(block))));
         }
+
         writes.push(RowWrite::Meta(Box::new(self.meta.clone())));
     }
 
@@ -156,13 +159,16 @@ mod tests {
     #[test]
     fn commands_that_are_stored_together_write_each_block_once() {
         let mut world = World::create(Settings { joins_group_round: 1_000, ..Settings::default() }, &[]);
-        let (mut shared, mut writes) = (SharedRows::default(), Vec::new());
+        let mut shared = SharedRows::default();
+        let mut writes = Vec::new();
         for number in 0..=BLOCK_MEMBERS {
-            let (index, join) = (LogIndex(100 + u64::from(number)), world.join(&format!("n{number}")));
+            let index = LogIndex(100 + u64::from(number));
+            let join = world.join(&format!("n{number}"));
             let outcome = world.state.apply_together(index, &Command::Join(join), &mut shared);
             outcome.reply.unwrap();
             writes.extend(outcome.writes);
         }
+
         world.state.write_shared(shared, &mut writes);
         assert_eq!(writes.iter().filter(|write| matches!(write, RowWrite::Hot(..) | RowWrite::Meta(_))).count(), 3);
         world.stored_rows.store(&writes);

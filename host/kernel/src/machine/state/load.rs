@@ -80,12 +80,22 @@ impl State {
         if let Some((_, next)) = &mut self.meta.settings_next {
             next.complete();
         }
+
         self.record_index = RecordIndex::default();
         for batch in self.batches.values() {
             self.record_index.add(batch);
         }
+
+        self.rebuild_network_groups();
+        self.queue =
+            self.members.iter().filter(|(_, m)| m.hot.queue_state.is_queued()).map(|(node, _)| *node).collect();
+        self.restore_memory_row_sizes();
+    }
+
+    fn rebuild_network_groups(&mut self) {
         self.network_groups.clear();
         self.network_members.clear();
+
         for member in self.members.values() {
             let group = self
                 .network_groups
@@ -94,14 +104,17 @@ impl State {
             group.members += 1;
             self.network_members.insert((network(&member.profile.ip), member.profile.number));
         }
+
         self.group_indexes = self.network_groups.values().map(|group| group.index).collect();
-        self.queue =
-            self.members.iter().filter(|(_, m)| m.hot.queue_state.is_queued()).map(|(node, _)| *node).collect();
+    }
+
+    fn restore_memory_row_sizes(&mut self) {
         for slot in Slot::ALL {
             let bytes = |digest: Option<Digest>| {
                 digest.and_then(|d| self.policies.get(&d)).map_or(0, |row| row.description.memory_bytes as usize)
             };
             let active = bytes(self.slot(slot).row.active);
+
             let state = self.slot_mut(slot);
             state.memory.row_bytes = active;
             // Rows of saved memory may also contain strikes, so their size follows from the stored blocks.

@@ -63,6 +63,7 @@ fn an_invitation_admits_its_number_of_keys_with_its_terms_until_it_ends() {
     for secret in ["revoked", "super", "guessed"] {
         assert_eq!(world.join_with(4, secret), refused(AdmissionError::UnknownInvitation), "{secret}");
     }
+
     world.now_ms += HOUR_MS;
     assert_eq!(world.join_with(4, "expired"), refused(AdmissionError::UnknownInvitation));
 }
@@ -73,8 +74,10 @@ fn an_endpoint_is_for_one_use_and_used_invitations_make_room() {
     let terms = Terms { endpoint: Endpoint::parse("mirror.example.org:80", "").ok(), ..Terms::default() };
     assert!(world.invite("many", 2, terms.clone()).is_err());
     world.invite("one", 1, terms.clone()).unwrap();
+
     (1..100).for_each(|number| drop(world.invite(&number.to_string(), 1, Terms::default()).unwrap()));
     assert!(matches!(world.invite("more", 1, Terms::default()), Err(Rejection::Full { .. })));
+
     world.join_with(1, "one").unwrap();
     assert_eq!(world.state.members[&id(1)].profile.approved_endpoint(), terms.endpoint.as_ref());
     world.invite("more", 1, Terms::default()).unwrap();
@@ -109,6 +112,7 @@ fn the_limits_of_a_network_group_also_apply_to_a_48() {
             let join = Join { ip, ..world.join(&format!("{site}-{subnet}")) };
             world.apply(Command::Join(join)).reply.is_ok()
         };
+
         let rounds = [0, 4, 0xfffb].map(|first| {
             world.settle(&SimulatedRound::default());
             (first..first + 4).filter(|subnet| join(&mut world, 7, *subnet)).count()
@@ -121,13 +125,15 @@ fn the_limits_of_a_network_group_also_apply_to_a_48() {
 #[test]
 fn only_an_admin_takes_an_expulsion_back_and_the_member_keeps_its_number() {
     let mut world = World::closed(&[1]);
-    let (number, admit) =
-        (world.state.members[&id(1)].profile.number, Operation::Admit { node: id(1), terms: Terms::default() });
+    let number = world.state.members[&id(1)].profile.number;
+    let admit = Operation::Admit { node: id(1), terms: Terms::default() };
     assert_eq!(world.state.role_for(&admit), OperatorRole::Operator);
+
     world.operate("", Operation::Expel(id(1))).reply.unwrap();
     world.settle(&SimulatedRound::default());
     assert_eq!(world.join_key(1), refused(AdmissionError::Expelled));
     assert_eq!(world.state.role_for(&admit), OperatorRole::Admin);
+
     assert_eq!(world.operate("", admit).reply, Ok(Reply::Changed { count: 1 }));
     world.join_key(1).unwrap();
     assert_eq!((world.state.members[&id(1)].profile.number, world.state.key_status(&id(1))), (number, None));
@@ -158,6 +164,7 @@ fn a_removed_key_returns_with_the_owner_that_it_had() {
     let owned_by = |owner| Terms { owner: Some(id(owner)), ..Terms::default() };
     world.invite("fleet", 1, owned_by(8)).unwrap();
     world.join_with(2, "fleet").unwrap();
+
     [1, 2].into_iter().for_each(|number| drop(world.operate("", Operation::Expel(id(number))).reply.unwrap()));
     (0..6).for_each(|_| drop(world.settle(&SimulatedRound::default())));
     for number in [1, 2] {
@@ -165,6 +172,7 @@ fn a_removed_key_returns_with_the_owner_that_it_had() {
         assert!(world.operate("", Operation::Admit { node: id(number), terms: owned_by(9) }).reply.is_err());
         world.operate("", Operation::Admit { node: id(number), terms: Terms::default() }).reply.unwrap();
     }
+
     world.invite("fleet again", 2, owned_by(9)).unwrap();
     [1, 2].into_iter().for_each(|number| drop(world.join_with(number, "fleet again").unwrap()));
     assert_eq!([1, 2].map(|number| world.state.members[&id(number)].owner_key()), [None, Some(id(8))]);

@@ -20,6 +20,7 @@ fn a_hello_is_refused_for_the_first_check_that_fails() {
     }
     world.settle(&SimulatedRound::default());
     world.operate("by hand", Operation::Ban { node: node("A"), rounds: 5 });
+
     let mut hello = hello(&world, "A");
     let good = hello.clone();
     hello.cluster = "lab#00000000000000000000000000000000".into();
@@ -27,6 +28,7 @@ fn a_hello_is_refused_for_the_first_check_that_fails() {
     hello.source_port += 1;
     hello.port_taken = true;
     hello.busy_ms = Some(700);
+
     let code = |hello: &Hello| world.state.check_hello(hello).map_err(|refusal| refusal.code());
     assert_eq!(code(&hello), Err("wrong_cluster"));
     hello.cluster = "lab".into();
@@ -41,6 +43,7 @@ fn a_hello_is_refused_for_the_first_check_that_fails() {
     assert_eq!(code(&hello), Err("busy"));
     hello.busy_ms = None;
     assert_eq!(code(&hello), Err("full"));
+
     hello.join.node = node("super");
     assert_eq!(code(&hello), Err("wrong_role"));
     hello.join.node = node("B");
@@ -58,6 +61,7 @@ fn a_node_that_is_refused_at_capacity_gets_a_retry_time() {
         let join = world.join("A");
         world.apply(Command::Join(join));
         world.settle(&SimulatedRound::default());
+
         let refusal = world.state.check_hello(&hello(&world, "B")).unwrap_err();
         assert_eq!(refusal, HelloRejection::Full { what: "the queue: 1 members".into(), retry_ms });
     }
@@ -84,9 +88,11 @@ fn only_new_data_of_a_member_goes_through_the_log() {
     assert_eq!(world.state.check_hello(&first), Ok(false));
     world.settle(&SimulatedRound::default());
     assert_eq!(world.state.check_hello(&first), Ok(false));
+
     let mut newer = first.clone();
     newer.join.software = "0.2.0".into();
     assert_eq!(world.state.check_hello(&newer), Ok(true));
+
     world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms }));
     assert_eq!(world.state.check_hello(&first), Ok(true), "a goodbye is cancelled through the log");
 }
@@ -101,14 +107,18 @@ fn hellos_of_a_member_are_limited_per_round() {
         assert_eq!(world.state.check_hello(&hello), Ok(true));
         world.apply(Command::Join(hello.join.clone()));
     }
+
     let retry_ms = world.state.meta.settings.interval_ms;
-    let (same, unsupported) = (hello.clone(), ProtocolVersion { major: 9, minor: 9 });
+    let same = hello.clone();
+    let unsupported = ProtocolVersion { major: 9, minor: 9 };
     hello.join.software = "0.2.0".into();
     assert_eq!(world.state.check_hello(&hello), Err(HelloRejection::SlowDown { retry_ms }));
     assert_eq!(world.state.check_hello(&same), Ok(false), "a hello without new data needs no log entry");
+
     let outdated = ReportOutdated { node: node("A"), version: unsupported, now_ms: world.now_ms };
     assert!(!world.state.should_log_outdated(&node("A"), unsupported));
     assert_eq!(world.apply(Command::ReportOutdated(outdated)).reply, Err(Rejection::SlowDown));
+
     world.settle(&SimulatedRound::default());
     assert_eq!(world.state.check_hello(&hello), Ok(true));
     assert!(world.state.should_log_outdated(&node("A"), unsupported));

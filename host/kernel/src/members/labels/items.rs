@@ -37,6 +37,7 @@ pub fn items(value: &str) -> impl Iterator<Item = &str> {
         if let Some(second) = parts.next_if(|second| is_one_name(first.trim(), second.trim())) {
             end += 1 + second.len();
         }
+
         let item = value.get(start..end);
         start = end + 1;
         item

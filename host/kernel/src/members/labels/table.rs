@@ -256,6 +256,7 @@ impl State {
         if !table.rows.is_sorted_by(|(one, _), (next, _)| one < next) {
             return Err(Rejection::Malformed { what: "the labels: the members are not in order".into() });
         }
+
         let mut changes = Vec::new();
         for (node, cells) in &table.rows {
             // An owner may have replaced the key since the plan.
@@ -267,9 +268,11 @@ impl State {
                 changes.push(LabelChange { node, before, after });
             }
         }
+
         let count = changes.len() as u64;
         if count > 0 {
-            let (from, to) = (logged(&changes, |it| &it.before), logged(&changes, |it| &it.after));
+            let from = logged(&changes, |it| &it.before);
+            let to = logged(&changes, |it| &it.after);
             decision.log_change(ChangeSubject::LabelTable { keys: table.keys.clone(), members: count }, from, to, fx);
         }
         changes.into_iter().for_each(|change| self.store_labels(change.node, change.after, fx));

@@ -67,6 +67,7 @@ impl State {
         if !self.has(Feature::AtomicPlans) {
             return plan.parts().into_iter().map(|part| Operation::ChangeList(Box::new(part))).collect();
         }
+
         let change = ListChange::of(&plan.list, &plan.changes);
         let sync = ListSync { tag: self.list_tag(&plan.list), change, summary: plan.summary() };
         Vec::from([Operation::SyncList(Box::new(sync))])
@@ -94,11 +95,13 @@ impl State {
         if tag != sync.tag {
             return Err(Rejection::Changed { tag });
         }
+
         let changes = self.possible_changes(change, SYNC_ROWS)?;
         // A claim, an expulsion or another list has blocked a row since the plan.
         if changes.len() < change.size() {
             return Err(Rejection::Changed { tag });
         }
+
         self.change_rows(&change.list, &changes, decision, fx);
         // Listed members have no connection, and one event for each dropped one would crowd out other events.
         fx.events.retain(|event| !matches!(event, ClusterEvent::Disconnect(_)));
@@ -128,6 +131,7 @@ impl State {
         {
             return Err(Rejection::Malformed { what: "the rows of the list".into() });
         }
+
         let neighbours = Neighbours::of(self, list)?;
         let is_on_list = |node: &&NodeId| {
             let entry = self.members.get(node).and_then(Member::list_entry);
@@ -135,10 +139,12 @@ impl State {
         };
         let dropped: BTreeSet<&NodeId> = dropped.iter().filter(is_on_list).collect();
         let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, *node, None)).collect();
+
         let effects = rows.iter().filter_map(|row| {
             neighbours.effect_of(key_of(list, &row.id), row).ok().map(|(effect, node)| (effect, node, Some(row)))
         });
         changes.extend(effects.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
+
         self.check_list_capacity(&changes)?;
         Ok(changes)
     }
@@ -147,6 +153,7 @@ impl State {
         // Other labels, such as a score, may change with each sync, and would fill the change log.
         let keys = self.deciding_labels();
         let labels_of = |state: &Self, node| state.members.get(node).map(|member| member.labels_among(&keys));
+
         for (_, node, row) in changes {
             let before = labels_of(self, node);
             match row {
@@ -159,6 +166,7 @@ impl State {
                 decision.log_change(ChangeSubject::Labels(*node), before.to_string(), after.to_string(), fx);
             }
         }
+
         let counts =
             RowEffect::ALL.map(|wanted| (changes.iter().filter(|(effect, ..)| *effect == wanted).count(), wanted));
         let counts: Vec<_> =
@@ -175,17 +183,20 @@ impl State {
             // A forgotten member does not get its owner back, because its id may now stand for another server.
             self.add_absent_member(node, String::new(), placeholder_ip(&node));
         }
+
         let Some(member) = self.members.get_mut(&node) else { return };
         let entry = ListEntry { list: list.into(), id: row.id.clone(), is_dropped: false, labels: row.labels.clone() };
         // The row is back before its removal took effect.
         if member.is_dropped() && member.hot.queue_state == QueueState::Leaving {
             member.hot.queue_state = QueueState::Queued;
         }
+
         let was_dropped = member.is_dropped();
         member.profile.list_entry = Some(Box::new(entry));
         if was_dropped {
             member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
         }
+
         member.profile.name = row.name();
         member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
         fx.store_profile(node, member);

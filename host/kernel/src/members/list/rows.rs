@@ -157,7 +157,8 @@ impl ListRow {
 
 /// Reads the rows of a list. Of several with one place or id, the first one over TLS applies, or else the first one.
 pub fn prepare(input: &[InputRow]) -> Prepared {
-    let (mut valid, mut prepared) = (Vec::with_capacity(input.len()), Prepared::default());
+    let mut valid = Vec::with_capacity(input.len());
+    let mut prepared = Prepared::default();
     for (at, row) in input.iter().enumerate() {
         let labels = Labels::new(row.labels.iter().map(|(key, value)| (key.as_str(), value)));
         match (ListRow::without_labels(row), labels) {
@@ -174,9 +175,11 @@ pub fn prepare(input: &[InputRow]) -> Prepared {
             }
         }
     }
+
     valid.sort_by_key(|(_, row)| !row.uses_tls());
     // For the place of each accepted row, whether that row uses TLS.
-    let (mut places, mut ids) = (BTreeMap::new(), BTreeSet::new());
+    let mut places = BTreeMap::new();
+    let mut ids = BTreeSet::new();
     for (at, row) in valid {
         let place = row.endpoint.place();
         match places.get(&place) {
@@ -190,6 +193,7 @@ pub fn prepare(input: &[InputRow]) -> Prepared {
             }
         }
     }
+
     prepared.rows.sort_by_key(|(at, _)| *at);
     prepared.skipped.sort_unstable();
     prepared

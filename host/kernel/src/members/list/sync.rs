@@ -129,6 +129,7 @@ impl<'a> Neighbours<'a> {
         if !is_name(list) {
             return Err(Rejection::Malformed { what: format!("the list's name: {}", crate::ParseIdError::Name) });
         }
+
         let mut all = Self { state, taken: BTreeSet::new(), claimed: BTreeMap::new() };
         for (node, member) in state.members.iter() {
             let Some(endpoint) = member.profile.approved_endpoint() else { continue };
@@ -153,6 +154,7 @@ impl<'a> Neighbours<'a> {
             Ok(()) if member.is_none() && !self.state.is_free_key(&node) => return Err(Skip::IdInUse),
             Ok(()) => {}
         }
+
         row.labels.check_level(self.state.meta.level).map_err(Skip::Label)?;
         if member.is_some_and(|member| member.is_claimed() && !self.claim_covers(member, &row.endpoint)) {
             return Err(Skip::MovesClaimed);
@@ -163,6 +165,7 @@ impl<'a> Neighbours<'a> {
         if self.taken.contains(&row.endpoint.key()) {
             return Err(Skip::EndpointTaken);
         }
+
         let effect = match member {
             None => RowEffect::Added,
             Some(member) if member.is_dropped() => RowEffect::Returned,
@@ -194,6 +197,7 @@ fn blocked_rows<'a>(
     let has_row: BTreeSet<&str> = wanted.values().copied().collect();
     let mut kept: Vec<&Endpoint> =
         endpoints.iter().filter(|(id, _)| !has_row.contains(*id)).map(|(_, endpoint)| *endpoint).collect();
+
     let mut blocked = BTreeSet::new();
     while let Some(endpoint) = kept.pop() {
         let Some(id) = wanted.remove(&endpoint.key()) else { continue };
@@ -207,7 +211,8 @@ fn blocked_rows<'a>(
 impl Member {
     /// The row from which a listed member was last synced.
     pub fn list_row(&self) -> Option<ListRow> {
-        let (entry, endpoint) = (self.list_entry()?, self.profile.approved_endpoint()?);
+        let entry = self.list_entry()?;
+        let endpoint = self.profile.approved_endpoint()?;
         Some(ListRow { id: entry.id.clone(), endpoint: endpoint.clone(), labels: entry.labels.clone() })
     }
 }
@@ -218,16 +223,21 @@ impl State {
         for (_, row) in &mut prepared.rows {
             row.endpoint = row.endpoint.clone().at_level(self.meta.level);
         }
+
         let neighbours = Neighbours::of(self, list)?;
         let entries = self.members.iter().filter_map(|(node, member)| Some((member.list_entry()?, (*node, member))));
         let own: BTreeMap<&str, _> =
             entries.filter(|(entry, _)| entry.list == list).map(|(entry, it)| (entry.id.as_str(), it)).collect();
         let members_before = own.values().filter(|(_, member)| !member.is_dropped()).count();
-        let (mut changes, mut skipped, mut unchanged) = (Vec::new(), prepared.skipped, 0);
+
+        let mut changes = Vec::new();
+        let mut skipped = prepared.skipped;
+        let mut unchanged = 0;
         let ids = prepared.rows.iter().map(|(_, row)| &row.id).chain(&prepared.kept_ids);
         let ids: BTreeSet<&str> = ids.map(String::as_str).collect();
         let missing = own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
         changes.extend(missing.filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?))));
+
         let mut accepted = Vec::new();
         for (at, row) in &prepared.rows {
             let node = own.get(row.id.as_str()).map_or_else(|| key_of(list, &row.id), |(node, _)| *node);
@@ -236,10 +246,12 @@ impl State {
                 Err(skip) => skipped.push((*at, skip)),
             }
         }
+
         let staying = own.iter().filter(|(id, (_, member))| ids.contains(*id) && !member.is_dropped());
         let endpoints =
             staying.clone().filter_map(|(id, (_, member))| Some((*id, member.profile.approved_endpoint()?)));
         let blocked = blocked_rows(accepted.iter().map(|(.., row)| *row), endpoints.collect());
+
         // No edit of its row would change an expelled or retired member.
         let active = staying.filter(|(_, (node, member))| member.is_on_list() && self.check_key(node).is_ok());
         let mut not_updated: BTreeSet<&str> = active.map(|(id, _)| *id).collect();
@@ -255,6 +267,7 @@ impl State {
                 changes.push((effect, node, row.clone()));
             }
         }
+
         skipped.sort_unstable();
         let not_updated = not_updated.into_iter().map(Into::into).collect();
         let mut plan =
@@ -267,8 +280,10 @@ impl State {
 
     pub(super) fn check_list_capacity<T>(&self, changes: &[(RowEffect, NodeId, T)]) -> Result<(), Rejection> {
         let count = |wanted| changes.iter().filter(|(effect, ..)| *effect == wanted).count() as u64;
-        let (added, settings) = (count(RowEffect::Added), &self.meta.settings);
+        let added = count(RowEffect::Added);
+        let settings = &self.meta.settings;
         let entering = added + count(RowEffect::Returned);
+
         // A banned member of a list returns without a hello, so it keeps its place.
         let has_place = |member: &&Member| {
             member.is_on_list() || matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
@@ -276,6 +291,7 @@ impl State {
         let places = (self.members.values().filter(has_place).count() as u64 + entering)
             .saturating_sub(count(RowEffect::Dropped));
         let rows = self.members.len() as u64 + added;
+
         let what = if entering > 0 && places > settings.members {
             format!("the queue: this list needs {places} members, and `guardrails.members` is {}", settings.members)
         } else if added > 0 && rows > settings.known_members() {

@@ -101,11 +101,14 @@ fn a_list_has_one_member_for_each_host_and_path_and_counts_what_it_skips() {
         "- http://d.org weight=heavy",
         "- ntp://time.org",
     ]));
+
     let ids: Vec<_> = prepared.rows.iter().map(|(at, row)| (*at, row.id.as_str(), row.name())).collect();
     let expected =
         [(1, "a.org/linux", "a.org"), (2, "a.org/other", "a.org"), (5, "x", "x"), (8, "time.org", "time.org")];
     assert_eq!(ids, expected.map(|(at, id, name)| (at, id, name.into())));
-    let (scheme, weight) = (Skip::Url(ServiceError::Scheme), Skip::Label(LabelError::Weight));
+
+    let scheme = Skip::Url(ServiceError::Scheme);
+    let weight = Skip::Label(LabelError::Weight);
     assert_eq!(
         prepared.skipped,
         [(0, Skip::HasTlsTwin), (3, scheme), (4, Skip::RepeatedUrl), (6, Skip::RepeatedId), (7, weight)]
@@ -123,16 +126,19 @@ fn the_key_of_a_row_never_changes_and_cannot_join() {
 fn a_second_sync_changes_nothing_and_a_row_that_returns_has_its_history() {
     let mut world = World::with_list("enforce", "abcde");
     assert_eq!((world.pool_names().as_str(), world.sync_letters("abcde").parts()), ("abcde", vec![]));
+
     let before = world.listed("e").clone();
     assert!(!world.sync_letters("abcd").shrinks());
     assert_eq!(world.pool_names(), "abcd");
     world.check_listed(9, "e");
     assert_eq!((world.state.queue.len(), world.listed("e").hot.strikes), (4, 0));
+
     assert_eq!(world.sync_letters("abcde").count(RowEffect::Returned), 1);
     world.check_listed(3, "");
     let after = world.listed("e");
     assert_eq!((after.profile.number, after.hot.age > before.hot.age), (before.profile.number, true));
     assert_eq!(world.pool_names(), "abcde");
+
     for lines in [&["a http://a.org", "b http://b.org", "c http://c.org"][..], &[]] {
         assert!(world.state.plan_sync("mirrors", prepare(&rows(lines))).unwrap().shrinks());
     }
@@ -170,6 +176,7 @@ fn rows_that_never_pass_get_no_strike_and_hide_no_later_failure() {
     }
     assert_eq!((world.pool_names().as_str(), world.listed("a").hot.strikes), ("defghij", 0));
     assert!(world.state.facts_of(world.listed("a")).has_excuse(ExcuseKind::NeverPassed));
+
     world.check_listed(6, "abcd");
     assert_eq!(world.listed("d").hot.standing, Standing::Suspended);
 }
@@ -202,21 +209,26 @@ fn only_a_claimed_member_earns_and_takes_a_share_of_a_budget() {
 fn no_operator_redirects_the_pay_of_a_claimed_member() {
     let mut world = World::with_list("enforce", "ab");
     world.claim_listed("a");
-    let (node, elsewhere) = (key("a"), Endpoint::parse("http://dead.org", "").ok());
+
+    let node = key("a");
+    let elsewhere = Endpoint::parse("http://dead.org", "").ok();
     for operation in
         [Operation::VerifyOwner { node, owner: id(9) }, Operation::ApproveEndpoint { node, endpoint: elsewhere }]
     {
         assert!(matches!(world.operate("", operation).reply, Err(Rejection::Malformed { .. })));
     }
+
     let swapped = world.sync(&["a http://b.org", "b http://a.org"]);
     assert_eq!(
         (swapped.changes.len(), swapped.skipped),
         (0, vec![(0, Skip::MovesClaimed), (1, Skip::ClaimedElsewhere)])
     );
+
     let renamed = world.sync(&["other https://a.org", "b http://b.org"]);
     assert_eq!(renamed.skipped, [(0, Skip::ClaimedElsewhere)]);
     world.check_listed(9, "");
     assert!(world.operate("", Operation::RemoveMember(node)).reply.is_err());
+
     world.sync(&["a https://a.org", "b http://b.org"]);
     assert_eq!(world.listed("a").owner_key(), Some(id(OWNER)), "another scheme is no other server");
     assert_eq!(world.listed("a").profile.endpoint().unwrap().to_string(), "https://a.org");
@@ -230,11 +242,13 @@ fn the_server_of_a_claimed_member_goes_to_no_follower_and_no_second_owner() {
     world.claim_listed("a");
     world.join_key(7).unwrap();
     world.sync_letters("");
+
     let approve = |url| Operation::ApproveEndpoint { node: id(7), endpoint: Endpoint::parse(url, "").ok() };
     let verify = |node| Operation::VerifyOwner { node, owner: id(9) };
     for operation in [approve("http://a.org"), approve("tcp://a.org:80"), verify(key_of("other", "a"))] {
         assert_eq!(world.operate("", operation).reply, Err(Rejection::EndpointTaken { node: key("a") }));
     }
+
     assert_eq!(world.operate("", verify(key("b"))).reply, Err(Rejection::Malformed { what: DROPPED.into() }));
     world.operate("", approve("http://b.org")).reply.unwrap();
 }
@@ -269,10 +283,12 @@ fn a_restore_lists_a_row_that_it_could_not_add() {
     world.join_key(7).unwrap();
     let approve = |url| Operation::ApproveEndpoint { node: id(7), endpoint: Endpoint::parse(url, "").ok() };
     world.operate("", approve("http://b.org")).reply.unwrap();
+
     let mut later = world.clone();
     later.operate("", approve("http://c.org")).reply.unwrap();
     later.sync_letters("ab");
     later.check_listed(1, "");
+
     world.restore_backup(9, Some(&later));
     let lists: Vec<_> = world.state.restore_differences().filter(|it| it.subject == Subject::Lists).collect();
     assert!(matches!(&lists[..], [it] if !it.is_applied && it.detail.contains("http://b.org")), "{lists:?}");
@@ -285,11 +301,13 @@ fn a_follower_takes_a_claimed_member_over_with_its_history_and_labels() {
     world.claim_listed("a");
     world.check_listed(3, "");
     let before = world.listed("a").clone();
+
     let about = |sequence, field: &str| format!(r#""node":"{}","sequence":{sequence},{field}"#, key("a"));
     world.submit(PAYOUT_ADDRESS_TYPE, &[OWNER], &about(1, r#""address":"bank""#)).unwrap();
     world.submit(KEY_REPLACEMENT_TYPE, &[OWNER, 7], &about(2, &format!(r#""new_key":"{}""#, id(7)))).unwrap();
     world.check_listed(1, "");
     assert!(!world.state.members[&id(7)].has_said_hello(), "it has no version that could be outdated");
+
     assert_eq!(world.join_key(7), Ok(Reply::Joined { new: false }));
     let member = &world.state.members[&id(7)];
     assert!(member.has_said_hello());
@@ -305,8 +323,10 @@ fn a_follower_takes_a_claimed_member_over_with_its_history_and_labels() {
 fn a_member_whose_row_is_skipped_keeps_its_endpoint_for_itself() {
     let mut world = World::with_list("enforce", "ab");
     let plan = world.sync(&["a http://a.org weight=heavy", "b http://a.org", "c http://b.org"]);
-    let (label, taken) = (Skip::Label(LabelError::Weight), Skip::EndpointTaken);
+    let label = Skip::Label(LabelError::Weight);
+    let taken = Skip::EndpointTaken;
     assert_eq!((plan.skipped, plan.changes), (vec![(0, label), (1, taken), (2, taken)], vec![]));
+
     assert_eq!(world.sync(&["a http://b.org", "b http://a.org"]).count(RowEffect::Changed), 2, "members can swap");
     assert_eq!(world.sync(&["a http://b.org", "c http://a.org"]).skipped, [], "a dropped member frees its endpoint");
 }
@@ -315,13 +335,16 @@ fn a_member_whose_row_is_skipped_keeps_its_endpoint_for_itself() {
 fn labels_of_an_operator_override_those_of_the_list_and_survive_a_sync() {
     let mut world = World::with_checks("enforce", "");
     world.sync(&["a http://a.org country=DE,AT weight=5"]);
+
     let set = |value: &str| Operation::SetLabels { node: key("a"), labels: vec![("weight".into(), value.into())] };
     world.operate("", set("9")).reply.unwrap();
     assert!(world.operate("", set("-1")).reply.is_err());
     assert_eq!(world.sync(&["a http://a.org country=DE;AT weight=5"]).unchanged, 1);
     assert_eq!(world.listed("a").label("weight"), Some("9"));
+
     world.operate("", set("")).reply.unwrap();
     assert_eq!(world.listed("a").label("weight"), Some("5"));
+
     let matches = |filter: &str| filter.parse::<LabelFilter>().unwrap().matches(world.listed("a"));
     assert_eq!(["country=at", "Country=FR,DE", "country=D", "site=DE"].map(matches), [true, true, false, false]);
 }
@@ -341,6 +364,7 @@ fn the_pool_has_the_address_at_which_a_name_passed_and_keeps_it_while_it_passes(
         world.settle_partials(&partials);
         world.state.pool()[0].address
     };
+
     let reports = [[Some(1), Some(2)], [None, Some(2)], [Some(3), Some(3)]];
     assert_eq!(reports.map(&mut address_after), [1, 1, 3].map(|last| Some(Ip::V4([192, 0, 2, last]))));
 }
@@ -357,10 +381,12 @@ fn a_restore_keeps_the_list_in_the_queue_and_repeats_later_syncs() {
         .unwrap();
     later.check_listed(3, "");
     later.sync(&["a http://a.org", "b https://b.org country=DE", "d http://d.org"]);
+
     world.restore_backup(9, Some(&later));
     let lost: Vec<_> = world.state.restore_differences().filter(|it| !it.is_applied).map(|it| it.subject).collect();
     assert_eq!(lost, [Subject::Supers]);
     assert_eq!(world.pool_names(), "a", "the others have left, or have not passed at their new URLs");
+
     world.term.0 += 1;
     world.apply(testing::start_term(world.term.0, crate::scripts::world::node("new"), world.now_ms)).reply.unwrap();
     world.check_listed(3, "");

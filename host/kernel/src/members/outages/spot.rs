@@ -12,6 +12,7 @@ impl State {
     pub(crate) fn note_spot_outage(&mut self, node: NodeId, spot: &SpotCheck, fx: &mut Effects) {
         let Some(member) = self.members.get(&node) else { return };
         let Some(facts) = self.spot_facts(member) else { return };
+
         let mut outages = member.profile.outages.as_deref().cloned().unwrap_or_default();
         if facts.condition == Condition::Up && outages.lasting.is_some() {
             outages.recover(spot.time_ms);
@@ -30,6 +31,7 @@ impl State {
         } else {
             return;
         }
+
         self.store_outages(vec![(node, outages)], fx);
     }
 

@@ -43,7 +43,8 @@ fn outages_follow_the_facts_without_any_policy() {
     let mut world = cluster(FeatureLevel::NEWEST);
     let start_ms = world.state.meta.settled_ms;
     let rows = play(&mut world, "-+..+-..-+??+?-+");
-    let (down, doubtful) = (OutageKind::Down, OutageKind::Doubtful);
+    let down = OutageKind::Down;
+    let doubtful = OutageKind::Doubtful;
     assert_eq!(kinds_and_seconds(&rows), [(down, 10), (down, 40), (doubtful, 20), (down, 20)]);
     assert_eq!((rows[0].outage.from_ms, rows[0].previous, rows[1].previous), (start_ms, None, Some(rows[0].index)));
 }
@@ -53,9 +54,11 @@ fn the_second_failed_round_confirms_an_outage_and_later_ones_write_nothing() {
     let mut world = cluster(FeatureLevel::NEWEST);
     play(&mut world, "-+-.");
     assert!(member(&world).lasting_outage().is_some() && member(&world).confirmed_outage().is_none());
+
     play(&mut world, "-");
     let confirmed = member(&world).profile.clone();
     assert!(member(&world).confirmed_outage().is_some());
+
     play(&mut world, "--?");
     assert_eq!(member(&world).profile, confirmed);
     assert_eq!(world.state.facts_of(member(&world)).condition, Condition::Down, "a doubt does not revive it");
@@ -120,11 +123,13 @@ fn a_rewind_of_the_time_leaves_no_outage_in_the_future() {
     let mut world = cluster(FeatureLevel::NEWEST);
     let true_ms = world.now_ms;
     let jump = |world: &mut World, jump_ms: i64| {
-        let (after, clocks) = (world.state.meta.time_changed_at(), crate::time::ClockOffsets::default());
+        let after = world.state.meta.time_changed_at();
+        let clocks = crate::time::ClockOffsets::default();
         let adjust = crate::time::AdjustTime { now_ms: world.now_ms, after, jump_ms, clocks };
         world.apply(Command::AdjustTime(adjust)).reply.unwrap();
         world.now_ms = world.state.meta.stamp_ms;
     };
+
     jump(&mut world, 7_200_000);
     play(&mut world, "--");
     jump(&mut world, -7_200_000);

@@ -15,8 +15,10 @@ pub fn group<T>(items: impl IntoIterator<Item = T>, round_of: impl Fn(&T) -> Rou
     for item in items {
         by_round.entry(round_of(&item).0).or_default().push(item);
     }
+
     let mut busiest: Vec<_> = by_round.iter().map(|(round, items)| (Reverse(items.len()), *round)).collect();
     busiest.sort_unstable();
+
     let mut groups = Vec::<Vec<T>>::new();
     for (_, round) in busiest {
         if by_round.contains_key(&round) {

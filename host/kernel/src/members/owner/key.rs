@@ -148,12 +148,15 @@ impl State {
         let settled = self.meta.settled;
         let is_gone = |hot: &Hot| hot.queue_state.is_out() && settled.since(hot.left_at) >= MIN_ROUNDS_ABSENT;
         let Some(duplicate) = self.members.get_mut(&new).filter(|duplicate| is_gone(&duplicate.hot)) else { return };
+
         let points = core::mem::take(&mut duplicate.hot.earned);
         if let Some(member) = self.members.get_mut(&old) {
             member.hot.earned = member.hot.earned.plus(points);
             fx.store_hot(member.profile.number);
         }
-        let (from, to) = (Account::Earned(new), Account::Earned(old));
+
+        let from = Account::Earned(new);
+        let to = Account::Earned(old);
         let line = self.ledger_line(LineKind::Transfer, from, to, points, self.meta.stamp_ms);
         fx.add_line(LedgerLine { reason: "the node had joined twice after a restore".into(), ..line });
         self.forget_member(new, fx);
@@ -172,6 +175,7 @@ impl State {
         if member.is_dropped() {
             return Err(Rejection::Malformed { what: crate::members::list::DROPPED.into() });
         }
+
         if let Some(next) = self.next_key(node) {
             return Err(Rejection::Key(KeyError::Replacing(next)));
         }
@@ -179,11 +183,13 @@ impl State {
         if *new_key == owner || !is_available || self.is_next_key(new_key) {
             return Err(Rejection::Key(KeyError::KeyInUse));
         }
+
         // A new key has a grace period, so replacing it again and again would excuse every absence.
         let oldest = member.former_keys().iter().rev().nth(KEY_REPLACEMENTS_DAY - 1);
         if let Some(free_ms) = oldest.map(|(_, ms)| ms.saturating_add(SIGNED_EXPIRY_MS)).filter(|ms| *ms > now_ms) {
             return Err(Rejection::Key(KeyError::TooOften(free_ms)));
         }
+
         let pending = self.meta.key_replacements.as_ref().map_or(0, Vec::len);
         if pending < KEY_REPLACEMENTS_ROUND { Ok(()) } else { Err(Rejection::SlowDown) }
     }
@@ -199,6 +205,7 @@ impl State {
                 .iter_mut()
                 .for_each(|last| (last.sequence, last.request, last.receipts) = (0, None, None));
         }
+
         let owner = member.profile.owner.get_or_insert_default();
         // The former owner chose it, or a thief of the node's key.
         owner.payout_address = None;
@@ -214,6 +221,7 @@ impl State {
             if self.check_key(&old).is_err() || self.is_retired(&old) || is_dropped {
                 continue;
             }
+
             if self.is_free_key(&new) {
                 self.replace_key(old, new, fx);
             } else if self.is_duplicate(&old, &new) {
@@ -225,8 +233,10 @@ impl State {
 
     pub(crate) fn replace_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
         let Some(mut member) = self.members.remove(&old) else { return };
-        let (time_ms, number) = (self.meta.stamp_ms, member.profile.number);
+        let time_ms = self.meta.stamp_ms;
+        let number = member.profile.number;
         member.profile.leave_list();
+
         let owner = member.profile.owner.get_or_insert_default();
         let former = owner.former_keys.get_or_insert_default();
         former.drain(..(former.len() + 1).saturating_sub(FORMER_KEYS));
@@ -234,16 +244,19 @@ impl State {
         // Requests of the old key can no longer name this member.
         owner.set_node_sequence(RequestSequence::default());
         let takes_wallet = owner.key.as_ref().is_some_and(|owner| owner.is_accepted);
+
         // No super has pinged the new key, so its absence is excused while it connects. A dead member stays dead.
         if member.hot.trusted_up {
             member.hot.last_pinged_by = 0;
             member.hot.absence = crate::members::Absence::NONE;
         }
+
         fx.writes.push(RowWrite::Profile(old, None));
         fx.store_profile(new, &member);
         fx.store_hot(number);
         self.members.insert(new, member);
         self.numbers.insert(number, new);
+
         self.inherit_usage(old, new, fx);
         self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }), fx);
         if self.key_status(&new).is_some() {
@@ -252,6 +265,7 @@ impl State {
         if takes_wallet {
             self.move_wallet(old, new, fx);
         }
+
         let change = ChangeLogEntry::new(ChangeSubject::KeyReplaced(number.0), old.to_string(), new.to_string());
         fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
         fx.events.push(ClusterEvent::Disconnect(Vec::from([old])));

@@ -90,7 +90,8 @@ impl Member {
 impl State {
     /// Whether a member has maintenance between the start of the first unsettled round and `until_ms`.
     pub fn is_in_maintenance(&self, member: &Member, until_ms: u64) -> bool {
-        let (meta, windows) = (&self.meta, member.windows());
+        let meta = &self.meta;
+        let windows = member.windows();
         !windows.is_empty()
             && covers_round(windows, &meta.settings, (meta.settled_ms, until_ms), meta.possible_offsets_ms())
     }
@@ -142,7 +143,7 @@ pub fn available_ms(windows: &[Window], start_ms: u64, quota_ms: u64) -> u64 {
         let to_ms = from_ms.saturating_add(MAINTENANCE_PERIOD_MS);
         let used_ms: u64 = windows.iter().map(|window| window.overlap_ms(from_ms, to_ms)).sum();
         let full_at_ms = start_ms.max(from_ms).saturating_add(quota_ms.saturating_sub(used_ms));
-        (full_at_ms < to_ms).then(|| full_at_ms - start_ms)
+        if full_at_ms < to_ms { Some(full_at_ms - start_ms) } else { None }
     });
     limits.fold(quota_ms, u64::min)
 }
@@ -155,7 +156,9 @@ pub(super) fn plan(
     now_ms: u64,
     meta: &Meta,
 ) -> Result<Window, MaintenanceError> {
-    let (settings, windows) = (&meta.settings, counted(windows, quota_time_ms(meta, now_ms)));
+    let settings = &meta.settings;
+    let windows = counted(windows, quota_time_ms(meta, now_ms));
+
     let earliest_ms = earliest_clock_ms(meta, now_ms).saturating_add(settings.interval_ms);
     let latest_ms = now_ms.saturating_add(MAINTENANCE_AHEAD_MS);
     // A whole second, because people name a window by the start that they see.
@@ -164,6 +167,7 @@ pub(super) fn plan(
     if !(earliest_ms..=latest_ms).contains(&start_ms) {
         return Err(MaintenanceError::Start { earliest_ms, latest_ms });
     }
+
     if duration_ms < settings.interval_ms {
         return Err(MaintenanceError::TooShort { min_ms: settings.interval_ms });
     }
@@ -171,6 +175,7 @@ pub(super) fn plan(
     if let Some(other) = windows.iter().find(|other| other.overlap_ms(start_ms, end_ms) > 0) {
         return Err(MaintenanceError::Overlap(*other));
     }
+
     let quota_ms = settings.maintenance_quota_ms();
     let available_ms = available_ms(windows, start_ms, quota_ms);
     if duration_ms > available_ms {

@@ -182,8 +182,9 @@ impl Member {
         if !self.is_restricted() && self.hot.excluded_at == RoundId(0) {
             return Err(Rejection::Objection(ObjectionError::NotExcluded));
         }
-        let (ban_until, is_numbered) =
-            (self.ban(meta.settled).map(|ban| ban.until), meta.level.has(Feature::NumberedObjections));
+
+        let ban_until = self.ban(meta.settled).map(|ban| ban.until);
+        let is_numbered = meta.level.has(Feature::NumberedObjections);
         if let Some(last) = self.objection() {
             let is_new_decision = if is_numbered {
                 self.is_superseded(last)
@@ -194,17 +195,19 @@ impl Member {
             if open >= OPEN_OBJECTIONS || last.answer.is_none() && !(is_numbered && is_new_decision) {
                 return Err(Rejection::Objection(ObjectionError::StillOpen));
             }
+
             let rejection = last.answer.as_ref().filter(|answer| !answer.accepted && !is_new_decision);
             let earliest_ms = rejection.map_or(0, |answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
             if now_ms < earliest_ms {
                 return Err(Rejection::Objection(ObjectionError::Answered { earliest_ms }));
             }
         }
+
         let is_by_operator = self.is_restricted() && self.profile.decided_by.is_none();
         let contested = is_numbered.then(|| Contested {
             number: self.objection().map_or(1, |last| last.number().saturating_add(1)),
             standing: self.hot.standing,
-            round: Some(self.hot.excluded_at).filter(|_| !is_by_operator),
+            round: if is_by_operator { None } else { Some(self.hot.excluded_at) },
             reason: if self.hot.standing.is_excluded() { self.profile.reason.clone() } else { String::new() },
             is_overridden: false,
         });
@@ -220,6 +223,7 @@ impl Member {
             let given = objection.answer.as_ref();
             given.is_some_and(|given| (given.accepted, &given.reason) == (answer.accepted, &answer.reason))
         };
+
         match number {
             Some(number) => {
                 let named = self.objections().find(|objection| objection.number() == number);
@@ -249,23 +253,30 @@ impl State {
         let answer = ObjectionAnswer { time_ms: decision.now_ms, accepted, reason: reason.into() };
         let objection = member.objection_to_answer(number.filter(|_| is_numbered), &answer);
         let objection = objection.ok_or(Rejection::Objection(ObjectionError::NoneOpen))?;
-        let (number, is_superseded) = (objection.number(), member.is_superseded(objection));
+
+        let number = objection.number();
+        let is_superseded = member.is_superseded(objection);
         let reply = Reply::Changed { count: number.into() };
         if objection.answer.is_some() {
             return Ok(reply);
         }
+
         let answered = Box::new(Objection { answer: Some(answer), ..objection.clone() });
         let stored = member.profile.owner.iter_mut().flat_map(|owner| owner.objections_mut());
         stored.filter(|stored| stored.number() == number).for_each(|stored| stored.clone_from(&answered));
         fx.store_profile(node, member);
+
         let subject = ChangeSubject::Objection(node);
         Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().name().into(), fx);
         fx.events.push(ClusterEvent::Owner { node, now_ms: decision.now_ms, change: OwnerChange::Objection(answered) });
-        let (standing, strikes) = (member.hot.standing, member.hot.strikes);
+
+        let standing = member.hot.standing;
+        let strikes = member.hot.strikes;
         let decision = Decision { reason: "the objection was accepted", ..decision };
         if !accepted || is_numbered && is_superseded {
             return Ok(reply);
         }
+
         if !is_numbered || standing.is_excluded() {
             self.lift_nodes(&[node], decision, fx)?;
         } else if standing == Standing::Probation {

@@ -34,7 +34,8 @@ impl State {
             && let Some(member) = self.members.get(&node)
             && let Some(owner) = member.owner_key()
         {
-            let (number, name) = (member.profile.number, member.profile.name.clone());
+            let number = member.profile.number;
+            let name = member.profile.name.clone();
             let row = PastOwner { owner, node, number, name, index: fx.index, now_ms: self.meta.stamp_ms };
             fx.writes.push(RowWrite::PastOwner(Box::new(row)));
         }

@@ -43,7 +43,8 @@ fn member(world: &World) -> &Member {
 }
 
 fn request(world: &World, action: OwnerAction) -> OwnerRequest {
-    let (sequence, now_ms) = (member(world).next_owner_sequence(), world.now_ms);
+    let sequence = member(world).next_owner_sequence();
+    let now_ms = world.now_ms;
     OwnerRequest { expires_ms: now_ms + HOUR, ..testing::owner_request(node("A"), sequence, action, now_ms) }
 }
 
@@ -84,21 +85,25 @@ fn rounds_that_overlap_a_window_have_the_flag_and_a_miss_does_not_make_them_susp
 fn a_window_needs_notice_and_quota_and_an_early_end_returns_the_rest() {
     use MaintenanceError::{NoWindow, Overlap, Quota, Start, TooShort};
     use Rejection::Maintenance;
+
     let mut world = cluster();
     for in_ms in [9_999, 91 * DAY] {
         assert!(matches!(declare(&mut world, in_ms, HOUR), Err(Maintenance(Start { .. }))));
     }
     assert_eq!(declare(&mut world, HOUR, 1), Err(Maintenance(TooShort { min_ms: 10_000 })));
+
     let over_quota = |hours| Err(Maintenance(Quota { quota_ms: 8 * HOUR, available_ms: hours * HOUR }));
     assert_eq!(declare(&mut world, HOUR, u64::MAX), over_quota(8));
     declare(&mut world, HOUR, 6 * HOUR).unwrap();
     assert!(matches!(declare(&mut world, 2 * HOUR, HOUR), Err(Maintenance(Overlap(_)))));
     assert_eq!(declare(&mut world, DAY, 3 * HOUR), over_quota(2));
+
     world.now_ms += 2 * HOUR;
     let end = OwnerAction::EndMaintenance { start_ms: None };
     ask(&mut world, end.clone()).unwrap();
     assert_eq!(ask(&mut world, end.clone()), Err(Maintenance(NoWindow)));
     assert_eq!(declare(&mut world, DAY, 8 * HOUR), over_quota(7));
+
     world.now_ms += 30 * DAY;
     declare(&mut world, HOUR, 8 * HOUR).unwrap();
     ask(&mut world, end).unwrap();
@@ -126,7 +131,8 @@ proptest! {
         wanted in prop::collection::vec((1..80_usize, 1..7_usize), 1..30),
     ) {
         let settings = Settings { maintenance_minutes: 7 * 24 * 60, ..Settings::default() };
-        let (mut windows, mut days) = (Vec::new(), [0_u8; 120]);
+        let mut windows = Vec::new();
+        let mut days = [0_u8; 120];
         for (start, length) in wanted {
             let mut next = days;
             next[start..start + length].iter_mut().for_each(|day| *day += 1);
@@ -147,10 +153,12 @@ fn a_request_takes_effect_once() {
     let first = request(&world, OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: HOUR });
     let expired = OwnerRequest { expires_ms: world.now_ms, ..first.clone() };
     assert_eq!(world.state.check_owner_request(&expired), Err(Rejection::Expired { now_ms: world.now_ms }));
+
     let first = Command::Owner(Box::new(first));
     assert_eq!(world.apply(first.clone()).events.len(), 1);
     let retried = world.apply(first.clone());
     assert_eq!((retried.reply, retried.events.len()), (Ok(Reply::Done), 0));
+
     ask(&mut world, OwnerAction::EndMaintenance { start_ms: None }).unwrap();
     assert_eq!(world.apply(first).reply, Ok(Reply::Done));
     assert_eq!(member(&world).windows(), [], "the repeat does not bring the window back");
@@ -173,10 +181,12 @@ fn a_retired_member_is_paid_out_and_cannot_return() {
     let mut world = cluster();
     ask(&mut world, OwnerAction::Retire { reason: "sold".into() }).unwrap();
     assert_eq!(join(&mut world), Err(Rejection::Retired));
+
     settle(&mut world, 6, &SimulatedRound::default());
     assert_eq!((member(&world).hot.queue_state, member(&world).hot.earned), (QueueState::Out, Points::ZERO));
     assert_eq!(world.state.wallets[&node("A")].balance, Points(10));
     assert_eq!(join(&mut world), Err(Rejection::Retired));
+
     assert!(world.operate("", Operation::RemoveMember(node("A"))).reply.is_err(), "the request could be replayed");
     world.now_ms += HOUR;
     world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
@@ -205,17 +215,20 @@ fn a_member_can_retire_before_its_first_round() {
 fn an_objection_gets_one_answer_and_accepting_it_lifts_the_ban() {
     let mut world = cluster();
     assert_eq!(object(&mut world, "why?"), Err(Rejection::Objection(ObjectionError::NotExcluded)));
+
     settle(&mut world, 4, &down());
     for text in [" ", "a\nb", "\u{1b}[2J", "a\u{202e}b", &"x".repeat(OBJECTION_CHARS + 1)] {
         assert!(matches!(object(&mut world, text), Err(Rejection::Malformed { .. })), "{text:?}");
     }
     object(&mut world, "it was online").unwrap();
     assert_eq!(object(&mut world, "hello?"), Err(Rejection::Objection(ObjectionError::StillOpen)));
+
     answer(&mut world, false).unwrap();
     assert_eq!(member(&world).hot.standing, Standing::Banned);
     assert_eq!(answer(&mut world, true), Err(Rejection::Objection(ObjectionError::NoneOpen)));
     let earliest_ms = world.now_ms + DAY;
     assert_eq!(object(&mut world, "again"), Err(Rejection::Objection(ObjectionError::Answered { earliest_ms })));
+
     world.operate("", Operation::Ban { node: node("A"), rounds: 99 });
     object(&mut world, "this is another ban").unwrap();
     answer(&mut world, true).unwrap();
@@ -230,6 +243,7 @@ fn a_suspended_member_is_forgotten_only_after_its_suspension_and_then_starts_lik
     world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms }));
     settle(&mut world, 25, &down());
     assert_eq!(member(&world).hot.standing, Standing::Suspended);
+
     settle(&mut world, 1, &down());
     assert_eq!(join(&mut world), Ok(Reply::Joined { new: true }));
     assert_eq!((member(&world).hot.standing, member(&world).hot.age), (Standing::Good, 0));
@@ -261,6 +275,7 @@ fn a_retired_member_is_not_counted_as_down_and_stays_refused_after_its_removal()
         ask(&mut world, OwnerAction::Retire { reason: String::new() }).unwrap();
         settle(&mut world, 6, &SimulatedRound::default());
         assert_eq!(member(&world).hot.tally.unwrap().presence, crate::round::Presence::Unknown);
+
         if by_operator {
             world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
         }
@@ -285,12 +300,14 @@ fn accepting_an_objection_leaves_a_later_decision_in_force() {
             Standing::Probation,
         ),
     ];
+
     for (later, standing) in later_decisions {
         let mut world = cluster();
         ban(&mut world, 2, "slow");
         object(&mut world, "it was not slow").unwrap();
         serve_ban(&mut world);
         later(&mut world);
+
         let before = member(&world).hot.clone();
         accept(&mut world, None, "right").unwrap();
         assert_eq!((before.standing, &before), (standing, &member(&world).hot));
@@ -332,11 +349,13 @@ fn each_decision_can_have_an_open_objection_and_an_answer_is_for_one_of_them() {
     }
     let contested = |objection: &Objection| objection.contested.as_ref().unwrap().reason.clone();
     assert_eq!(member(&world).objections().map(contested).collect::<Vec<_>>(), ["ban 1", "ban 2", "ban 3", "ban 4"]);
+
     ban(&mut world, 99, "ban 5");
     assert_eq!(object(&mut world, "too many"), still_open);
     for _ in 0..2 {
         assert_eq!(accept(&mut world, None, "right"), Ok(Reply::Changed { count: 1 }), "the oldest, also in a repeat");
     }
+
     object(&mut world, "wrong").unwrap();
     assert_eq!(accept(&mut world, Some(9), "right"), Err(Rejection::Objection(ObjectionError::NoneOpen)));
     assert_eq!(accept(&mut world, Some(4), "right"), Ok(Reply::Changed { count: 4 }));

@@ -70,7 +70,9 @@ impl FailureRate {
         let parts = |milli: u64| (milli.clamp(1, Prior::MAX_MILLI) * one + 500) / 1_000;
         let failures = u64::from(self.failures) + parts(prior.failures_milli);
         let mut hours = u64::from(self.hours) + parts(prior.hours_milli);
-        let (mut stays_up, mut ahead) = (CERTAIN, 0);
+
+        let mut stays_up = CERTAIN;
+        let mut ahead = 0;
         HORIZON_HOURS.map(|horizon| {
             // Each hour without a failure makes a failure in the next one a little less likely.
             while ahead < horizon {

@@ -88,8 +88,10 @@ impl Past {
             self.days.push(Period::of(today, calendar.rounds_today()), 1, MONTH_DAYS, drop);
             self.days.push(Period::Unknown, gap_days, MONTH_DAYS, drop);
         }
+
         self.hours.push(Period::of(uptime, calendar.rounds), 1, DAY_HOURS, drop);
         self.hours.push(Period::Unknown, gap_hours, DAY_HOURS, drop);
+
         self.rate.add_hour(presence);
         for (presence, count) in [(presence, 1), (Presence::Unknown, gap_hours)] {
             self.presence.push(presence, count, KEPT_HOURS, |oldest| self.oldest_rate.add_hour(oldest));
@@ -110,7 +112,9 @@ impl Past {
 
     /// Number of hours in the last week at whose end the member was down, after it had been up.
     pub fn failures_in_week(&self) -> u32 {
-        let (mut failures, mut age_hours, mut is_down_next) = (0, 0, false);
+        let mut failures = 0;
+        let mut age_hours = 0;
+        let mut is_down_next = false;
         for (presence, hours) in self.presence.newest_first() {
             age_hours += hours;
             match presence {

@@ -50,6 +50,7 @@ impl State {
                 column.extend(uptime.millionths());
             }
         }
+
         columns.map(|mut column| {
             let middle = [column.len().checked_sub(1)? / 2, column.len() / 2];
             let [lower, upper] = middle.map(|at| *column.select_nth_unstable(at).1);

@@ -26,6 +26,7 @@ impl<T: Copy + PartialEq> Runs<T> {
             Some(_) | None => self.runs.push((value, count)),
         }
         self.len = self.len.saturating_add(count);
+
         while u64::from(self.len) > max_len
             && let Some((oldest, repetitions)) = self.runs.first_mut()
         {

@@ -42,6 +42,7 @@ fn chances_follow_from_the_hours_up_and_down() {
         ("u".repeat(168) + "?du", [9_344, 53_738, 186_854]),
         ("uud".repeat(56) + "u", [330_881, 904_956, 999_832]),
     ];
+
     for (hours, expected) in cases {
         let mut rate = FailureRate::default();
         for hour in hours.chars() {
@@ -53,8 +54,10 @@ fn chances_follow_from_the_hours_up_and_down() {
 
 #[test]
 fn the_summary_agrees_with_a_list_of_all_rounds() {
-    let (mut world, mut random) = (cluster(), Random::new(1));
-    let (mut rounds, mut is_down) = (Vec::new(), false);
+    let mut world = cluster();
+    let mut random = Random::new(1);
+    let mut rounds = Vec::new();
+    let mut is_down = false;
     for step in 0..seeds(1_000, 4_000, 4_000) {
         let mut below = |limit: u64| random.next_u64() % limit;
         world.now_ms += match step {
@@ -62,12 +65,15 @@ fn the_summary_agrees_with_a_list_of_all_rounds() {
             _ if below(200) == 0 => below(60 * HOUR_MS),
             _ => below(HOUR_MS * 2 / 3),
         };
+
         is_down ^= below(if step % 1_000 < 500 { 6 } else { 150 }) == 0;
-        let (is_unknown, is_suspect) = (step % 1_000 < 500 && below(5) == 0, below(8) == 0);
+        let is_unknown = step % 1_000 < 500 && below(5) == 0;
+        let is_suspect = below(8) == 0;
         let mut round = down(if is_down && !is_unknown { &["A"] } else { &[] });
         round.unknown.extend(is_unknown.then(|| node("A")));
         round.causes = is_suspect.into();
         world.settle(&round);
+
         if !is_unknown && !is_suspect {
             rounds.push((world.now_ms, if is_down { Presence::Down } else { Presence::Up }));
         }
@@ -85,15 +91,19 @@ fn compare(world: &World, rounds: &[(u64, Presence)]) {
     });
     assert_eq!(world.state.uptimes(member(world, "A")), expected);
 
-    let (now, mut rate, mut failures) = (world.now_ms / HOUR_MS, FailureRate::default(), 0);
+    let now = world.now_ms / HOUR_MS;
+    let mut rate = FailureRate::default();
+    let mut failures = 0;
     let last_rounds = rounds.chunk_by(|a, b| a.0 / HOUR_MS == b.0 / HOUR_MS).filter_map(<[_]>::last);
     for (ms, presence) in last_rounds.filter(|(ms, _)| ms / HOUR_MS < now) {
         failures += u32::from(rate.is_up && *presence == Presence::Down && now - ms / HOUR_MS <= 168);
         rate.add_hour(*presence);
     }
+
     let past = world.state.past(member(world, "A")).cloned().unwrap_or_default();
     assert_eq!((past.rate, past.failures_in_week()), (rate, failures));
-    let (hours, mut replayed) = (past.hourly_presence().collect::<Vec<_>>(), past.oldest_rate);
+    let hours = past.hourly_presence().collect::<Vec<_>>();
+    let mut replayed = past.oldest_rate;
     hours.iter().rev().for_each(|presence| replayed.add_hour(*presence));
     assert!(replayed == rate && hours.len() as u64 <= KEPT_HOURS);
 }
@@ -107,6 +117,7 @@ fn a_ban_is_not_downtime_but_staying_away_after_it_is() {
         world.settle(&down(&[]));
     }
     assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 1, down: 0 }; 3]);
+
     world.settle(&down(&[]));
     settle_next_hour(&mut world, &down(&[]));
     assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 1, down: 2 }; 3]);
@@ -134,10 +145,12 @@ fn forecasts_begin_after_a_week_and_are_for_members_that_are_up() {
         settle_next_hour(&mut world, &down(&["C"]));
     }
     assert_eq!(world.state.forecast(member(&world, "A")), Err(NoForecast::FirstWeek));
+
     settle_next_hour(&mut world, &down(&["B"]));
     let forecasts = ["A", "B", "C"].map(|name| world.state.forecast(member(&world, name)));
     assert_eq!(forecasts, [Ok([1_408, 8_254, 30_555]), Err(NoForecast::NotUp), Err(NoForecast::New)]);
     assert!(minicbor::to_vec(world.state.past(member(&world, "A"))).unwrap().len() < 48);
+
     let outcome = world.settle(&down(&["A"]));
     assert!(!outcome.writes.iter().any(|write| matches!(write, RowWrite::Pasts(..))), "stored once an hour");
 }

@@ -97,11 +97,13 @@ impl KeyHistory {
             self.copies.entry(node).and_modify(|copy| copy.entry = entry.clone());
             return;
         }
+
         self.remember(&before);
         let position = self.copies.get(&node).and_then(|copy| copy.position);
         let was_outdated = before != self.accepted && position != self.last_position();
         let is_harmless = written == self.latest() || *written == FileValue::Absent && was_outdated;
         let late = self.find(written, position.unwrap_or(0));
+
         let mut copy = FileCopy { entry: entry.clone(), position: late.or(position), is_held: false };
         if late.is_some() || is_harmless {
             copy.is_held = !is_harmless;
@@ -148,12 +150,14 @@ impl KeyHistory {
                 self.end(None);
             }
         }
+
         // A first reading that agrees with the cluster decides from now on, so that its deletion applies.
         let agreeing = self.entries().find(|entry| !self.knows(&entry.written) && cluster.agrees_with(entry));
         if let Some(entry) = agreeing.filter(|_| self.pending().next().is_none()).cloned() {
             self.push(&entry.written);
             self.end(Some(cluster.value.clone()));
         }
+
         // A command that matches one old copy does not hand the key back to the files.
         let is_wanted = self.pending().next().is_some() || self.is_agreed();
         if is_wanted && self.entries_with(&self.accepted).any(|entry| cluster.has(entry)) {
@@ -190,10 +194,12 @@ impl KeyHistory {
             if hold.is_none() && !self.is_pending(&copy.entry) {
                 continue;
             }
+
             match edits.iter_mut().find(|edit| edit.entry.written == copy.entry.written) {
                 Some(edit) => edit.supers.push(*node),
                 None => {
-                    let (key, entry) = (key.clone(), copy.entry.clone());
+                    let key = key.clone();
+                    let entry = copy.entry.clone();
                     edits.push(UnappliedEdit { key, entry, supers: Vec::from([*node]), hold });
                 }
             }
@@ -205,7 +211,8 @@ impl KeyHistory {
     pub fn shared_first_entry(&self, supers: &[NodeId]) -> Option<&FileEntry> {
         let entry = |node| self.copies.get(node).map(|copy| &copy.entry);
         let first = entry(supers.first()?).filter(|first| !self.knows(&first.written))?;
-        supers.iter().all(|node| entry(node).is_some_and(|it| it.written == first.written)).then_some(first)
+        let is_shared = supers.iter().all(|node| entry(node).is_some_and(|it| it.written == first.written));
+        if is_shared { Some(first) } else { None }
     }
 
     fn hold(&self, copy: &FileCopy, cluster: &InCluster) -> Option<Hold> {
@@ -216,7 +223,7 @@ impl KeyHistory {
         } else if copy.position.is_none() {
             Some(Hold::UnknownAge)
         } else if !self.decides(cluster) {
-            (*written != FileValue::Absent).then_some(Hold::LaterDecision)
+            if *written == FileValue::Absent { None } else { Some(Hold::LaterDecision) }
         } else if is_held_return {
             Some(Hold::OtherFiles)
         } else {
@@ -237,6 +244,7 @@ impl KeyHistory {
         if is_new {
             self.accepted = written.clone();
         }
+
         for copy in self.copies.values_mut() {
             let is_same = copy.entry.written == *written;
             copy.is_held &= !is_new && !is_same;
@@ -244,6 +252,7 @@ impl KeyHistory {
                 copy.position = Some(self.versions.len());
             }
         }
+
         self.versions.push(written.clone());
         if self.versions.len() > FILE_VERSIONS {
             self.versions.remove(0);

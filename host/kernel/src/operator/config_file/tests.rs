@@ -50,7 +50,8 @@ impl Group {
     /// Like [`Group::new`], with the commands of feature level 7. The supers then get a new release.
     fn before_upgrade(size: usize) -> Self {
         let mut group = Self::at_level(FeatureLevel::SEVEN, size);
-        let (slot, default) = (Slot::Reward, group.stage(0).digest());
+        let slot = Slot::Reward;
+        let default = group.stage(0).digest();
         group.operate(AuthMethod::File, Operation::SetBuiltin { slot, policy: default }).unwrap();
         group.command(1);
         group.operate(AuthMethod::File, Operation::ApplyFileSettings(setting(1))).unwrap();
@@ -70,8 +71,8 @@ impl Group {
     }
 
     fn stage(&mut self, number: u64) -> PolicyUpload {
-        let (policy, seats) =
-            (self.policy(number), Vec::from_iter(self.world.state.meta.seats.iter().map(|row| row.seat.0)));
+        let policy = self.policy(number);
+        let seats = Vec::from_iter(self.world.state.meta.seats.iter().map(|row| row.seat.0));
         for command in policy.staging(&seats, START_MS) {
             self.world.apply_quickly(command).reply.unwrap();
         }
@@ -83,7 +84,8 @@ impl Group {
     }
 
     fn reading(&self, at: usize) -> FileReading {
-        let (number, policy) = (self.files[at], self.policy(self.files[at]));
+        let number = self.files[at];
+        let policy = self.policy(self.files[at]);
         let named = Vec::from_iter(setting(number).into_iter().filter(|_| number != 0).map(|it| (it.key, it.value)));
         let mut reading = FileReading::new(super_of(at).node, &named);
         let written =
@@ -106,6 +108,7 @@ impl Group {
         if !changes.is_empty() {
             self.operate(AuthMethod::File, Operation::ChangeSettings(changes)).unwrap();
         }
+
         for number in self.files.clone() {
             if self.world.state.is_pending_edit(&POLICY, &FileValue::Policy(self.policy(number).digest())) {
                 let activation = self.stage(number).activation();
@@ -166,13 +169,16 @@ fn an_edit_applies_once_however_late_it_reaches_the_other_supers() {
     let mut group = Group::new(5);
     group.edit(3, 2);
     assert_eq!(group.outcome(), (2, vec![]));
+
     group.settle(2, None);
     assert!(group.roll_back());
     group.edit(0, 2);
     assert_eq!(group.outcome(), (1, vec![]));
+
     group.edit(0, 3);
     [1, 2, 4].into_iter().for_each(|at| group.edit(at, 2));
     assert_eq!(group.outcome(), (3, vec![Some(Hold::LaterDecision)]));
+
     group.command(9);
     group.edit_all(3);
     assert_eq!(group.outcome(), (9, vec![]));
@@ -186,6 +192,7 @@ fn a_return_applies_when_most_files_have_it() {
     assert_eq!(group.outcome(), (2, vec![Some(Hold::OtherFiles)]));
     group.edit(1, 1);
     assert_eq!(group.outcome(), (1, vec![]));
+
     for number in [2, 1, 0, 2] {
         group.edit_all(number);
         assert_eq!(group.outcome(), (number, vec![]));
@@ -200,8 +207,10 @@ fn neither_an_old_copy_nor_a_deletion_undoes_a_command() {
         group.command(9);
         group.edit_all(0);
         assert_eq!(group.outcome(), (9, vec![]));
+
         group.edit_all(1);
         assert_eq!(group.outcome(), (9, vec![Some(Hold::LaterDecision)]));
+
         group.command(1);
         assert_eq!(group.outcome(), (1, vec![]));
         group.edit_all(0);
@@ -214,10 +223,12 @@ fn a_pending_edit_ends_with_a_command_or_when_it_is_withdrawn() {
     let mut group = Group::new(1);
     group.report(0, 2, false);
     assert_eq!(group.outcome(), (1, vec![None]));
+
     group.command(9);
     for late in [group.stage(2).activation(), Operation::ChangeSettings(setting(2))] {
         assert!(group.operate(AuthMethod::File, late).is_err());
     }
+
     group.report(0, 3, false);
     group.edit(0, 2);
     assert_eq!(group.outcome(), (9, vec![]));
@@ -229,9 +240,11 @@ fn an_edit_outlasts_an_automatic_return_that_cancels_its_activation() {
     let notice = SettingChange { key: "guardrails.notice_rounds".into(), value: "50".into() };
     group.operate(AuthMethod::Socket, Operation::ChangeSettings(vec![notice])).unwrap();
     group.settle(2, None);
+
     group.edit(0, 2);
     group.settle(4, Some(FaultKind::Trap));
     assert_eq!(group.world.state.slot(Slot::Reward).row.target(), None);
+
     group.edit(0, 2);
     assert_eq!(group.outcome(), (2, vec![]));
 }
@@ -265,6 +278,7 @@ fn a_value_that_only_the_first_files_of_all_supers_have_is_reported() {
         group.report(at, 7, true);
     }
     assert_eq!(group.outcome(), (1, vec![Some(Hold::FirstFiles)]));
+
     group.command(7);
     assert_eq!(group.outcome(), (7, vec![]));
     group.command(9);
@@ -278,6 +292,7 @@ fn a_rollback_cancels_an_edit_that_has_not_begun_and_the_next_one_returns_furthe
     group.command(2);
     group.settle(2, None);
     group.edit(0, 3);
+
     for number in [2, 1, 1] {
         assert!(group.roll_back());
         group.edit(0, 3);
@@ -294,12 +309,14 @@ fn an_upgrade_alone_is_no_edit() {
         }
         let before = group.world.state.slot(Slot::Reward).row.clone();
         assert_eq!(group.outcome().1, []);
+
         group.world.raise_level(FeatureLevel::NEWEST);
         for release in [1, 2] {
             group.release = release;
             group.edit_all(1);
             assert_eq!((&group.world.state.slot(Slot::Reward).row, group.outcome().1), (&before, vec![]));
         }
+
         group.edit_all(0);
         assert_eq!(group.outcome(), (if is_overruled { 9 } else { 0 }, vec![]));
     }
@@ -313,10 +330,12 @@ fn an_edit_during_the_upgrade_applies_on_a_single_super_and_is_held_in_a_group()
         single.edit(0, number);
         assert_eq!(single.outcome(), (number, vec![]));
 
-        let (mut group, held) = (Group::before_upgrade(3), (1, vec![Some(Hold::UnknownAge)]));
+        let mut group = Group::before_upgrade(3);
+        let held = (1, vec![Some(Hold::UnknownAge)]);
         group.files[0] = number;
         assert_eq!(group.outcome(), held);
         assert!(group.operate(AuthMethod::File, Operation::ReadFile(Box::new(group.reading(0)))).is_err());
+
         group.world.raise_level(FeatureLevel::NEWEST);
         group.edit_all(number);
         assert_eq!(group.outcome(), held);
@@ -327,12 +346,14 @@ fn an_edit_during_the_upgrade_applies_on_a_single_super_and_is_held_in_a_group()
 
 #[test]
 fn the_history_is_bounded_and_a_deletion_stays_a_return() {
-    let (mut group, mut sizes) = (Group::new(1), BTreeSet::new());
+    let mut group = Group::new(1);
+    let mut sizes = BTreeSet::new();
     for number in 2..2 * FILE_VERSIONS as u64 {
         group.edit(0, number);
         sizes.insert(minicbor::to_vec(&group.world.state.meta.config_files).unwrap().len());
     }
     assert!(sizes.len() <= FILE_VERSIONS);
+
     group.command(999);
     group.edit(0, 0);
     assert_eq!(group.outcome(), (999, vec![]));
@@ -343,13 +364,23 @@ fn the_history_is_bounded_and_a_deletion_stays_a_return() {
 fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
     let mut cancellations = 0;
     for (seed, size) in (0..seeds(3, 24, 24)).zip([1, 3, 5].into_iter().cycle()) {
-        let (mut random, mut group) = (Random::new(seed), Group::new(size));
-        let (mut commits, mut reached, mut asked, mut steps) = (vec![1], vec![0; size], 1, Vec::new());
-        let (mut overruled, mut has_unbegun_change) = (None, false);
+        let mut random = Random::new(seed);
+        let mut group = Group::new(size);
+        let mut commits = vec![1];
+        let mut reached = vec![0; size];
+        let mut asked = 1;
+        let mut steps = Vec::new();
+        let mut overruled = None;
+        let mut has_unbegun_change = false;
+
         for step in 0..40 {
-            let (at, before, last) = (random.index(size), group.target(), commits.len() - 1);
+            let at = random.index(size);
+            let before = group.target();
+            let last = commits.len() - 1;
             let number = if random.below(4) == 0 { 10 + step } else { 1 + random.below(3) };
-            let (kind, active) = (random.below(8), group.active());
+            let kind = random.below(8);
+            let active = group.active();
+
             match kind {
                 0 | 1 if number != commits[last] => {
                     // The same super gets each commit first, so that it sees every one as a change.
@@ -379,6 +410,7 @@ fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
                     group.edit(at, commits[reached[at]]);
                 }
             }
+
             let (target, _) = group.outcome();
             if kind != 2 && kind != 3 && target != before {
                 overruled = None;
@@ -388,6 +420,7 @@ fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
                 // A return to the active policy has already undone the change.
                 _ => target != active && (has_unbegun_change || target != before),
             };
+
             steps.push((kind, group.files.clone(), target));
             assert!(target == asked || target == before && group.is_unapplied(asked), "seed {seed}: {steps:?}");
         }

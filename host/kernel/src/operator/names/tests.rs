@@ -54,14 +54,17 @@ fn the_change_log_names_the_operator_and_the_super() {
 
 #[test]
 fn a_revoked_replaced_or_expired_token_decides_nothing() {
-    let (mut world, invalid) = (with_operators(), Err(Rejection::Operator(OperatorError::InvalidToken)));
+    let mut world = with_operators();
+    let invalid = Err(Rejection::Operator(OperatorError::InvalidToken));
     let exists = Err(Rejection::Operator(OperatorError::Exists));
     assert_eq!(world.operate("", add("admin", OperatorRole::Admin, "admin")).reply, Ok(Reply::Changed { count: 0 }));
     assert_eq!(world.operate("", add("admin", OperatorRole::Admin, "new")).reply, exists);
     assert_eq!(world.operate("", add("other", OperatorRole::Admin, "auditor")).reply, exists);
+
     world.operate("", Operation::RevokeOperator("admin".into())).reply.unwrap();
     world.operate("", add("admin", OperatorRole::Admin, "new")).reply.unwrap();
     assert_eq!(decide(&mut world, "admin", Operation::AcceptRound).reply, invalid);
+
     world.now_ms += 60_000;
     assert_eq!(decide(&mut world, "operator", Operation::Expel(id(1))).reply, invalid);
     world.operate("", add("operator", OperatorRole::Operator, "renewed")).reply.unwrap();
@@ -77,10 +80,12 @@ fn no_token_outlives_the_token_that_created_it() {
     let mut world = with_operators();
     let end_ms = world.state.operators().find_map(|operator| operator.expires_ms);
     for (creator, name) in [("admin", "child"), ("child", "grandchild")] {
-        let (role, digest) = (OperatorRole::Admin, Digest::of(name.as_bytes()));
+        let role = OperatorRole::Admin;
+        let digest = Digest::of(name.as_bytes());
         let add = Operation::AddOperator { name: name.into(), role, digest, valid_ms: None };
         decide(&mut world, creator, add).reply.unwrap();
     }
+
     let permit = Operation::IssuePermit { digest: Digest::of(b"p"), role: TrustedRole::Super, valid_ms: 3_600_000 };
     decide(&mut world, "grandchild", permit).reply.unwrap();
     assert!(world.state.operators().all(|operator| operator.expires_ms == end_ms));

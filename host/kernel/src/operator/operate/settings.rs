@@ -24,6 +24,7 @@ impl State {
         if changes.is_empty() || changes.len() > SETTING_CHANGES {
             return Err(Rejection::OutOfBounds { what: "settings".into(), min: 1, max: SETTING_CHANGES as u64 });
         }
+
         let mut next = self.latest_settings();
         let refused = |key: &str, error| Rejection::Setting { key: key.to_string(), error };
         for change in changes {
@@ -35,6 +36,7 @@ impl State {
             }
             next.set_unchecked(&change.key, &change.value).map_err(|error| refused(&change.key, error))?;
         }
+
         if self.has(Feature::FittedPeriods) {
             let is_named = |key: &str| changes.iter().any(|change| change.key == key) || self.is_set_in_a_file(key);
             next.fit_periods(&self.latest_settings(), is_named);
@@ -54,11 +56,13 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let next = self.settings_with(changes)?;
         let before = self.latest_settings();
-        let (old, new) = (before.entries(), next.entries());
+        let old = before.entries();
+        let new = next.entries();
         for ((key, from), (_, to)) in old.into_iter().zip(new).filter(|((_, from), (_, to))| from != to) {
             let change = ChangeLogEntry::new(ChangeSubject::Setting(key.into()), from, to);
             decision.log(ChangeLogEntry { interval_ms: self.logged_interval_ms(), ..change }, fx);
         }
+
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         if next == before {
             let scheduled = self.scheduled_round(changes).filter(|_| self.has(Feature::IdempotentOperations));
@@ -68,19 +72,23 @@ impl State {
                 strikes_reset: 0,
             });
         }
+
         // At feature level 0, accepted versions always change at once.
         if !self.has(Feature::VersionNotice) {
             self.meta.settings.accept_versions = next.accept_versions.clone();
             self.meta.settings_next = Some((round, next));
             return Ok(Reply::From { round, memory_empty: 0, strikes_reset: 0 });
         }
-        let (old, versions) = (before.accept_versions.clone(), next.accept_versions.clone());
+
+        let old = before.accept_versions.clone();
+        let versions = next.accept_versions.clone();
         let versions_from = if versions == old { self.meta.settled.next() } else { self.accept_versions(versions) };
         let next = Settings { accept_versions: self.meta.settings.accept_versions.clone(), ..next };
         // Only the accepted versions changed.
         if next == (Settings { accept_versions: next.accept_versions.clone(), ..before }) {
             return Ok(Reply::From { round: versions_from, memory_empty: 0, strikes_reset: 0 });
         }
+
         self.meta.settings_next = Some((round, next));
         Ok(Reply::From { round: versions_from.max(round), memory_empty: 0, strikes_reset: 0 })
     }

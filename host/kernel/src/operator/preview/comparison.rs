@@ -34,12 +34,14 @@ pub(super) fn effects(state: &State, now: &Settings, next: &Settings) -> Vec<Set
     let all = fates_with(next);
     let pairs = now.entries().into_iter().zip(next.entries());
     let changed: Vec<_> = pairs.filter(|(old, new)| !all.is_empty() && old != new).map(|(old, _)| old).collect();
+
     // For each changed setting, the fates if it alone keeps its old value.
     let without = |(key, old): &(&'static str, String)| {
         let mut settings = next.clone();
         (*key, settings.set_unchecked(key, old).map(|()| fates_with(&settings)).unwrap_or_default())
     };
     let without: Vec<_> = changed.iter().rev().map(without).collect();
+
     let effect = |(fate, nodes): (Fate, Vec<NodeId>)| {
         let cause = without.iter().find(|(_, fates)| fates.get(&fate) != Some(&nodes)).or(without.first())?;
         let text = format!("{} This affects {}.", describe(fate, &nodes, state), names(&nodes, state));
@@ -55,6 +57,7 @@ fn run(state: &State, settings: &Settings) -> State {
     // A signed request delays a removal by at most a day, so the comparison looks past its expiry.
     copy.meta.stamp_ms = copy.meta.stamp_ms.saturating_add(2 * SIGNED_EXPIRY_MS);
     copy.meta.settings_next = Some((RoundId(0), settings.clone()));
+
     for _ in 0..2 {
         copy.meta.settled = copy.meta.settled.next();
         // One settlement removes only a part of many members.
@@ -94,6 +97,7 @@ fn fates_of_member((unchanged, old): (&State, &Member), (changed, new): (&State,
     if old.profile.place().is_some() && new.profile.place().is_none() {
         found.push(Fate::LeavesPool);
     }
+
     if found.is_empty() && old != new {
         found.push(Fate::Changed);
     }
@@ -105,6 +109,7 @@ fn describe(fate: Fate, nodes: &[NodeId], state: &State) -> String {
     let them = if nodes.len() == 1 { "it" } else { "them" };
     let earned = nodes.iter().filter_map(|node| state.members.get(node)).map(|member| member.hot.earned);
     let points = earned.fold(Points::ZERO, Points::plus);
+
     match fate {
         Fate::Removed => {
             let moved = pluralize(&points, "earned point goes", "earned points go");

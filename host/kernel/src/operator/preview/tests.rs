@@ -70,6 +70,7 @@ fn a_harmless_change_has_no_effects() {
     ] {
         assert_eq!(effects(&world, setting, value), (Vec::new(), String::new()), "{setting} {value}");
     }
+
     let empty = World::create(Settings::default(), &["flat", "strikes"]);
     assert_eq!(effects(&empty, "guardrails.points_member", "0").0, []);
 }
@@ -94,6 +95,7 @@ fn effects_that_cannot_be_undone_are_reported() {
         text.starts_with("1 ban ends in round ") && text.ends_with(" does not restore it. This affects a."),
         "{text}"
     );
+
     // 30 days of rounds of an hour are 720 rounds.
     let (affected, text) = effects(&world, "round.interval_ms", "3600000");
     assert_eq!(affected, [("round.interval_ms", 5), ("round.interval_ms", 1)], "{text}");
@@ -108,10 +110,12 @@ fn members_with_points_are_counted_if_the_level_forgets_them() {
             world.apply(Command::Leave(Leave { node: node(name), now_ms: world.now_ms })).reply.unwrap();
         }
         (0..30).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+
         let changes = [change("guardrails.forget_days", "1"), change("round.interval_ms", "3600000")].concat();
         let effects = world.state.preview_settings(&changes).unwrap();
         let removal = effects.iter().find(|effect| effect.setting == "guardrails.forget_days");
         assert_eq!(removal.map_or(0, |effect| effect.members), forgotten, "{effects:?}");
+
         world.operate("", Operation::ChangeSettings(changes)).reply.unwrap();
         (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
         assert_eq!(world.state.members.len() as u64, 5 - forgotten);
@@ -125,9 +129,11 @@ fn cluster_with_cases() -> World {
     for name in ["A", "B", "C", "D"] {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
     }
+
     let address = OwnerAction::SetPayoutAddress { address: Some("account 1".into()) };
     world.apply(world.owner_request(node("A"), address)).reply.unwrap();
     (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+
     world.apply(Command::Leave(Leave { node: node("B"), now_ms: world.now_ms })).reply.unwrap();
     world.operate("", Operation::Ban { node: node("C"), rounds: 500 }).reply.unwrap();
     (0..30).for_each(|_| drop(world.settle(&SimulatedRound::default())));
@@ -158,11 +164,14 @@ fn every_setting_that_changes_a_member_has_a_preview() {
         for _ in 0..2 {
             world.apply_quickly(Command::Settle(Box::new(world.settlement(&SimulatedRound::default()))));
         }
+
         let state = &world.state;
         let fate = |member: &Member| (member.hot.earned, member.hot.until, state.accepted_address(member).cloned());
         Some(state.members.values().map(fate).collect::<Vec<_>>())
     };
-    let (unchanged, mut harmful) = (after_two_rounds(change("guardrails.forget_days", "3")), 0);
+
+    let unchanged = after_two_rounds(change("guardrails.forget_days", "3"));
+    let mut harmful = 0;
     for key in Settings::KEYS {
         for changes in [key.min, key.max].map(|value| change(key.name, &key.text(value))) {
             let Ok(effects) = world.state.preview_settings(&changes) else { continue };
@@ -187,7 +196,8 @@ fn an_invalid_change_is_refused_and_leaves_the_state_unchanged() {
 #[test]
 fn the_time_until_a_change_applies_is_computed() {
     let mut world = cluster();
-    let (settled, now_ms) = (world.state.meta.settled, world.now_ms);
+    let settled = world.state.meta.settled;
+    let now_ms = world.now_ms;
     let applies = |world: &World, round| world.state.applies_in_ms(RoundId(settled.0 + round), now_ms + 4_000);
     assert_eq!([1, 2, 3].map(|round| applies(&world, round)), [0, 6_000, 16_000]);
     world.operate("", Operation::ChangeSettings(change("round.interval_ms", "1000")));

@@ -28,25 +28,30 @@ fn a_decision_is_refused_if_its_subject_has_changed() {
     assert!(decide(&mut world, read, set("5000")).reply.is_ok());
     let current = world.state.settings_tag();
     assert_ne!(read, current, "a scheduled change changes the tag");
+
     // Two decisions with the same tag: the second is refused and changes nothing.
     let before = world.state.meta.settings_next.clone();
     let second = decide(&mut world, read, set("7000"));
     assert_eq!(second.reply, Err(Rejection::Changed { tag: current }));
     assert_eq!((world.state.meta.settings_next.clone(), second.events), (before, Vec::new()));
+
     // Setting the old value again, some rounds later, gives a new version.
     for _ in 0..3 {
         world.settle(&SimulatedRound::default());
     }
-    let (read, version) = (world.state.settings_tag(), world.state.meta.settings_version);
+    let read = world.state.settings_tag();
+    let version = world.state.meta.settings_version;
     assert!(decide(&mut world, read, set("6000")).reply.is_ok());
     for _ in 0..3 {
         world.settle(&SimulatedRound::default());
     }
+
     let current = world.state.settings_tag();
     assert!(decide(&mut world, current, set("5000")).reply.is_ok());
     for _ in 0..3 {
         world.settle(&SimulatedRound::default());
     }
+
     assert!(world.state.meta.settings_version > version);
     assert_eq!(
         decide(&mut world, read, set("8000")).reply,
@@ -61,6 +66,7 @@ fn rounds_alone_change_no_tag() {
         let state = &world.state;
         (state.settings_tag(), state.policies_tag(), state.member_tag(&node("A")))
     };
+
     let before = tags(&world);
     for _ in 0..5 {
         world.settle(&SimulatedRound::default());
@@ -71,9 +77,11 @@ fn rounds_alone_change_no_tag() {
 #[test]
 fn policies_and_classes_have_separate_tags() {
     let mut world = cluster();
-    let (settings, policies, class) =
-        (world.state.settings_tag(), world.state.policies_tag(), world.state.member_tag(&node("A")).unwrap());
+    let settings = world.state.settings_tag();
+    let policies = world.state.policies_tag();
+    let class = world.state.member_tag(&node("A")).unwrap();
     let set_class = |class| Operation::SetClass { node: node("A"), class };
+
     assert_eq!(decide(&mut world, settings, set_class(2)).reply, Err(Rejection::Changed { tag: class }));
     assert!(decide(&mut world, class, set_class(2)).reply.is_ok());
     assert_eq!((world.state.settings_tag(), world.state.policies_tag()), (settings, policies));

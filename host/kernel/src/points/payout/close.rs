@@ -132,7 +132,11 @@ impl State {
         if until.is_some() && self.has(Feature::PayoutRowsDigest) {
             return Some(rows_digest(rows));
         }
-        let mut hasher = self.has(Feature::PayoutDigest).then(Hasher::default)?;
+        if !self.has(Feature::PayoutDigest) {
+            return None;
+        }
+
+        let mut hasher = Hasher::default();
         hasher.update((self.payouts.len() as u64).to_be_bytes());
         hasher.update(self.meta.last_credit.map_or(0, |index| index.0).to_be_bytes());
         for (node, member, _) in self.payable(until) {
@@ -152,7 +156,9 @@ impl State {
         if self.payouts.len() >= PAYOUTS {
             return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
         }
-        let (until, now_ms) = (request.until.as_ref(), self.meta.stamp_ms);
+
+        let until = request.until.as_ref();
+        let now_ms = self.meta.stamp_ms;
         if until.is_some_and(|until| until.limits.len() as u64 > MEMBERS) {
             return Err(Rejection::OutOfBounds { what: "members".into(), min: 0, max: MEMBERS });
         }
@@ -171,6 +177,7 @@ impl State {
         let out_of_bounds = || Rejection::OutOfBounds { what: "minimum".into(), min: 0, max: POINTS as u64 };
         let minimum = i64::try_from(request.minimum).ok().filter(|points| *points <= POINTS);
         let minimum = Points(minimum.ok_or_else(out_of_bounds)?);
+
         if let Some(closed) = self.payout(&request.name) {
             return Ok(PayoutPlan::Closed(closed.clone()));
         }
@@ -178,6 +185,7 @@ impl State {
         if let Some((_, payout, rows)) = self.requested_close(request) {
             return Ok(PayoutPlan::New(self.without_changed_rows(payout, rows), rows.into()));
         }
+
         let [mut paid, mut without_address, mut below_minimum, mut expelled] = [Share::default(); 4];
         let mut candidates = Vec::new();
         // For each address, the points that it lacks for the minimum.
@@ -196,6 +204,7 @@ impl State {
                 }
             }
         }
+
         let mut rows = Vec::new();
         for (node, member, address, points) in candidates {
             let is_below = if self.has(Feature::MinimumPerAddress) {
@@ -207,10 +216,13 @@ impl State {
                 below_minimum.add(points);
                 continue;
             }
+
             paid.add(points);
-            let (name, owner) = (member.profile.name.clone(), member.owner_key());
+            let name = member.profile.name.clone();
+            let owner = member.owner_key();
             rows.push(PayoutRow { node: *node, name, owner, address: address.clone(), points, points_before: None });
         }
+
         if request.digest.is_some_and(|digest| Some(digest) != self.payout_digest(request.until.as_ref(), &rows)) {
             return Err(Rejection::Payout(PayoutError::Changed));
         }
@@ -219,6 +231,7 @@ impl State {
             let sums = points_before(&rows);
             rows.iter_mut().zip(sums).for_each(|(row, before)| row.points_before = before);
         }
+
         let payout = Payout {
             number: self.payouts.len() as u32 + 1,
             name: request.name.clone(),
@@ -252,6 +265,7 @@ impl State {
             }
             PayoutPlan::New(payout, rows) => (Box::new(Payout { index: fx.index, ..payout }), rows),
         };
+
         self.pay_rows((*payout).clone(), rows, fx);
         let to = payout.net_share().describe();
         decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), to, fx);
@@ -268,13 +282,16 @@ impl State {
             if member.store_claimed(level) {
                 fx.store_profile(node, member);
             }
+
             member.hot.earned = member.hot.earned.minus(row.points);
             member.hot.claimed = member.hot.claimed.plus(row.points);
             fx.store_hot(member.profile.summary().number);
+
             let from = Account::Earned(node);
             let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, self.meta.stamp_ms);
             fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
         }
+
         let rows = RowWrite::PayoutRows(payout.number, Arc::from(rows));
         fx.writes.extend([RowWrite::Payout(Box::new(payout.clone())), rows]);
         self.payouts.insert(payout.number, payout);

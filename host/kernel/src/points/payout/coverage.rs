@@ -19,14 +19,17 @@ pub struct Candidate {
 impl State {
     /// The payouts that were closed in a period or after it, oldest first.
     pub fn payout_candidates(&self, from_ms: u64, to_ms: u64) -> Vec<Candidate> {
-        let (mut found, mut paid_until_ms) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut paid_until_ms = 0;
         for payout in self.payouts.values() {
             let ordered_ms = |time_ms| self.meta.ordered_ms(payout.index, time_ms);
-            let (closed_ms, end_ms) = (ordered_ms(payout.time_ms), ordered_ms(payout.end_ms()));
+            let closed_ms = ordered_ms(payout.time_ms);
+            let end_ms = ordered_ms(payout.end_ms());
             if closed_ms >= from_ms {
                 let is_later = paid_until_ms.min(closed_ms) >= to_ms;
                 found.push(Candidate { payout: payout.clone(), is_later, reaches_end: end_ms >= to_ms });
             }
+
             // The points of a returned payout wait for the next one.
             if payout.has_paid() {
                 paid_until_ms = end_ms;
@@ -67,6 +70,7 @@ impl Coverage {
                 rows
             }
         };
+
         let mut paid = BTreeSet::new();
         for (position, row) in &rows {
             let Some(node) = self.unpaid.get(&row.node) else { continue };
@@ -77,6 +81,7 @@ impl Coverage {
                 paid.insert(*node);
             }
         }
+
         self.unpaid.retain(|_, node| !paid.contains(node));
         Ok(rows)
     }

@@ -36,6 +36,7 @@ impl Search {
         if accepts_returned {
             payouts.push(newest_first().find(|payout| payout.paid.members > 0)?.clone());
         }
+
         let current_keys: BTreeMap<_, _> = rows.iter().map(|row| (row.node, state.latest_key(&row.node))).collect();
         let mut wanted = BTreeMap::new();
         for node in current_keys.values() {
@@ -46,6 +47,7 @@ impl Search {
                 wanted.extend(keys.map(|key| (key, *node)));
             }
         }
+
         Some(Self { payouts, wanted, current_keys, accepts_returned })
     }
 
@@ -60,6 +62,7 @@ impl Search {
             if self.wanted.is_empty() {
                 break;
             }
+
             let keys: BTreeSet<_> = self.wanted.keys().copied().collect();
             for (position, row) in rows_of(payout, &keys)? {
                 if let Some(member) = self.wanted.get(&row.node)
@@ -70,9 +73,10 @@ impl Search {
             }
             self.wanted.retain(|_, member| !found.contains_key(member));
         }
+
         let change = |(position, row): (usize, &PayoutRow)| {
             let before = found.get(self.current_keys.get(&row.node)?);
-            (before != Some(&row.address)).then(|| AddressChange { position, before: before.cloned() })
+            if before == Some(&row.address) { None } else { Some(AddressChange { position, before: before.cloned() }) }
         };
         Ok(rows.iter().enumerate().filter_map(change).collect())
     }

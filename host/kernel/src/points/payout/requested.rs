@@ -20,6 +20,7 @@ impl State {
                 && payout.price == terms.price
                 && payout.until_ms == terms.until.as_ref().map(|until| until.time_ms)
         };
+
         let open = self.change_requests(self.meta.stamp_ms).filter(|_| self.needs_approval(Scope::Payouts));
         let mut closes =
             open.filter_map(|request| self.shown_payout(request).map(|(payout, rows)| (request, payout, rows)));
@@ -40,6 +41,7 @@ impl State {
             until_ms: Some(shown.end_ms()),
             ..shown.clone()
         };
+
         // After a restore, two members can become one.
         let mut taken = BTreeMap::new();
         for (position, row) in rows.iter().enumerate() {

@@ -97,17 +97,24 @@ impl State {
                 && row.points > Points::ZERO
                 && PayoutAddress::parse(row.address.as_str()).is_ok()
         };
-        let (mut share, mut removed) = (Share::default(), BTreeSet::new());
+
+        let mut share = Share::default();
+        let mut removed = BTreeSet::new();
         for (_, row) in rows.iter().filter(|(position, _)| !payout.is_returned(*position as usize)) {
             share.add(row.points);
-            removed.extend(Some(self.latest_key(&row.node)).filter(|node| !self.members.contains_key(node)));
+            let node = self.latest_key(&row.node);
+            if !self.members.contains_key(&node) {
+                removed.insert(node);
+            }
         }
+
         if !rows.iter().all(is_valid)
             || !rows.is_sorted_by(|earlier, later| earlier.0 < later.0)
             || share.points > payout.net_share().points
         {
             return Err(Rejection::Payout(PayoutError::WrongRows));
         }
+
         let limit = self.meta.settings.known_members();
         if !removed.is_empty() && (self.members.len() + removed.len()) as u64 > limit {
             let what = format!("the table of members, which must take the removed ones again: at most {limit}");
@@ -130,12 +137,14 @@ impl State {
         if !is_whole && rows.len() > RETURNED_ROWS {
             return Err(Rejection::OutOfBounds { what: "rows".into(), min: 0, max: RETURNED_ROWS as u64 });
         }
+
         let share = self.plan_return(name, rows)?;
         let mut payout = self.payout(name).cloned().ok_or(Rejection::Payout(PayoutError::Unknown))?;
         let returned = if is_whole { Some(share) } else { None };
         if share.members == 0 {
             return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned });
         }
+
         let after = after.or(self.has(Feature::ReturnOrder).then_some(self.payouts.len() as u32));
         for (position, row) in rows {
             if !payout.is_returned(*position as usize) {
@@ -143,6 +152,7 @@ impl State {
                 self.return_row(&payout, row, fx);
             }
         }
+
         self.meta.last_credit = Some(fx.index);
         self.payouts.insert(payout.number, payout.clone());
         fx.writes.push(RowWrite::Payout(Box::new(payout.clone())));
@@ -151,10 +161,12 @@ impl State {
     }
 
     fn return_row(&mut self, payout: &Payout, row: &PayoutRow, fx: &mut Effects) {
-        let (node, level) = (self.latest_key(&row.node), self.meta.level);
+        let node = self.latest_key(&row.node);
+        let level = self.meta.level;
         if !self.members.contains_key(&node) {
             self.recreate_member(node, row, fx);
         }
+
         let Some(member) = self.members.get_mut(&node) else { return };
         member.hot.earned = member.hot.earned.plus(row.points);
         // The totals of a member that was removed since the payout began at zero again.
@@ -165,6 +177,7 @@ impl State {
             fx.store_profile(node, member);
         }
         fx.store_hot(member.profile.number);
+
         let to = Account::Earned(node);
         let line = self.ledger_line(LineKind::PayoutReturn, Account::Paid, to, row.points, self.meta.stamp_ms);
         fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
@@ -181,6 +194,7 @@ impl State {
             retirement: retired_ms.map(|time_ms| Retirement { time_ms, reason: String::new(), paid: Points::ZERO }),
             ..OwnerData::default()
         }));
+
         // Those at the removal are newer than those of the row.
         self.restore_owner(node, fx);
         if let Some(member) = self.members.get(&node) {

@@ -110,6 +110,7 @@ fn a_new_owner_clears_the_address_and_a_new_key_keeps_it() {
     set_address(&mut world, OWNER, 1, "seller").unwrap();
     set_owner(&mut world, OWNER, 2, 51);
     assert_eq!(address(&world), None);
+
     set_address(&mut world, 51, 3, "buyer").unwrap();
     set_owner(&mut world, OWNER, 2, 51);
     assert_eq!(address(&world), Some("buyer"), "a replay of the sale clears nothing");
@@ -136,11 +137,13 @@ fn an_address_does_not_change_by_a_replayed_reordered_expired_or_forged_request(
     let Command::Owner(request) = late.clone() else { panic!("another command") };
     let action = OwnerAction::SetPayoutAddress { address: Some("super".into()) };
     let forged = Command::Owner(Box::new(OwnerRequest { action, ..*request }));
+
     world.apply(first.clone()).reply.unwrap();
     world.apply(third).reply.unwrap();
     assert_eq!(world.apply(forged).reply, Err(Rejection::Forged));
     assert_eq!(world.apply(skipped).reply, Err(Rejection::StaleSequence { next: 4 }));
     assert!(world.apply(first).events.is_empty());
+
     world.now_ms += 3_600_000;
     world.settle(&SimulatedRound::default());
     assert!(matches!(world.apply(late).reply, Err(Rejection::Expired { .. })));
@@ -175,10 +178,12 @@ fn a_name_stays_closed_after_a_restart_and_a_restore() {
     world.settle(&SimulatedRound::default());
     world.restore([]);
     assert_eq!(close(&mut world, "march"), first);
+
     let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
     let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: world.now_ms, level: FeatureLevel::NEWEST };
     world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     assert_eq!(close(&mut world, "march"), first);
+
     world.operate("", Operation::ConfirmRestore).reply.unwrap();
     assert_eq!((close(&mut world, "april").0.paid.points, world.state.paid_points()), (Points(10), Points(30)));
 }
@@ -217,6 +222,7 @@ fn at_level_5_an_absent_member_does_not_wait_for_a_payout_for_ever() {
     world.apply(world.owner_request(node("A"), OwnerAction::SetPayoutAddress { address: Some("bank".into()) }));
     (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
     world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms }));
+
     let mut hours = 0;
     while !world.state.members.is_empty() && hours < 9_999 {
         world.now_ms += 3_600_000;

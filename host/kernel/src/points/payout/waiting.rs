@@ -25,7 +25,8 @@ impl State {
             } else {
                 Points::ZERO
             };
-            Some((payout, payout.price.as_ref()?, points)).filter(|_| points > Points::ZERO)
+            let price = payout.price.as_ref()?;
+            if points > Points::ZERO { Some((payout, price, points)) } else { None }
         })
     }
 

@@ -26,6 +26,7 @@ fn cluster_at(level: FeatureLevel) -> World {
         let line = Compensation { node: node(name), points: Points(1_000), round: RoundId(0), reason: String::new() };
         world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
     }
+
     let Command::Claim(claim) = sign(&world, Kind::Claim, (1, 1_000), None, MINUTE) else { unreachable!() };
     world.apply(Command::Claim(Claim { node: node("B"), ..claim })).reply.unwrap();
     world
@@ -33,9 +34,12 @@ fn cluster_at(level: FeatureLevel) -> World {
 
 /// A request of A. Requests with different `amount`s ask for different things.
 fn sign(world: &World, kind: Kind, (sequence, amount): (u64, u64), key: Option<&str>, valid_ms: u64) -> Command {
-    let (a, now_ms) = (node("A"), world.now_ms);
-    let (key, expires_ms) = (key.map(|key| Digest::of(key.as_bytes())), now_ms + valid_ms);
+    let a = node("A");
+    let now_ms = world.now_ms;
+    let key = key.map(|key| Digest::of(key.as_bytes()));
+    let expires_ms = now_ms + valid_ms;
     let digest = content_digest(&(sequence, amount, expires_ms));
+
     match kind {
         Kind::Claim => {
             let claim = testing::claim(a, sequence, Amount::Exactly(amount), now_ms);
@@ -75,8 +79,10 @@ fn a_repeat_gets_the_first_answer_after_later_requests() {
         for sequence in 2..=RECEIPTS as u64 {
             assert!(send(&mut world, kind, (sequence, 5 + sequence), None).1, "{kind:?}");
         }
+
         assert_eq!(apply(&mut world, original.clone()), (Ok(first.clone()), false), "{kind:?}");
         assert_eq!(send(&mut world, kind, (1, 5), None), (Ok(first), false), "{kind:?}, signed again");
+
         let stale = |next| (Err(Rejection::StaleSequence { next }), false);
         assert_eq!(send(&mut world, kind, (1, 4), None), stale(RECEIPTS as u64 + 1), "{kind:?}, another request");
         send(&mut world, kind, (99, 2), None).0.unwrap();
@@ -93,6 +99,7 @@ fn an_idempotency_key_identifies_a_request_with_a_new_sequence_for_a_day() {
         assert!(send(&mut world, kind, (2, 6), Some("y")).1);
         assert_eq!(send(&mut world, kind, (3, 5), Some("x")), (Ok(first), false), "{kind:?}");
         assert_eq!(send(&mut world, kind, (3, 7), Some("x")), (Err(Rejection::KeyUsed { now_ms }), false), "{kind:?}");
+
         world.now_ms += IDEMPOTENCY_KEY_MS;
         assert!(send(&mut world, kind, (3, 7), Some("x")).1, "{kind:?}");
     }
@@ -123,6 +130,7 @@ fn sequences_in_nanoseconds_work_and_a_higher_one_is_always_free() {
         let mut world = cluster();
         let too_high = Rejection::OutOfBounds { what: "sequence".into(), min: 1, max: SEQUENCE_MAX };
         assert_eq!(send(&mut world, kind, (u64::MAX, 2), None), (Err(too_high), false), "{kind:?}");
+
         let nanoseconds = 1_800_000_000_000_000_000;
         for (sequence, amount) in [nanoseconds, nanoseconds + 1, SEQUENCE_MAX, SEQUENCE_MAX + 1].into_iter().zip(2..) {
             assert!(send(&mut world, kind, (sequence, amount), None).1, "{kind:?} {sequence}");
@@ -138,11 +146,13 @@ fn a_locked_key_starts_again_and_no_earlier_request_can_be_replayed() {
         let locking = sign(&world, kind, (u64::MAX, 3), None, MINUTE);
         assert!(apply(&mut world, earlier.clone()).1 && apply(&mut world, locking.clone()).1);
         assert_eq!(send(&mut world, kind, (60, 4), None).0, Err(Rejection::StaleSequence { next: u64::MAX }));
+
         world.raise_level(FeatureLevel::NEWEST);
         world.now_ms += 1;
         let Err(Rejection::ExpiresTooEarly { earliest_ms }) = apply(&mut world, earlier.clone()).0 else {
             panic!("{kind:?}")
         };
+
         let new = sign(&world, kind, (1, 4), None, earliest_ms - world.now_ms);
         assert!(apply(&mut world, new).1, "{kind:?}");
         assert!(!apply(&mut world, earlier).1 && !apply(&mut world, locking).1, "{kind:?}");

@@ -94,7 +94,8 @@ impl State {
     /// `None` if the request can still be used, or if that is unknown because it is older than feature level 7.
     pub fn void_cause(&self, request: &ChangeRequest) -> Option<Void> {
         match self.attachment_of(request) {
-            Some(Attachment::Close(payout, _)) => (!self.is_next_payout(payout)).then_some(Void::OtherPayout),
+            Some(Attachment::Close(payout, _)) if self.is_next_payout(payout) => None,
+            Some(Attachment::Close(..)) => Some(Void::OtherPayout),
             Some(Attachment::Change(operation)) => match self.describe_change(operation) {
                 Ok(Some(words)) if request.lines.starts_with(&words.binding) => None,
                 Ok(_) | Err(_) => Some(Void::Outdated),
@@ -106,8 +107,10 @@ impl State {
                 | Attachment::Seals(_)
                 | Attachment::PaidKeys(_),
             )
-            | None => (self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY))
-                .then_some(Void::NoRows),
+            | None => {
+                let lacks_rows = self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY);
+                if lacks_rows { Some(Void::NoRows) } else { None }
+            }
         }
     }
 
@@ -137,6 +140,7 @@ impl State {
             Consent::AdmitsSuper => return self.check_admits_supers(decision.by).map(|()| None),
             Consent::Nobody | Consent::Socket | Consent::Approvers(_) => return Ok(None),
         };
+
         let Some(words) = self.describe_change(operation)? else { return Ok(None) };
         let open = self.request_with(&words, decision.now_ms).cloned();
         let request = open.unwrap_or_else(|| self.open_request(operation, words, decision, fx));
@@ -178,15 +182,18 @@ impl State {
         fx: &mut Effects,
     ) -> ChangeRequest {
         let Words { binding, estimate, payout } = words;
-        let (lines, expires_ms) = ([binding, estimate].concat(), decision.now_ms.saturating_add(APPROVAL_MS));
+        let lines = [binding, estimate].concat();
+        let expires_ms = decision.now_ms.saturating_add(APPROVAL_MS);
         let request = ChangeRequest { number: fx.index.0, lines, expires_ms, approvals: Vec::new() };
+
         let all = self.meta.change_requests.iter().flatten();
         let (expired, open): (Vec<_>, Vec<_>) = all.partition(|other| decision.now_ms >= other.expires_ms);
         // Void requests and those without signatures go first, so that a flood of new ones leaves the others alone.
         let strength = |other: &&ChangeRequest| (self.void_cause(other).is_none(), other.approvals.len(), other.number);
-        let weakest = open.iter().copied().filter(|_| open.len() >= CHANGE_REQUESTS).min_by_key(strength);
+        let weakest = if open.len() >= CHANGE_REQUESTS { open.iter().copied().min_by_key(strength) } else { None };
         let dropped: Vec<u64> = expired.into_iter().chain(weakest).map(|other| other.number).collect();
         dropped.into_iter().for_each(|number| self.close_request(number, fx));
+
         self.meta.change_requests.get_or_insert_default().push(request.clone());
         if self.has(Feature::RequestAttachments) {
             let close = payout.map(|(payout, rows)| Attachment::Close(Box::new(payout), rows));
@@ -217,6 +224,7 @@ impl State {
         };
         let (keys, names) = approvers.add_signers(request.approvals.iter().copied(), &approval.proof);
         request.approvals = keys;
+
         let line =
             ChangeLogEntry::new(ChangeSubject::RequestApproved(request.number), String::new(), request.summary());
         fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason: format!("by {names}"), ..line });

@@ -52,6 +52,7 @@ fn a_policy_decides_only_after_enough_different_approvers_have_signed() {
     (0..2).for_each(|_| drop(world.submit(APPROVAL_TYPE, &[11], &of_policy("all:1")).unwrap()));
     let emergency = Operation::EmergencyActivate { slot: Slot::Reward, policy: policy("all:1"), round: None };
     assert!(lacks_signatures(world.operate("", emergency).reply));
+
     let expired = signed(&world.state, APPROVAL_TYPE, &[12], &of_policy("all:1")).unwrap();
     world.now_ms += 3_600_000;
     world.active_after(1, None);
@@ -92,16 +93,20 @@ fn only_the_approvers_change_their_list_and_each_list_works_once() {
     for (threshold, keys) in [(0, &[11][..]), (3, &[11, 12]), (1, &[11, 11])] {
         assert!(world.operate("", list(&world, (1, threshold), keys, &[11, 12])).reply.is_err());
     }
-    let (first, off) = (list(&world, (1, 2), &[11, 12], &[11, 12]), list(&world, (2, 0), &[], &[11, 12]));
+
+    let first = list(&world, (1, 2), &[11, 12], &[11, 12]);
+    let off = list(&world, (2, 0), &[], &[11, 12]);
     assert_eq!(world.operate("", off.clone()).reply, Err(Rejection::Approval(ApprovalError::Version { next: 1 })));
     world.operate("", first.clone()).reply.unwrap();
     for signers in [&[9][..], &[11], &[9, 11]] {
         assert!(lacks_signatures(world.operate("", list(&world, (2, 1), &[9], signers)).reply));
     }
+
     world.operate("", off.clone()).reply.unwrap();
     assert!(world.operate("", first).reply.is_err() && world.state.approvers().is_none());
     world.operate("", list(&world, (3, 1), &[11], &[11])).reply.unwrap();
     assert!(world.operate("", off).reply.is_err() && world.state.approvers().is_some());
+
     let late = list(&world, (4, 0), &[], &[11]);
     world.now_ms += 3_600_000;
     assert!(matches!(world.operate("", late).reply, Err(Rejection::Expired { .. })));
@@ -163,10 +168,12 @@ fn an_approval_lets_exactly_its_change_pass_once() {
         world.require_all();
         let number = world.ask_approvers(&approved);
         let fields = world.signed_fields(number);
+
         (0..2).for_each(|_| drop(world.submit(CHANGE_APPROVAL_TYPE, &[11], &fields).unwrap()));
         assert!(world.submit(CHANGE_APPROVAL_TYPE, &[9], &fields).is_err());
         assert!(world.submit(CHANGE_APPROVAL_TYPE, &[12], &fields.replace("[\"", "[\"x")).is_err());
         assert_eq!(world.ask_approvers(&approved), number);
+
         world.submit(CHANGE_APPROVAL_TYPE, &[12], &fields).unwrap();
         assert_ne!(world.ask_approvers(&other), number);
         (100..120).for_each(|points| assert_ne!(world.ask_approvers(&compensation(points)), number));
@@ -197,12 +204,14 @@ fn an_approval_ends_with_its_signers_or_its_week() {
 fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() {
     let mut world = with_address();
     world.require_all();
-    let (now_ms, member) = (world.state.meta.stamp_ms, world.state.members[&id(1)].profile.number);
+    let now_ms = world.state.meta.stamp_ms;
+    let member = world.state.members[&id(1)].profile.number;
     let close = |world: &World, rate, until_ms| {
         let until = Some(CutOff::new(until_ms, 0, [(member, Points(20))]));
         let price = Price::new(Basis::Rate, rate, Decimals::new(2)).ok();
         previewed(&world.state, PayoutRequest { price, until, ..PayoutRequest::new("march", 0) }).into_operation()
     };
+
     let number = world.ask_approvers(&close(&world, "0.5", now_ms));
     let fields = world.signed_fields(number);
     assert!(
@@ -211,6 +220,7 @@ fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() 
             && fields.contains("20 points to bank 1"),
         "{fields}"
     );
+
     world.settle(&SimulatedRound::default());
     world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &fields).unwrap();
     assert_ne!(world.ask_approvers(&close(&world, "5", now_ms)), number);
@@ -253,9 +263,11 @@ fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
         world.request_about(PAYOUT_ADDRESS_TYPE, key, 1, &format!(r#""address":"bank {key}""#));
     }
     world.require_all();
+
     let price = Price::new(Basis::Budget, "100", Decimals::new(0)).ok();
     let terms = PayoutRequest { price, ..PayoutRequest::new("march", 0) };
-    let (number, requested_ms) = (world.approve_all(&terms.clone().into_operation()), world.state.meta.stamp_ms);
+    let number = world.approve_all(&terms.clone().into_operation());
+    let requested_ms = world.state.meta.stamp_ms;
     let words = world.signed_fields(number);
 
     world.approve_all(&compensation(1_000));
@@ -283,6 +295,7 @@ fn a_request_that_no_change_can_use_is_void() {
     world.require_all();
     let close = |name: &str| PayoutRequest { price: rate("1"), ..PayoutRequest::new(name, 0) }.into_operation();
     let set = |value| Operation::ChangeSettings(interval(value));
+
     for (operation, other, cause) in
         [(close("march"), close("march-b"), Void::OtherPayout), (set("5000"), set("4000"), Void::Outdated)]
     {
@@ -311,6 +324,7 @@ fn an_edited_setting_stays_pending_while_its_request_waits() {
     world.require_all();
     let reading = FileReading::new(world.state.only_super().unwrap(), &[("round.interval_ms".into(), "5_000".into())]);
     world.operate("", Operation::ReadFile(Box::new(reading))).reply.unwrap();
+
     assert_eq!(world.state.check_file_settings(&interval("5000")), Ok(()), "the first attempt opens the request");
     world.ask_approvers(&Operation::ChangeSettings(interval("5000")));
     assert_eq!(world.state.pending_file_settings(), interval("5000"));
@@ -326,6 +340,7 @@ fn a_token_neither_resets_the_approvers_nor_gets_a_super_that_could() {
     assert_eq!(world.state.permits(0).count(), 0);
     assert_eq!(world.by_token(permit), Err(Rejection::Approval(ApprovalError::SuperByToken)));
     assert_eq!(world.by_token(Operation::ResetApprovers), Err(Rejection::Approval(ApprovalError::NeedsSocket)));
+
     let reset = crate::testing::decision(Operation::ResetApprovers, "", world.now_ms);
     world.apply(Command::Operate(reset)).reply.unwrap();
     world.by_token(compensation(5)).unwrap();

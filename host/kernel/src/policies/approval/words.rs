@@ -70,7 +70,8 @@ impl State {
     fn describe_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> Result<Words, Rejection> {
         let total = self.check_compensation(lines, key)?;
         let again = if key.is_some() { "" } else { ", even if the same lines were paid before" };
-        let (points, count) = (pluralize(&total, "point", "points"), pluralize(&lines.len(), "line", "lines"));
+        let points = pluralize(&total, "point", "points");
+        let count = pluralize(&lines.len(), "line", "lines");
         let nodes = receivers(lines.iter().map(|line| (line.node, line.points)));
         let digest = format!("digest of the lines: {}", content_key(lines));
         Ok(Words::new(format!("Compensate with {points} in {count}{again}"), nodes.chain([digest])))
@@ -81,25 +82,29 @@ impl State {
         let PayoutPlan::New(payout, rows) = self.plan_payout(request)? else { return Ok(None) };
         let until_ms = request.until.as_ref().map(|until| until.time_ms);
         let until = until_ms.map(|ms| format!(" before {}", format_utc(ms))).unwrap_or_default();
-        let price = payout.price.as_ref().map_or_else(
-            || "no price".into(),
-            |Price { basis, value, decimals }| {
+        let price = match &payout.price {
+            Some(Price { basis, value, decimals }) => {
                 let what = if *basis == Basis::Rate { "for each point" } else { "for all points" };
                 format!("price: {value} {what}, with {} decimals", decimals.get())
-            },
-        );
+            }
+            None => "no price".into(),
+        };
+
         let minimum = format!("minimum: {}", pluralize(&payout.minimum, "point", "points"));
         let points = payout.paid.points.0.unsigned_abs();
         let cost =
             |price: &Price| Some(format!(", worth {}", price.decimals.format(price.amount(points, points).ok()?)));
         let cost = payout.price.as_ref().and_then(cost).unwrap_or_default();
+
         // Everybody can read a request.
         let addresses = if self.hides_payout_addresses() {
             receivers(rows.iter().map(|row| (row.node, row.points)))
         } else {
             receivers(rows.iter().map(|row| (row.address.as_str(), row.points)))
         };
-        let (name, paid) = (&payout.name, payout.paid.describe());
+
+        let name = &payout.name;
+        let paid = payout.paid.describe();
         if !self.has(Feature::RequestAttachments) {
             let digest = content_digest(&(until_ms, self.payout_digest(request.until.as_ref(), &rows)));
             let details = [price, minimum, format!("digest of the addresses and compensations: {digest}")];
@@ -107,6 +112,7 @@ impl State {
             let total = format!("when requested, it would have paid {paid}{cost}:");
             return Ok(Some(Words { estimate: [total].into_iter().chain(addresses).collect(), ..words }));
         }
+
         let period = if until.is_empty() { "period: until this request".into() } else { format!("period:{until}") };
         let details = [period, price, minimum, rows_line(payout.digest)];
         let words = Words::new(format!("{CLOSE_SUMMARY}{name} with {paid}{cost}"), details);
@@ -157,9 +163,11 @@ fn receivers<R: Ord + Display>(payments: impl Iterator<Item = (R, Points)>) -> a
         let sum = sums.entry(receiver).or_insert(Points::ZERO);
         *sum = sum.plus(points);
     }
+
     let mut sums: Vec<(R, Points)> = sums.into_iter().collect();
     sums.sort_by_key(|(_, points)| core::cmp::Reverse(*points));
     let others = sums.split_off(sums.len().min(APPROVAL_RECEIVERS));
+
     let mut lines: Vec<String> = sums
         .iter()
         .map(|(receiver, points)| format!("{} to {receiver}", pluralize(points, "point", "points")))

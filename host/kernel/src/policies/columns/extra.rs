@@ -106,6 +106,7 @@ impl Observed {
         if name == "member.response-us" {
             return Some(Self::ResponseUs);
         }
+
         if let Some(part) = name.strip_prefix("check.") {
             let part = match part {
                 "result" => CheckPart::Outcome,
@@ -116,6 +117,7 @@ impl Observed {
             };
             return Some(Self::Check(None, part));
         }
+
         let (seat, kind) = name.strip_prefix("observer.")?.split_once('.')?;
         let seat = match seat.as_bytes() {
             [digit @ b'0'..=b'7'] => Seat(digit - b'0'),
@@ -135,11 +137,14 @@ impl Observed {
         match self {
             Self::Presence(seat) => {
                 let (pinged, answered) = report.contacts(at);
-                seat.is_in(pinged).then(|| observed_presence(report, seat, at, seat.is_in(answered)).code().into())
+                if !seat.is_in(pinged) {
+                    return None;
+                }
+                Some(observed_presence(report, seat, at, seat.is_in(answered)).code().into())
             }
             Self::ResponseUs if report.is_listed(at) => {
                 let result = report.checks.as_deref()?.result(at)?;
-                (result.verdict.outcome == CheckOutcome::Passed).then(|| result.duration_us.into())
+                if result.verdict.outcome == CheckOutcome::Passed { Some(result.duration_us.into()) } else { None }
             }
             Self::ResponseUs => Some(report.rtt_us(at).into()),
             Self::RttUs(seat) => {
@@ -148,8 +153,10 @@ impl Observed {
             }
             Self::Check(seat, part) => {
                 let checks = report.checks.as_deref()?;
-                let CheckResult { verdict, duration_us } =
-                    seat.map_or_else(|| checks.result(at), |seat| checks.result_of(seat, at))?;
+                let CheckResult { verdict, duration_us } = match seat {
+                    Some(seat) => checks.result_of(seat, at)?,
+                    None => checks.result(at)?,
+                };
                 Some(match part {
                     CheckPart::Outcome => verdict.outcome.code().into(),
                     CheckPart::Reason => verdict.reason.into(),

@@ -65,7 +65,8 @@ impl Inputs {
     pub fn reward(&self, policy: &dyn Policy) -> Evaluation<Reward> {
         let run = policy.reward(&self.call());
         let result = run.result.and_then(|mut reward| {
-            let (round, members) = (&self.round, &self.members);
+            let round = &self.round;
+            let members = &self.members;
             reward_delta(
                 &mut reward,
                 round,
@@ -95,6 +96,7 @@ impl Inputs {
         let row_bytes = self.memory.len().checked_div(self.members.len()).unwrap_or_default();
         let memory = rows.iter().filter_map(|at| self.memory.get(at * row_bytes..(at + 1) * row_bytes));
         let members = self.members.select(rows);
+
         Self {
             slot: self.slot,
             config: self.config.clone(),

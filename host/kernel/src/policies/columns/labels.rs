@@ -34,6 +34,7 @@ impl LabelColumn {
         if name.len() > NAME_BYTES || name.chars().any(char::is_control) {
             return None;
         }
+
         let (key, content) = match name.split_once('.')? {
             ("number", key) => (key, Content::Number),
             ("label", request) => match request.split_once('=') {
@@ -42,7 +43,8 @@ impl LabelColumn {
             },
             _ => return None,
         };
-        check_key(key).ok().map(|()| Self { key: key.into(), content })
+        check_key(key).ok()?;
+        Some(Self { key: key.into(), content })
     }
 
     pub const fn is_number(&self) -> bool {

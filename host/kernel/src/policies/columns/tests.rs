@@ -97,6 +97,7 @@ fn install_policy(state: &mut State, slot: Slot, policy: Digest, description: &D
         approvals: None,
     };
     state.policies.insert(policy, row);
+
     let slot = state.slot_mut(slot);
     slot.row.active = Some(policy);
     slot.memory = Memory::new(description.memory_bytes as usize);
@@ -132,7 +133,8 @@ fn fault<T>(decision: &SlotDecision<T>) -> Option<FaultKind> {
 
 #[test]
 fn columns_contain_the_data_of_state_and_report() {
-    let (ban, reward) = (fixed_policy(3, 0, &[]), fixed_policy(3, 0, &[]));
+    let ban = fixed_policy(3, 0, &[]);
+    let reward = fixed_policy(3, 0, &[]);
     let mut state = cluster(3, &ban, &reward);
     let member = state.members.get_mut(&node(1)).unwrap();
     member.profile.class = 5;
@@ -143,6 +145,7 @@ fn columns_contain_the_data_of_state_and_report() {
     member.hot.standing = Standing::Probation;
     member.hot.earned = Points(99);
     state.slot_mut(Slot::Ban).memory.row_mut(MemberNumber(1)).unwrap().copy_from_slice(&[8, 9]);
+
     let mut first =
         PartialReport { rtt: vec![0, 700, 0], data: vec![Indexed { index: 1, value: 12 }], ..partial_from(0, "ms-") };
     first.return_requests.set(2);
@@ -170,6 +173,7 @@ fn columns_contain_the_data_of_state_and_report() {
             extra: Vec::new(),
         }
     );
+
     assert_eq!(memory, [0, 0, 8, 9, 0, 0]);
     assert_eq!(
         round,
@@ -183,6 +187,7 @@ fn columns_contain_the_data_of_state_and_report() {
             seed: Digest([9; 32]),
         }
     );
+
     assert_eq!((settle.ban.policy, settle.ban.input, settle.ban.fuel), (Some(BAN), Some(digest), 7));
     assert_eq!(settle.reward.input, Some(reward.only_call().3));
     assert_eq!((settle.round, settle.term, settle.now_ms), (report.round, report.term, 12_500));
@@ -198,11 +203,13 @@ fn the_ban_policy_is_called_first_and_each_gets_its_own_memory_and_extra_columns
     state.slot_mut(Slot::Reward).memory.row_mut(MemberNumber(2)).unwrap().copy_from_slice(&[5, 5]);
     let second = PartialReport { rtt: vec![300, 0, 0], ..partial_from(1, "sm-") };
     let report = merge(&state, &OPEN, &state.queue, &[partial_from(0, "s-m"), second]);
+
     let decision_inputs = DecisionInputs::gather(&state, report, Vec::new(), 2_000);
     assert_eq!(decision_inputs.policies(), (Some(BAN), Some(REWARD)));
     let (settle, log) = decision_inputs.run(Some(&ban), Some(&reward), "native");
     let order: Vec<Slot> = log.iter().map(|(slot, _)| *slot).collect();
     assert_eq!(order, [Slot::Ban, Slot::Reward]);
+
     let extra = |policy: &FixedPolicy| {
         policy.only_call().1.extra.iter().map(|c| (c.name.clone(), c.values.clone())).collect::<Vec<_>>()
     };
@@ -212,28 +219,33 @@ fn the_ban_policy_is_called_first_and_each_gets_its_own_memory_and_extra_columns
     );
     assert_eq!(extra(&reward), [("observer.0.presence".into(), vec![1, 2, 0])]);
     assert_eq!(reward.only_call().2, [0, 0, 0, 0, 5, 5]);
+
     let Answer::Columns(columns) = &settle.reward.answer else { panic!() };
     assert_eq!(inflate_delta(&columns.delta, 6).unwrap(), [2, 2, 2, 2, 7, 7]);
 }
 
 #[test]
 fn in_a_suspect_round_nobody_is_judged_and_only_rows_that_are_up_change() {
-    let (ban, reward) = (fixed_policy(10, 1, &[]), fixed_policy(10, 3, &["observer.0.presence"]));
+    let ban = fixed_policy(10, 1, &[]);
+    let reward = fixed_policy(10, 3, &["observer.0.presence"]);
     let mut state = cluster(10, &ban, &reward);
     state.slot_mut(Slot::Reward).memory.row_mut(MemberNumber(9)).unwrap().copy_from_slice(&[5, 5]);
     let mut report = report(&state, ["ssssmmmmmm", "----------"]);
     report.facts[9] |= fact::LATE;
     assert_eq!(report.guard_result.causes, cause::MISSING);
+
     let decision_inputs = DecisionInputs::gather(&state, report, Vec::new(), 2_000);
     assert_eq!(decision_inputs.policies(), (None, Some(REWARD)));
     let (settle, _) = decision_inputs.run(Some(&ban), Some(&reward), "native");
     assert!(ban.calls.lock().unwrap().is_empty());
     assert_eq!((settle.ban.policy, settle.ban.input, settle.ban.answer), (Some(BAN), None, Answer::NotCalled));
+
     let (round, members, _, _) = reward.only_call();
     assert!(round.suspect);
     assert_eq!(members.presence, [1, 1, 1, 1, 2, 2, 2, 2, 2, 2]);
     assert_eq!((members.facts[9], members.observers[9], members.observers[0]), (0, 0, 0x0101));
     assert_eq!(members.extra[0].values, [1, 1, 1, 1, 2, 2, 2, 2, 2, 2]);
+
     let Answer::Columns(columns) = &settle.reward.answer else { panic!() };
     assert_eq!(columns.points, [10, 10, 10, 10, 0, 0, 0, 0, 0, 0]);
     assert_eq!(columns.reasons, [1, 1, 1, 1, 0, 0, 0, 0, 0, 0]);
@@ -243,7 +255,8 @@ fn in_a_suspect_round_nobody_is_judged_and_only_rows_that_are_up_change() {
 
 #[test]
 fn an_unchanged_memory_has_an_empty_delta() {
-    let (ban, reward) = (fixed_policy(3, 0, &[]), fixed_policy(3, 0, &[]));
+    let ban = fixed_policy(3, 0, &[]);
+    let reward = fixed_policy(3, 0, &[]);
     let state = cluster(3, &ban, &reward);
     let Answer::Columns(columns) = run(&state, report(&state, ["sss", "sss"]), &ban, &reward).ban.answer else {
         panic!()
@@ -264,8 +277,10 @@ fn an_invalid_answer_is_a_fault_of_its_slot_only() {
         (|policy| policy.reward.points = vec![1_000, 1_000, 1_001], None, Some(FaultKind::Points)),
         (|policy| policy.reward.points = vec![3_000, 0, i64::MIN], None, None),
     ];
+
     for (at, (spoil, ban_fault, reward_fault)) in breaks.into_iter().enumerate() {
-        let (mut ban, mut reward) = (fixed_policy(3, 0, &[]), fixed_policy(3, 0, &[]));
+        let mut ban = fixed_policy(3, 0, &[]);
+        let mut reward = fixed_policy(3, 0, &[]);
         spoil(&mut ban);
         spoil(&mut reward);
         let state = cluster(3, &ban, &reward);
@@ -277,12 +292,14 @@ fn an_invalid_answer_is_a_fault_of_its_slot_only() {
 
 #[test]
 fn a_change_of_memory_over_the_limit_is_a_fault() {
-    let (mut ban, reward) = (fixed_policy(3, 0, &[]), fixed_policy(3, 0, &[]));
+    let mut ban = fixed_policy(3, 0, &[]);
+    let reward = fixed_policy(3, 0, &[]);
     ban.description.memory_bytes = 4_096;
     // Random bytes, which cannot be compressed.
     ban.judgement.memory = (0..384_u32).flat_map(|i| Digest::of(&i.to_le_bytes()).0).collect();
     let mut state = cluster(3, &ban, &reward);
     assert_eq!(fault(&run(&state, report(&state, ["sss", "sss"]), &ban, &reward).ban), None);
+
     (state.meta.settings.delta_base_bytes, state.meta.settings.delta_member_bytes) = (10_000, 100);
     let settle = run(&state, report(&state, ["sss", "sss"]), &ban, &reward);
     assert_eq!((fault(&settle.ban), fault(&settle.reward)), (Some(FaultKind::Delta), None));
@@ -290,21 +307,25 @@ fn a_change_of_memory_over_the_limit_is_a_fault() {
 
 #[test]
 fn a_slot_whose_policy_is_not_prepared_faults_and_one_without_a_policy_is_not_called() {
-    let (ban, reward) = (fixed_policy(3, 0, &[]), fixed_policy(3, 0, &[]));
+    let ban = fixed_policy(3, 0, &[]);
+    let reward = fixed_policy(3, 0, &[]);
     let mut state = cluster(3, &ban, &reward);
     let up = report(&state, ["sss", "sss"]);
     let gather = |state: &State| DecisionInputs::gather(state, up.clone(), Vec::new(), 2_000);
+
     let (settle, _) = gather(&state).run(None, Some(&reward), "native");
     assert_eq!(
         (fault(&settle.ban), settle.ban.policy, settle.ban.input),
         (Some(FaultKind::NotPrepared), Some(BAN), None)
     );
     assert_eq!(fault(&settle.reward), None);
+
     // Another policy was compiled in its place.
     let mut other = fixed_policy(3, 0, &[]);
     other.description.memory_bytes = 3;
     let (settle, _) = gather(&state).run(Some(&other), Some(&other), "native");
     assert_eq!(fault(&settle.ban), Some(FaultKind::NotPrepared));
+
     state.slot_mut(Slot::Ban).row.active = None;
     let (settle, _) = gather(&state).run(None, Some(&reward), "native");
     assert_eq!((settle.ban.policy, settle.ban.answer), (None, Answer::NotCalled));
@@ -312,7 +333,8 @@ fn a_slot_whose_policy_is_not_prepared_faults_and_one_without_a_policy_is_not_ca
 
 #[test]
 fn an_empty_queue_is_decided_too() {
-    let (ban, reward) = (fixed_policy(0, 0, &[]), fixed_policy(0, 0, &[]));
+    let ban = fixed_policy(0, 0, &[]);
+    let reward = fixed_policy(0, 0, &[]);
     let state = cluster(0, &ban, &reward);
     let settle = run(&state, report(&state, ["", ""]), &ban, &reward);
     assert_eq!((fault(&settle.ban), fault(&settle.reward)), (None, None));
@@ -337,11 +359,13 @@ fn extra_columns_are_known_by_name() {
 
 #[test]
 fn extracted_inputs_give_the_same_answer() {
-    let (ban, reward) = (fixed_policy(3, 7, &["observer.1.presence"]), fixed_policy(3, 8, &[]));
+    let ban = fixed_policy(3, 7, &["observer.1.presence"]);
+    let reward = fixed_policy(3, 8, &[]);
     let mut state = cluster(3, &ban, &reward);
     for at in 0..3 {
         state.members.get_mut(&node(at)).unwrap().hot.strikes = u16::from(at) + 1;
     }
+
     let decision_inputs = DecisionInputs::gather(&state, report(&state, ["sms", "-ss"]), Vec::new(), 12_500);
     let extracted = Slot::OF_ROUNDS.map(|slot| decision_inputs.inputs(slot).unwrap());
     let (settle, _) = decision_inputs.run(Some(&ban), Some(&reward), "native");
@@ -358,26 +382,31 @@ fn extracted_inputs_give_the_same_answer() {
 
 #[test]
 fn repeated_calls_are_checked_like_settlements() {
-    let (mut ban, mut reward) = (fixed_policy(3, 0, &[]), fixed_policy(3, 0, &[]));
+    let mut ban = fixed_policy(3, 0, &[]);
+    let mut reward = fixed_policy(3, 0, &[]);
     ban.judgement.standing = vec![0, 4, 0];
     reward.reward.points = vec![3_001, 0, 0];
     let state = cluster(3, &ban, &reward);
+
     let decision_inputs = DecisionInputs::gather(&state, report(&state, ["sss", "sss"]), Vec::new(), 12_500);
     let fails = |slot, policy: &FixedPolicy| decision_inputs.inputs(slot).unwrap().check(policy).unwrap_err();
     let faults = (fails(Slot::Ban, &ban), fails(Slot::Reward, &reward));
     let settle = decision_inputs.clone().run(Some(&ban), Some(&reward), "native").0;
     assert_eq!((Some(faults.0.kind), Some(faults.1.kind)), (fault(&settle.ban), fault(&settle.reward)));
     assert_eq!((faults.0.kind, faults.1.kind), (FaultKind::Code, FaultKind::Points));
+
     let settle = decision_inputs.without_points_limit().run(Some(&ban), Some(&reward), "native").0;
     assert!(matches!(settle.reward.answer, Answer::Columns(columns) if columns.points == [3_001, 0, 0]));
 }
 
 #[test]
 fn a_suspect_round_has_no_inputs_for_the_ban_policy_and_pays_only_members_that_are_up() {
-    let (ban, reward) = (fixed_policy(2, 0, &[]), fixed_policy(2, 9, &[]));
+    let ban = fixed_policy(2, 0, &[]);
+    let reward = fixed_policy(2, 9, &[]);
     let state = cluster(2, &ban, &reward);
     let mut report = report(&state, ["sm", "sm"]);
     report.guard_result.causes = cause::LAG;
+
     let decision_inputs = DecisionInputs::gather(&state, report, Vec::new(), 12_500);
     assert_eq!(decision_inputs.inputs(Slot::Ban), None);
     let paid = decision_inputs.inputs(Slot::Reward).unwrap().reward(&reward).result.unwrap();

@@ -71,6 +71,7 @@ impl Call<'_> {
         let mut h = Hasher::default();
         h.update([slot as u8]);
         hash_bytes(&mut h, self.config.as_bytes());
+
         let r = self.round;
         h.update(r.number.to_le_bytes());
         h.update(r.now_ms.to_le_bytes());
@@ -79,6 +80,7 @@ impl Call<'_> {
         h.update(r.population.to_le_bytes());
         h.update([u8::from(r.suspect)]);
         h.update(r.seed.0);
+
         let m = self.members;
         m.hash(&mut h);
         hash_bytes(&mut h, self.memory);
@@ -101,6 +103,7 @@ pub fn sample(description: &Description) -> (RoundInput, Members, Vec<u8>) {
         suspect: false,
         seed: Digest::of(b"sample"),
     };
+
     let members = Members {
         presence: column(&|i| i % 3).into_iter().map(|v| v as u8).collect(),
         facts: column(&|i| if i % 3 == 0 { 2 } else { 0 }).into_iter().map(|v| v as u16).collect(),
@@ -122,6 +125,7 @@ pub fn sample(description: &Description) -> (RoundInput, Members, Vec<u8>) {
         flags: column(&|i| i % 8).into_iter().map(|v| v as u32).collect(),
         extra: description.extra.iter().map(|name| sample_column(name, population as usize)).collect(),
     };
+
     let memory = vec![0; population as usize * description.memory_bytes as usize];
     (round, members, memory)
 }
@@ -161,6 +165,7 @@ mod tests {
         };
         let round = RoundInput { number: 7, suspect: true, ..RoundInput::default() };
         let call = Call { config: "{}", round: &round, members: &members, memory: &[1, 2] };
+
         let mut plain: Vec<u8> = [1, 2, 0, 0, 0, 0, 0, 0, 0].to_vec();
         plain.extend(b"{}");
         for number in [7, 0, 0, 0_u64] {
@@ -168,12 +173,14 @@ mod tests {
         }
         plain.extend([0, 0, 0, 0, 1]);
         plain.extend([0; 32]);
+
         plain.extend(1_300_u64.to_le_bytes());
         plain.extend(&members.presence);
         plain.extend(0_u64.to_le_bytes());
         plain.extend(1_300_u64.to_le_bytes());
         plain.extend(members.rtt_us.iter().flat_map(|v| v.to_le_bytes()));
         (0..9).for_each(|_| plain.extend(0_u64.to_le_bytes()));
+
         plain.extend(1_u64.to_le_bytes());
         plain.extend(1_u64.to_le_bytes());
         plain.extend(b"x");
@@ -181,6 +188,7 @@ mod tests {
         plain.extend((0..1_300_i64).flat_map(|v| (-v).to_le_bytes()));
         plain.extend(2_u64.to_le_bytes());
         plain.extend([1, 2]);
+
         assert_eq!(call.digest(Slot::Ban), Digest::of(&plain));
     }
 }

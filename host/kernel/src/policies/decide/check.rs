@@ -49,6 +49,7 @@ fn check_memory_length(len: usize, population: usize, description: &Description)
     if len == expected {
         return Ok(());
     }
+
     let bytes = description.memory_bytes;
     Err(Fault::new(
         FaultKind::Length,

@@ -15,6 +15,7 @@ fn waiting(level: FeatureLevel, validators: u8, batches: usize) -> World {
         add_validator(&mut world, number).unwrap();
     }
     world.apply(Command::ValidatorConnected(ValidatorConnected { validator: id(&key(1)) })).reply.unwrap();
+
     for body in 0..batches {
         order_bodies(&mut world, &[&body.to_string()]);
     }
@@ -44,6 +45,7 @@ fn a_validator_abstains_from_exactly_the_attempts_before_each_loss() {
         let attempts = [(1, 0), (1, 1), (1, 2), (2, 9), (3, 0)];
         attempts.map(|(number, attempt)| lost.contains(&Batch { number, attempt, ..model.clone() }))
     };
+
     let lost = welcome(&world, 1, None);
     assert_eq!(abstentions(&lost), [true, false, false, true, false]);
     world.apply(Command::RenewAttempt(FIRST)).reply.unwrap();
@@ -60,7 +62,8 @@ fn batches_that_were_never_open_are_not_lost() {
 
 #[test]
 fn the_abstention_of_an_earlier_release_is_narrowed_to_attempts() {
-    let (world, whole) = (waiting(FeatureLevel::NEWEST, 3, 2), LostAttempts::up_to(1));
+    let world = waiting(FeatureLevel::NEWEST, 3, 2);
+    let whole = LostAttempts::up_to(1);
     let narrowed = welcome(&world, 1, Some(&whole));
     assert_eq!(narrowed, LostAttempts { last_batch: 1, open: Some([(1, 0)].into()) });
     assert_eq!([None, Some(&whole), Some(&narrowed)].map(LostAttempts::need_current_state), [true, true, false]);
@@ -88,7 +91,8 @@ fn the_leader_renews_an_attempt_only_if_that_helps() {
 #[test]
 fn a_renewal_keeps_the_policy_and_a_retry_moves_the_whole_backlog_to_the_active_one() {
     let mut world = waiting(FeatureLevel::NEWEST, 1, 12);
-    let (old, new) = (policy("sign"), policy("sign-all"));
+    let old = policy("sign");
+    let new = policy("sign-all");
     world.stage("sign-all", true);
     let readiness = PolicyReadiness { validator: id(&key(1)), policy: new, error: None };
     world.apply(Command::PolicyReadiness(readiness)).reply.unwrap();
@@ -96,10 +100,12 @@ fn a_renewal_keeps_the_policy_and_a_retry_moves_the_whole_backlog_to_the_active_
     for _ in 0..3 {
         world.settle(&SimulatedRound::default());
     }
+
     assert_eq!(world.apply(Command::RenewAttempt(FIRST)).reply, Ok(Reply::Done));
     assert_eq!(world.apply(Command::RenewAttempt(FIRST)).reply, Err(Rejection::StaleAttempt { attempt: 1 }));
     seal(&mut world, 1, &[0], &[1]).unwrap();
     assert_eq!(world.apply(Command::RenewAttempt(FIRST)).reply, Err(Rejection::UnknownBatch));
+
     assert_eq!(world.operate("", Operation::RetryBatches).reply, Ok(Reply::Changed { count: 11 }));
     for (number, batch) in &world.state.batches {
         assert_eq!((batch.attempt, batch.policy), (1, if *number == 1 { old } else { new }));

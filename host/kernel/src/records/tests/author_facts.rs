@@ -20,6 +20,7 @@ fn network() -> World {
         world.join_key(member).unwrap();
     }
     world.settle(&SimulatedRound::default());
+
     for member in [1, 2] {
         set_owner(&mut world, member, [member, OWNER]);
     }
@@ -71,14 +72,19 @@ fn members_and_owners_have_a_standing_until_their_membership_ends() {
     let roles = |world: &mut World| {
         facts(world, [1, 3, OWNER, STRANGER].map(id)).map(|facts| (facts.is_member, facts.is_owner, facts.standing))
     };
-    let (good, banned, stranger) = (Some(Standing::Good), Some(Standing::Banned), (false, false, None));
+    let good = Some(Standing::Good);
+    let banned = Some(Standing::Banned);
+    let stranger = (false, false, None);
     assert_eq!(roles(&mut world), [(true, false, good), (true, false, good), (false, true, good), stranger]);
+
     let first = world.state.contents[&1].clone();
     world.operate("spam", Operation::Ban { node: id(1), rounds: 9 }).reply.unwrap();
     world.operate("spam", Operation::Expel(id(3))).reply.unwrap();
     assert_eq!(roles(&mut world), [(true, false, banned), stranger, (false, true, good), stranger]);
+
     world.submit(RETIREMENT_TYPE, &[OWNER], &format!(r#""node":"{}","sequence":1"#, id(2))).unwrap();
     assert_eq!(roles(&mut world)[2], (false, true, banned));
+
     world.operate("", Operation::RetryBatch(1)).reply.unwrap();
     assert_eq!(world.state.contents[&1], first, "the facts of a batch never change");
 }
@@ -92,6 +98,7 @@ fn neither_a_join_nor_a_new_key_nor_a_new_owner_renews_the_count() {
     world.submit(KEY_REPLACEMENT_TYPE, &[OWNER, 8], &fields).unwrap();
     set_owner(&mut world, 2, [OWNER, 51]);
     world.settle(&SimulatedRound::default());
+
     // A thief of the old key cannot use up the quota of the new one.
     assert_eq!(counts(&mut world, [1, 1, 8, OWNER, 51, STRANGER]), [2, 3, 2, 1, 1, 1]);
     assert_eq!(facts(&mut world, [1, 8, OWNER].map(id)).map(|facts| facts.is_stranger()), [true, false, false]);
@@ -103,6 +110,7 @@ fn counts_start_again_at_midnight() {
     counts(&mut world, [1, 2]);
     world.now_ms = START_MS.next_multiple_of(AUTHOR_DAY_MS) - 1;
     assert_eq!(counts(&mut world, [1]), [1]);
+
     world.now_ms += 1;
     assert_eq!(counts(&mut world, [1]), [0]);
     world.now_ms -= 1;
@@ -115,7 +123,9 @@ fn counts_return_with_a_clock_that_was_wrong() {
     let mut world = network();
     counts(&mut world, [1, 1]);
     for (days, expected) in [(400, 0), (-400, 2)] {
-        let (now_ms, after, jump_ms) = (world.now_ms, world.state.meta.time_changed_at(), days * AUTHOR_DAY_MS as i64);
+        let now_ms = world.now_ms;
+        let after = world.state.meta.time_changed_at();
+        let jump_ms = days * AUTHOR_DAY_MS as i64;
         let adjust = AdjustTime { now_ms, after, jump_ms, clocks: ClockOffsets::default() };
         world.apply(Command::AdjustTime(adjust)).reply.unwrap();
         world.now_ms = world.state.meta.stamp_ms;
@@ -139,6 +149,7 @@ fn a_restore_keeps_the_counts() {
 fn a_flood_of_keys_resets_no_count_and_affects_no_member() {
     let mut world = network();
     counts(&mut world, [1, OWNER, STRANGER]);
+
     // These keys would share their counter with member 3.
     let prefix = id(3).0;
     let flooder = |number: usize| {
@@ -146,10 +157,12 @@ fn a_flood_of_keys_resets_no_count_and_affects_no_member() {
         key[24..].copy_from_slice(&(number as u64).to_be_bytes());
         NodeId(key)
     };
+
     let day = world.now_ms / AUTHOR_DAY_MS;
     let row = |number| RowWrite::Usage(UsageKey { day, author: flooder(number) }, Some(Usage::of_body(b"")));
     world.stored_rows.store(&(4..AUTHOR_COUNTERS).map(row).collect::<Vec<_>>());
     world.restore([]);
+
     let shared = facts(&mut world, [0, 1, 2, 3, 1, 0].map(flooder)).map(|facts| facts.today.records);
     assert_eq!(shared, [0, 0, 1, 2, 3, 1], "only the first key gets its own counter");
     assert_eq!(world.state.usage.iter().count(), AUTHOR_COUNTERS + 1);
@@ -175,6 +188,7 @@ fn under_a_quota_strangers_cannot_use_up_the_capacity_for_records() {
         world.operate("", testing::PolicyUpload::native(name).activation()).reply.unwrap();
         add_validator(&mut world, 1).unwrap();
         world.join_key(1).unwrap();
+
         counts(&mut world, [60, 61, 62, 63, 64, 65]);
         assert_eq!(matches!(order_bodies(&mut world, &["a"])[0], OrderResult::Refused(_)), has_reserve);
         assert_eq!(counts(&mut world, [1]), [0]);

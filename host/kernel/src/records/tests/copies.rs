@@ -73,9 +73,11 @@ fn a_signature_counts_as_a_copy_until_the_next_report() {
         let copies = count(world, &vec![report.clone(); 4]);
         [1, 4].map(|number| copies.counts_of(&id(&key(number))).unwrap().missing)
     };
+
     assert_eq!(missing(&world, &stale), [0, 0]);
     world.now_ms += 60_000;
     assert_eq!(missing(&world, &stale), [0, 6]);
+
     let new_disk = StorageReport { connected_at: LogIndex(u64::MAX), ..stale };
     assert_eq!(missing(&world, &new_disk), [6, 6]);
 }
@@ -86,6 +88,7 @@ fn records_beyond_the_limits_stay_excused_when_their_validators_are_replaced() {
     let limited = report(3..=6, 1..=2);
     let copies = count(&world, &vec![limited; 4]);
     assert_eq!((copies.lost(), copies.scarce()), (set(NONE), set(NONE)));
+
     let replaced = vec![stores(3..=6); 4];
     assert_eq!(count(&world, &replaced).lost(), set(1..=2));
     let outcome = world.apply(Command::AddRecordFacts(Box::new(copies.facts())));

@@ -25,6 +25,7 @@ fn no_set_is_dropped() {
     }
     let sets = world.state.validators.sets.clone();
     assert_eq!(sets.len(), VALIDATOR_SETS + 3);
+
     restore(&mut world, 1);
     add_validator(&mut world, 3).unwrap();
     restore(&mut world, 2);
@@ -38,9 +39,11 @@ fn what_followed_the_backup_is_added_and_replaces_no_known_set() {
     order_bodies(&mut later, &["a", "b"]);
     order_bodies(&mut later, &["never sealed"]);
     seal(&mut later, 1, &[0, 0], &[1, 2]).unwrap();
+
     let old_super = backup.state.meta.seats[0].holder.node;
     restore(&mut backup, 1);
     assert!(backup.state.vouches_for_sets(old_super) && !backup.state.vouches_for_sets(id(&key(1))));
+
     let facts = later.state.record_facts();
     let mut forged = facts.clone();
     forged.sets[0].sets[0].1 = vec![id(&key(9))];
@@ -48,6 +51,7 @@ fn what_followed_the_backup_is_added_and_replaces_no_known_set() {
     assert_eq!(earlier(&backup), facts.sets);
     assert_eq!(backup.state.sealed_records(), RecordSet::of(cluster().genesis, 1..=2));
     assert_eq!(backup.state.new_record_facts(facts), None);
+
     let own = EarlierSets { genesis: Genesis([1; 16]), sets: vec![(7, vec![id(&key(9))])] };
     assert_eq!(backup.state.new_record_facts(RecordFacts { sets: vec![own], ..RecordFacts::default() }), None);
 }

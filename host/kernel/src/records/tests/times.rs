@@ -22,6 +22,7 @@ fn a_seal_needs_a_quorum_for_its_times_and_the_batchs_own_time() {
     let mut world = world(4, Settings::default());
     order_bodies(&mut world, &["a"]);
     let ordered_ms = world.state.batches[&1].ordered_ms;
+
     // One clock is far behind, and cannot make the record look older.
     let seen = [(1, 5), (2, ordered_ms + 30), (4, ordered_ms + 20)];
     let mut changed = timed_seal(&world, ordered_ms, &seen);
@@ -35,6 +36,7 @@ fn a_seal_needs_a_quorum_for_its_times_and_the_batchs_own_time() {
     ] {
         assert!(world.apply(Command::Seal(Box::new(seal))).reply.is_err(), "{case}");
     }
+
     let seal = timed_seal(&world, ordered_ms, &seen);
     world.apply(Command::Seal(Box::new(seal))).reply.unwrap();
     let times = world.state.batches[&1].certificate(&cluster()).unwrap().times.unwrap();

@@ -36,7 +36,8 @@ pub struct StoredRows {
 
 impl StoredRows {
     fn of(outcome: Outcome) -> Self {
-        let (mut rows, mut moves) = (Self::default(), BTreeMap::new());
+        let mut rows = Self::default();
+        let mut moves = BTreeMap::new();
         for write in outcome.writes {
             if let RowWrite::Round(record) = write {
                 rows.round = Some(*record);
@@ -67,7 +68,8 @@ impl StoredRows {
 impl Auditor {
     /// Compares the rows that history has for the last command with the outcome of that command.
     pub fn compare_rows(&self, stored: StoredRows, outcome: Outcome) -> Result<(), Stop> {
-        let (recorded, mut derived) = (stored.without_texts(), StoredRows::of(outcome).without_texts());
+        let recorded = stored.without_texts();
+        let mut derived = StoredRows::of(outcome).without_texts();
         // The earliest data of feature level 6 lacks this count. No decision depends on it.
         if let (Some(RoundRecord { left: None, .. }), Some(round)) = (&recorded.round, &mut derived.round) {
             round.left = None;
@@ -84,12 +86,15 @@ impl Auditor {
         let returned: i128 = returned.map(|(_, row)| i128::from(row.points.0)).sum();
         let sums = if derived.price.is_some() { points_before(rows) } else { Vec::new() };
         let wrong_sums = rows.iter().zip(sums).filter(|(row, sum)| row.points_before != *sum).count();
-        value(&subject("number of rows"), &rows.len(), &(derived.paid.members as usize))
-            .and_then(|()| value(&subject("points in the rows"), &points, &derived.paid.points.0.into()))
-            .and_then(|()| value(&subject("digest of the rows"), &rows_digest(rows), &derived.digest))
-            .and_then(|()| value(&subject("returned points"), &returned, &derived.returned_share().points.0.into()))
-            .and_then(|()| value(&subject("rows with a wrong amount"), &wrong_sums, &0))
-            .map_err(|found| found.at(derived.round, derived.index))
+
+        let compare = || -> Compared {
+            value(&subject("number of rows"), &rows.len(), &(derived.paid.members as usize))?;
+            value(&subject("points in the rows"), &points, &derived.paid.points.0.into())?;
+            value(&subject("digest of the rows"), &rows_digest(rows), &derived.digest)?;
+            value(&subject("returned points"), &returned, &derived.returned_share().points.0.into())?;
+            value(&subject("rows with a wrong amount"), &wrong_sums, &0)
+        };
+        compare().map_err(|found| found.at(derived.round, derived.index))
     }
 
     /// Compares a state that the cluster stored after the last command with the derived one.
@@ -109,12 +114,14 @@ fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared 
         column("presence code in the stored round", &recorded.presence, &derived.presence, node)?;
         column("reason code in the stored round", &recorded.reasons, &derived.reasons, node)?;
     }
+
     list("stored rounds", recorded.round.as_slice(), derived.round.as_slice(), |_| None)?;
     let owner = |account| match account {
         Account::Treasury | Account::Paid => None,
         Account::Earned(key) | Account::Wallet(key) => Some(key),
     };
     list("lines of the ledger", &recorded.lines, &derived.lines, |line| owner(line.from).or(owner(line.to)))?;
+
     if recorded.is_trimmed {
         return Ok(());
     }
@@ -129,6 +136,7 @@ fn states(recorded: &State, derived: &State) -> Compared {
     for key in keys {
         account(recorded, derived, *key).map_err(|found| found.about(Some(key)))?;
     }
+
     let [recorded_meta, derived_meta] = both.map(|state| {
         // A state that is loaded from disk has defaults for the settings that its release did not know.
         let mut meta = state.meta.clone();
@@ -137,6 +145,7 @@ fn states(recorded: &State, derived: &State) -> Compared {
         meta
     });
     fields("cluster", &recorded_meta, &derived_meta)?;
+
     let [recorded_payouts, derived_payouts] = both.map(|state| state.payouts.values().collect::<Vec<_>>());
     list("payouts", &recorded_payouts, &derived_payouts, |_| None)?;
     fields("validators", &recorded.validators, &derived.validators)?;
@@ -144,6 +153,7 @@ fn states(recorded: &State, derived: &State) -> Compared {
         fields("count of an author's records", &recorded.usage.get(key), &derived.usage.get(key))
             .map_err(|found| found.about(Some(&key.author)))?;
     }
+
     for slot in Slot::ALL {
         let active =
             |state: &State| state.active(slot).map(|(digest, row)| (digest, row.component, row.config.clone()));
@@ -155,12 +165,14 @@ fn states(recorded: &State, derived: &State) -> Compared {
 }
 
 fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
-    let (stored, holding) = (recorded.holding(key), derived.holding(key));
+    let stored = recorded.holding(key);
+    let holding = derived.holding(key);
     if stored != holding {
         value("standing", &optional(stored.standing), &optional(holding.standing))?;
         value("earned points", &stored.earned.0, &holding.earned.0)?;
         value("balance of the wallet", &stored.wallet.0, &holding.wallet.0)?;
     }
+
     fields("wallet", &recorded.wallets.get(&key), &derived.wallets.get(&key))?;
     let (Some(recorded), Some(derived)) = (recorded.members.get(&key), derived.members.get(&key)) else {
         return Ok(());
@@ -168,6 +180,7 @@ fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
     if recorded == derived {
         return Ok(());
     }
+
     let profile = |member: &Member| Profile { reason: String::new(), ..(*member.profile).clone() };
     fields("member", &recorded.hot, &derived.hot)?;
     fields("member", &profile(recorded), &profile(derived))
@@ -221,10 +234,13 @@ pub(super) fn fields<T: PartialEq + Debug>(subject: &str, recorded: &T, derived:
         let line = line.trim().trim_end_matches([',', '(', '{', ' ']);
         line.split_once(": ").map_or((None, line), |(name, value)| (Some(name), value))
     }
+
     if recorded == derived {
         return Ok(());
     }
-    let (recorded, derived) = (format!("{recorded:#?}"), format!("{derived:#?}"));
+
+    let recorded = format!("{recorded:#?}");
+    let derived = format!("{derived:#?}");
     let mut field = None;
     for ((_, recorded), (name, derived)) in recorded.lines().map(split).zip(derived.lines().map(split)) {
         field = name.or(field);
@@ -233,6 +249,7 @@ pub(super) fn fields<T: PartialEq + Debug>(subject: &str, recorded: &T, derived:
             return Err(Difference::new(&subject, recorded, derived));
         }
     }
+
     // The debug output shortens keys and digests.
     Err(Difference::new(subject, "one key or digest", "another"))
 }

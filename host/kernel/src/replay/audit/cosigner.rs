@@ -69,6 +69,7 @@ impl Cosigner {
         let is_ahead = |statement: &Statement| statement.cluster == cluster && statement.round > state.meta.settled;
         let checkpoint = checkpoint.filter(|checkpoint| checkpoint.statement.cluster == cluster);
         let checked = checkpoint.as_ref().map_or(RoundId(0), |checkpoint| checkpoint.statement.round);
+
         let anchor = match (&checkpoint, sealed.filter(|sealed| is_ahead(&sealed.statement))) {
             (None, sealed) => sealed.map(|sealed| sealed.statement),
             (Some(_), _) if accepted > checked.max(state.meta.settled) => None,
@@ -76,6 +77,7 @@ impl Cosigner {
             (Some(own), Some(sealed)) if own.trusts(&sealed) => Some(sealed.statement),
             (Some(_), _) => return Err(Stop::Gap { checked }),
         };
+
         let mut auditor = Auditor::new(state);
         let anchored = anchor.as_ref().map_or(RoundId(0), |anchor| anchor.round);
         auditor.trusted_until = auditor.trusted_until.max(anchored).max(accepted);
@@ -119,24 +121,29 @@ impl Cosigner {
         if round == before {
             return Ok(());
         }
+
         if let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) {
             compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {
                 found.subject = alloc::format!("history changed after it was checked, {}", found.subject);
                 found.at(round, index)
             })?;
+
             // The validator may have stopped before its signature reached the leader.
             let is_own = self.checkpoint.as_ref().is_some_and(|own| own.statement == *anchor);
             self.statements.extend(self.anchor.take().filter(|_| is_own && state.is_statement_due()));
         }
+
         if self.anchor.is_some() || round <= self.auditor.trusted_until || state.meta.cluster != self.cluster {
             return Ok(());
         }
+
         let due = self.auditor.statements.front().filter(|statement| statement.round == round);
         let is_old = |own: &Checkpoint| round.since(own.statement.round) >= CHECKPOINT_ROUNDS;
         if due.is_some() || self.checkpoint.as_ref().is_none_or(is_old) {
             let statement = due.cloned().unwrap_or_else(|| StatementTree::of(state).statement);
             self.checkpoint = Some(Checkpoint { statement, validators: state.validators.keys().into_iter().collect() });
         }
+
         self.statements.extend(due.cloned());
         self.statements.drain(..self.statements.len().saturating_sub(OPEN_STATEMENTS));
         Ok(())

@@ -28,7 +28,8 @@ pub(super) struct Base {
 
 impl Base {
     pub(super) fn of(state: &State) -> Self {
-        let (meta, queue) = (&state.meta, state.queue.clone());
+        let meta = &state.meta;
+        let queue = state.queue.clone();
         Self { round: meta.settled, queue, seats: meta.seats.clone(), holdings_digest: meta.holdings_digest }
     }
 
@@ -50,17 +51,20 @@ pub(super) fn check(
     totals: &mut Totals,
 ) -> Result<Option<String>, Box<Difference>> {
     value("log index of the policies' input", &settle.state_index, &state.meta.applied)?;
+
     // Only the partial reports name the round's base. Without any, the settlement must fit one of the possible bases.
     let first = settle.partials.first().and_then(|signed| minicbor::decode::<PartialReport>(&signed.payload).ok());
     let named = first.map(|partial| partial.open.base);
     let candidates = bases.iter().filter(|base| named.is_none_or(|named| named == base.round));
     let merged = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
     merged.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named), state.meta.settled)))?;
+
     let is_seated = |seat| state.meta.seats.iter().any(|row| row.seat == seat);
     let missing = settle.report.seats.iter().filter(|seat| !seat.reported && is_seated(seat.seat));
     totals.missing_reports += missing.count() as u64;
     totals.reports += settle.partials.len() as u64;
     totals.rounds += 1;
+
     check_decisions(state, settle, policies, totals)
 }
 
@@ -82,6 +86,7 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
         merge::check_lengths(&partial, base.queue.len()).map_err(|why| invalid(&why))?;
         partials.push(partial);
     }
+
     check_holdings(base, &partials)?;
     let derived = merge::merge(state, &open, &base.queue, &partials);
     if derived == settle.report
@@ -115,11 +120,13 @@ fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Com
     for (recorded, derived) in recorded.seats.iter().zip(&derived.seats) {
         column("code of the round trip in the merged report", &recorded.rtt, &derived.rtt, node)?;
     }
+
     let outcomes = |report: &Report| -> Vec<&str> {
         let outcome = |at| report.checks.as_ref().map_or("none", |checks| checks.outcome(at).name());
         (0..report.len()).map(outcome).collect()
     };
     column("result of the check in the merged report", &outcomes(recorded), &outcomes(derived), node)?;
+
     let verdict = |report: &Report| if report.guard_result.is_suspect() { "suspect" } else { "trusted" };
     value("result of the guard", &verdict(recorded), &verdict(derived))?;
     fields("merged report", recorded, derived)
@@ -136,6 +143,7 @@ fn check_decisions(
     let ban = calls.prepare(Slot::Ban, &settle.ban, &inputs, policies)?;
     let reward = calls.prepare(Slot::Reward, &settle.reward, &inputs, policies)?;
     let (derived, _) = inputs.run(ban.as_deref(), reward.as_deref(), &settle.engine);
+
     let node = |at: usize| state.queue.get(at);
     if let Some((recorded, derived)) = calls.answers(Slot::Ban, &settle.ban, &derived.ban)? {
         if recorded.standing != derived.standing {
@@ -148,6 +156,7 @@ fn check_decisions(
         column("reason code from the ban policy", &recorded.reasons, &derived.reasons, node)?;
         compare_memory(state, Slot::Ban, &recorded.delta, &derived.delta)?;
     }
+
     if let Some((recorded, derived)) = calls.answers(Slot::Reward, &settle.reward, &derived.reward)? {
         column("points from the reward policy", &recorded.points, &derived.points, node)?;
         column("reason code from the reward policy", &recorded.reasons, &derived.reasons, node)?;
@@ -181,6 +190,7 @@ impl Calls<'_> {
                 Err(why) => self.note_unavailable(slot, &why.to_string()),
             }
         }
+
         // A leader that has not compiled the policy records no input.
         if recorded.input.is_some() {
             compare_digests("input", slot, recorded.input, inputs.inputs(slot).map(|inputs| inputs.digest()))?;
@@ -199,6 +209,7 @@ impl Calls<'_> {
         if derived.input.is_some() {
             compare_digests("input", slot, recorded.input, derived.input)?;
         }
+
         match (&recorded.answer, &derived.answer) {
             (Answer::Columns(recorded), Answer::Columns(derived)) => {
                 self.totals.policy_calls += 1;
@@ -241,6 +252,7 @@ fn compare_memory(state: &State, slot: Slot, recorded: &[u8], derived: &[u8]) ->
     if recorded == derived {
         return Ok(());
     }
+
     let subject = format!("change of the {slot} policy's memory");
     let row_bytes = state.active(slot).map_or(0, |(_, row)| row.description.memory_bytes as usize);
     let inflate = |delta| inflate_delta(delta, row_bytes * state.queue.len());

@@ -37,15 +37,18 @@ fn columns<T>(decision: &mut SlotDecision<T>) -> &mut T {
 #[test]
 fn an_honest_cluster_has_no_difference_from_any_starting_point_before_or_after_an_upgrade() {
     let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
+
     // Commands enter the log while the policies run, and a round opens before the queue changes.
     cluster.claim("a", "a");
-    let (settle, early) = (cluster.decide("sssm"), cluster.observe(2, "sssm"));
+    let settle = cluster.decide("sssm");
+    let early = cluster.observe(2, "sssm");
     cluster.claim("b", "wallet");
     // The keys of these members cannot sign, which claims need from the next level on.
     cluster.accept(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 }));
     cluster.join("aa");
     cluster.settle(settle);
     cluster.settle(cluster.decide_with(&early, |_| ()));
+
     // The settlement of a former leader wins against that of the new one.
     let late = cluster.decide("ssssm");
     cluster.start_term();
@@ -53,6 +56,7 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point_before_or_after_a
     cluster.settle(late);
     assert!(!cluster.apply(Command::Settle(Box::new(rejected))));
     assert_eq!(cluster.state.members[&node("d")].hot.standing, Standing::Banned);
+
     // A report is missing, and a policy exceeds its time limit.
     let mut observed = cluster.observe(1, "ssss");
     observed.partials.pop();
@@ -60,12 +64,15 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point_before_or_after_a
     let mut settle = cluster.decide_with(&observed, |_| ());
     settle.reward.answer = Answer::Fault(Fault::new(FaultKind::Deadline, "too slow"));
     cluster.settle(settle);
+
     // A super is removed after it has reported.
     let observed = cluster.observe(1, "ssss");
     cluster.set_supers(1);
     cluster.settle(cluster.decide_with(&observed, |_| ()));
+
     // The first two rounds after a restore have no report.
-    let (genesis, level) = (Genesis([8; 16]), FeatureLevel::NEWEST);
+    let genesis = Genesis([8; 16]);
+    let level = FeatureLevel::NEWEST;
     cluster.accept(Command::Restore(Box::new(Restore { genesis, founder: row(0).holder, now_ms: 0, level })));
     cluster.start_term();
     cluster.join("a");
@@ -86,6 +93,7 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point_before_or_after_a
 fn below_level_5_only_commands_with_an_effect_count_as_unchecked() {
     let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     let before = cluster.audit().unwrap().operator_commands;
+
     // Each start of a super submits the settings of its config file.
     (0..3).for_each(|_| cluster.operate(Operation::ApplyFileSettings(Vec::new())));
     cluster.operate(Operation::SetClass { node: node("a"), class: 7 });
@@ -94,6 +102,7 @@ fn below_level_5_only_commands_with_an_effect_count_as_unchecked() {
         cluster.claim("a", "a");
         cluster.accept(Command::Transfer(transfer.clone()));
     }
+
     let totals = cluster.audit().unwrap();
     assert_eq!((totals.operator_commands - before, totals.claims, totals.transfers), (1, 1, 1));
 }
@@ -104,10 +113,12 @@ fn signed_requests_are_verified_and_forged_ones_are_counted() {
     cluster.accept(Command::Join(testing::join(id(1), "e", 0)));
     cluster.rounds(1, "ssss");
     cluster.rounds(1, "sssss");
+
     let claim = signed(&cluster.state, CLAIM_TYPE, &[1], r#""sequence":1,"amount":"all""#).unwrap();
     let Command::Claim(changed) = claim.clone() else { panic!("no claim") };
     assert!(!cluster.apply(Command::Claim(Claim { to: node("thief"), ..changed })));
     cluster.accept(claim);
+
     let totals = cluster.audit().unwrap();
     assert_eq!((totals.signed_requests, totals.forgeries, totals.claims), (1, 1, 0));
 }
@@ -134,6 +145,7 @@ fn each_lie_of_a_leader_is_named() {
             *s = c.decide_with(&c.observe(1, "sssm"), |report| report.guard_result.causes = cause::LAG);
         }),
     ];
+
     for (expected, lie) in lies {
         let mut cluster = Cluster::new();
         let mut settle = cluster.decide("sssm");
@@ -151,6 +163,7 @@ fn a_settlement_cannot_avoid_its_check() {
     let honest = cluster.decide("ssss");
     let mut wrong = honest.clone();
     columns(&mut wrong.reward).points[0] = 99;
+
     for announced in [None, Some(honest)] {
         let mut auditor = Auditor::new(State::default());
         cluster.audit_with(&mut auditor, true).unwrap();
@@ -225,6 +238,7 @@ fn only_a_quorum_seals_a_statement_and_only_once() {
     changed.operate(Operation::RemoveValidator(validator(3)));
     assert!(!changed.apply(seal(signed_by(&statement, &[0, 1, 2]))));
     assert!(!Cluster::at_level(FeatureLevel::TWO).apply(seal(signed_by(&statement, &[0, 1, 2]))));
+
     let mut wrong = Cluster::new();
     wrong.accept(seal(signed_by(&Statement { root: Digest::of(b"other"), ..statement }, &[0, 1, 2])));
     assert_eq!(difference(wrong.audit()).subject, "root of the statement");
@@ -238,6 +252,7 @@ fn a_statement_proves_members_and_wallets() {
     let fields = format!(r#""sequence":1,"amount":5,"to":"{}""#, id(2));
     cluster.accept(signed(&cluster.state, CLAIM_TYPE, &[1], &fields).unwrap());
     cluster.rounds(2, "sssss");
+
     let tree = StatementTree::of(&cluster.state);
     for (key, expected) in [(id(1), (Some(Standing::Good), 25, 0)), (id(2), (None, 0, 4))] {
         let mut proof = tree.proof(&key).unwrap();
@@ -256,13 +271,15 @@ fn a_validator_signs_nothing_after_a_lie_until_its_operator_accepts_the_round() 
     columns(&mut settle.reward).points[1] = 500;
     cluster.settle(settle);
     cluster.rounds(3, "ssss");
+
     let id = &cluster.state.meta.cluster;
     let mut cosigner = Cosigner::start(id.clone(), State::default(), None, None, RoundId(0)).unwrap();
     assert_eq!(difference(cluster.cosign(&mut cosigner)).node, Some(node("b")));
     assert_eq!(cosigner.statements().map(|statement| statement.round.0).collect::<Vec<_>>(), [2]);
 
     let restart = |round, accepted| {
-        let (state, own) = (cluster.settlement(round).unwrap().1.clone(), cosigner.checkpoint().cloned());
+        let state = cluster.settlement(round).unwrap().1.clone();
+        let own = cosigner.checkpoint().cloned();
         cluster.cosign(&mut Cosigner::start(id.clone(), state, None, own, RoundId(accepted))?)
     };
     assert_eq!(difference(restart(1, 0)).round, RoundId(3));
@@ -280,14 +297,17 @@ fn a_validator_continues_from_its_checkpoint_or_from_a_statement_of_known_valida
     let mut cosigner = Cosigner::start(id.clone(), State::default(), None, None, RoundId(0)).unwrap();
     cluster.cosign(&mut cosigner).unwrap();
     cluster.rounds(4, "ssss");
+
     let after = |round| cluster.settlement(round).unwrap().1.clone();
     let restart = |state, signers: &[u8]| {
         let sealed = Some(signed_by(&StatementTree::of(&after(4)).statement, signers));
         cluster.cosign(&mut Cosigner::start(id.clone(), state, sealed, cosigner.checkpoint().cloned(), RoundId(0))?)
     };
+
     assert_eq!(restart(after(1), &[]), Ok(vec![2, 4, 6]));
     assert_eq!(restart(after(3), &[1, 2, 3]), Ok(vec![6]));
     assert_eq!(restart(after(3), &[1, 1, 8, 9]), Err(Stop::Gap { checked: RoundId(2) }));
+
     for round in [1, 3] {
         let mut forged = after(round);
         forged.members.get_mut(&node("a")).unwrap().hot.earned.0 += 1;

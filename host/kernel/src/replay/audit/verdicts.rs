@@ -16,12 +16,16 @@ impl Auditor {
         seal: &Seal,
         policies: &mut dyn Policies,
     ) -> Result<Option<Box<Difference>>, Stop> {
-        let (state, round) = (&self.state, self.state.meta.settled.next());
+        let state = &self.state;
+        let round = self.state.meta.settled.next();
         let (Some(batch), Some(contents)) = (state.batches.get(&seal.batch), state.contents.get(&seal.batch)) else {
             return Ok(None);
         };
-        let row = state.policies.get(&batch.policy).filter(|row| row.description.reads_authors);
-        let Some(row) = row.filter(|_| round > self.trusted_until) else { return Ok(None) };
+        let Some(row) = state.policies.get(&batch.policy) else { return Ok(None) };
+        if !row.description.reads_authors || round <= self.trusted_until {
+            return Ok(None);
+        }
+
         let review = Review { config: &row.config, context: batch.context(), records: &contents.reviewed(batch) };
         let why = match policies.get(state, batch.policy).map(|policy| compare(&*policy, &review, &seal.codes)) {
             Ok(Ok(difference)) => {
@@ -35,6 +39,7 @@ impl Auditor {
             Ok(Err(fault)) => format!("the signing policy cannot run here: {fault}"),
             Err(why) => format!("the signing policy cannot run here: {why}"),
         };
+
         if !self.may_skip_policies {
             return Err(Stop::PolicyUnavailable { round, why });
         }

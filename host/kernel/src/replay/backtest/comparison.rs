@@ -61,7 +61,11 @@ pub struct Comparison<'a> {
 impl<'a> Comparison<'a> {
     /// Compares two scores; `None` if they cover different rounds.
     pub fn of(candidate: &'a Score, baseline: &'a Score) -> Option<Self> {
-        let mut this = (candidate.rounds == baseline.rounds).then(Self::default)?;
+        if candidate.rounds != baseline.rounds {
+            return None;
+        }
+
+        let mut this = Self::default();
         let only_in_baseline = baseline.members().filter(|(node, _)| candidate.member(node).is_none());
         for (node, _) in candidate.members().chain(only_in_baseline) {
             let [candidate, baseline] =
@@ -72,19 +76,22 @@ impl<'a> Comparison<'a> {
                 _ => None,
             };
             let pay = match candidate.points.cmp(&baseline.points) {
-                Ordering::Less => (candidate.unseen_ms == 0).then_some(Change::PaidLess),
-                Ordering::Greater => (baseline.unseen_ms == 0).then_some(Change::PaidMore),
-                Ordering::Equal => None,
+                Ordering::Less if candidate.unseen_ms == 0 => Some(Change::PaidLess),
+                Ordering::Greater if baseline.unseen_ms == 0 => Some(Change::PaidMore),
+                Ordering::Less | Ordering::Greater | Ordering::Equal => None,
             };
+
             this.newly_excluded += u64::from(side == Some(Change::NewlyExcluded));
             this.spared += u64::from(side == Some(Change::Spared));
             this.paid_less += u64::from(pay == Some(Change::PaidLess));
             this.paid_more += u64::from(pay == Some(Change::PaidMore));
+
             let differs = (candidate.excluded_ms, candidate.bans.total) != (baseline.excluded_ms, baseline.bans.total);
             if let Some(change) = side.or(pay).or(differs.then_some(Change::ExcludedDifferently)) {
                 this.members.push(ChangedMember { node: *node, change, baseline, candidate });
             }
         }
+
         this.members.sort_by_cached_key(|member| {
             (member.change, Reverse(member.candidate.points.0.abs_diff(member.baseline.points.0)))
         });

@@ -119,6 +119,7 @@ impl MemberScore {
             }
             false
         });
+
         if sighting == Sighting::Up {
             for exclusions in [bans, suspensions] {
                 exclusions.back_later += core::mem::take(&mut exclusions.never_back);
@@ -231,6 +232,7 @@ impl Score {
             let row = self.row_of_key.remove(&old);
             self.row_of_key.extend(row.map(|row| (new, row)));
         }
+
         let mut sample = self.add_members(state, sighting);
         sample.points = self.samples.last().map_or(Points::ZERO, |last| last.points);
         for (number, points) in record.members.iter().zip(&record.points).filter(|(_, points)| **points != 0) {
@@ -239,6 +241,7 @@ impl Score {
                 row.points = row.points.plus(Points(*points));
             }
         }
+
         self.add_sample(sample);
         self.add_totals(record);
         self.longest_suspect_run = self.longest_suspect_run.max(state.meta.suspect_rounds);
@@ -248,6 +251,7 @@ impl Score {
         let soon_until_ms = moved.now_ms.saturating_add(self.soon_ms);
         let Some(at) = state.members.get(&moved.node).map(|member| self.position(&moved.node, member)) else { return };
         let (Some(row), Some(awaited)) = (self.rows.get_mut(at), self.awaited.get_mut(at)) else { return };
+
         let imposed = state.imposed_by(moved);
         match imposed {
             Standing::Warned => row.warnings += 1,
@@ -255,6 +259,7 @@ impl Score {
             Standing::Banned => row.bans.total += 1,
             Standing::Good | Standing::Probation => {}
         }
+
         if moved.to.is_excluded() {
             row.open.push((imposed, soon_until_ms));
             *awaited = Awaited::Any;
@@ -264,8 +269,14 @@ impl Score {
     /// Adds the time of the last settled round to each member. Returns the round's sample, without points.
     fn add_members(&mut self, state: &State, sighting: impl Fn(&NodeId) -> Sighting) -> Sample {
         let meta = &state.meta;
-        let (round, now_ms, interval_ms) = (meta.settled, meta.settled_ms, meta.settings.interval_ms);
-        let (mut up, mut is_observed, mut excluded, mut excluded_up) = (0, false, 0, 0);
+        let round = meta.settled;
+        let now_ms = meta.settled_ms;
+        let interval_ms = meta.settings.interval_ms;
+
+        let mut up = 0;
+        let mut is_observed = false;
+        let mut excluded = 0;
+        let mut excluded_up = 0;
         for (node, member) in state.members.iter() {
             let at = self.position(node, member);
             let (Some(row), Some(awaited)) = (self.rows.get_mut(at), self.awaited.get_mut(at)) else { continue };
@@ -274,12 +285,14 @@ impl Score {
             let is_up = seen == Sighting::Up;
             up += u32::from(is_up);
             is_observed |= hot.presence != Presence::Unknown;
+
             if *awaited == Awaited::Any || *awaited == Awaited::Return && is_up {
                 *awaited = row.note_sighting(seen, now_ms);
             }
             if seen == Sighting::InRealBan && hot.standing != Standing::Banned {
                 row.unseen_ms += interval_ms;
             }
+
             let is_suspended = hot.standing == Standing::Suspended && hot.queue_state.is_queued();
             if is_suspended || hot.standing == Standing::Banned && round <= hot.until {
                 row.first_exclusion.get_or_insert_with(|| (round, member.profile.reason.clone()));
@@ -294,6 +307,7 @@ impl Score {
                 excluded_up += u32::from(is_up);
             }
         }
+
         let up = is_observed.then_some(up);
         Sample { round, now_ms, up, excluded, excluded_up, points: Points::ZERO, suspect: meta.suspect }
     }
@@ -315,6 +329,7 @@ impl Score {
         self.suspect_rounds += u64::from(record.guard_result.is_suspect());
         self.held_rounds += u64::from(record.held > 0);
         self.deferred_rounds += u64::from(record.deferred > 0);
+
         for call in &record.slots {
             let Some(fault) = &call.fault else { continue };
             self.faults += 1;
@@ -336,6 +351,7 @@ impl Score {
             self.awaited.push(Awaited::Nothing);
             self.rows.len() as u32 - 1
         });
+
         let number = member.profile.number.0 as usize;
         self.row_of_number.resize(self.row_of_number.len().max(number + 1), NO_ROW);
         if let Some(place) = self.row_of_number.get_mut(number) {

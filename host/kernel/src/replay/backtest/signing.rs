@@ -30,6 +30,7 @@ impl PastBatch {
         for batch in state.record_index.pending.clone() {
             state.complete_author_facts(batch, &mut Effects::default());
         }
+
         // The seal removes the records from the state.
         let number = if let Command::Seal(seal) = command { Some(seal.batch) } else { None };
         let contents = number.and_then(|number| state.contents.get(&number).cloned());
@@ -92,7 +93,8 @@ impl SigningScore {
     pub fn add(&mut self, past: &PastBatch, verdicts: &[Verdict], baseline: &[Verdict]) {
         let records = (past.batch.first_sequence..).zip(&past.contents.records);
         for ((sequence, submitted), (verdict, baseline)) in records.zip(verdicts.iter().zip(baseline)) {
-            let (is_signed, was_signed) = (*verdict == Verdict::Signed, *baseline == Verdict::Signed);
+            let is_signed = *verdict == Verdict::Signed;
+            let was_signed = *baseline == Verdict::Signed;
             let author = submitted.record.author;
             for counts in [&mut self.total, self.authors.entry(author).or_default()] {
                 counts.signed += u64::from(is_signed);
@@ -100,11 +102,13 @@ impl SigningScore {
                 counts.newly_signed += u64::from(is_signed && !was_signed);
                 counts.newly_refused += u64::from(!is_signed && was_signed);
             }
+
             if let Verdict::Refused(reason) = verdict {
                 *self.reasons.entry(reason.clone()).or_default() += 1;
             }
             if is_signed != was_signed && self.changed.len() < MAX_EXAMPLES {
-                let (digest, verdict) = (submitted.record.digest(), verdict.clone());
+                let digest = submitted.record.digest();
+                let verdict = verdict.clone();
                 self.changed.push(ChangedRecord { sequence, digest, author, verdict });
             }
         }

@@ -18,7 +18,9 @@ fn row(name: &str) -> PolicyRow {
 
 /// Takes a step. Returns the number of members that asked to return.
 fn advance(run: &mut Run, step: &Step, ban: &str) -> usize {
-    let (ban, reward, mut requests) = (NativePolicy::parse(ban), NativePolicy::parse(REWARD), 0);
+    let ban = NativePolicy::parse(ban);
+    let reward = NativePolicy::parse(REWARD);
+    let mut requests = 0;
     run.advance(step, &mut |inputs| {
         let flags = inputs.inputs(Slot::Reward).unwrap().members.flags;
         requests = flags.iter().filter(|flags| *flags & flag::ASKED_TO_RETURN != 0).count();
@@ -54,10 +56,14 @@ fn run_trace_with(ban: &str, nodes: &[&str], rules: Rules) -> (Score, Score) {
         changes: (0..).zip(nodes.iter().map(|node| presence(node.as_bytes()[at]))).collect(),
         is_unknown: false,
     };
-    let (names, rounds) = (vec![String::new(); nodes.len()], nodes[0].len());
+
+    let names = vec![String::new(); nodes.len()];
+    let rounds = nodes[0].len();
     let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS };
-    let (settings, score) = (trace.settings(), Score::new(rounds as u64, 2 * ROUND_MS));
+    let settings = trace.settings();
+    let score = Score::new(rounds as u64, 2 * ROUND_MS);
     let policies = [(policy(ban), &row(ban)), (policy(REWARD), &row(REWARD))];
+
     let steps: Vec<Step> =
         (1..=rounds).map(|at| Step::TraceRound { following: (at < rounds).then(|| round(at)) }).collect();
     run_steps(Run::on_trace((&trace, &round(0)), settings, &policies, rules, score), &steps, ban)
@@ -69,6 +75,7 @@ fn bans_are_sorted_by_what_the_member_did_afterwards() {
     let (score, _) = run_trace(&nodes, Rules::default());
     let bans = score.total().bans;
     assert_eq!((bans, bans.unknown()), (Exclusions { total: 4, back_soon: 1, back_later: 1, never_back: 1 }, 1));
+
     // The first node is banned through round 4, joins in round 5, and is pinged from round 6 on.
     let points: Vec<i64> = score.members().map(|(_, member)| member.points.0).collect();
     assert_eq!(points, [40, 40, 30, 70, 60, 40]);
@@ -105,6 +112,7 @@ fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
         world.apply(Command::Join(world.join(name)));
     }
     world.settle(&SimulatedRound::default());
+
     let start = world.state.clone();
     let steps =
         [(Some("A"), 0), (Some(down_in_suspect_round), cause::LAG), (None, 0), (None, 0)].map(|(down, causes)| {

@@ -95,6 +95,7 @@ impl TraceCluster {
             start_ms: trace.start_ms,
             interval_ms: trace.interval_ms,
         };
+
         let founder = Super { node: SUPER, name: "super-1".into(), address: "127.0.0.1:1".into() };
         let cluster = ClusterId { id: "trace".into(), genesis: Genesis([1; 16]) };
         this.apply(&Command::CreateCluster(Box::new(CreateCluster { cluster, founder, settings, now_ms })));
@@ -103,6 +104,7 @@ impl TraceCluster {
         for (policy, row) in policies {
             this.state.activate_candidate(row.slot, *policy, row);
         }
+
         this.join_for(first);
         // The first members enter the queue without a settlement, so that round 1 is the first round of the trace.
         this.state.update_queue(RoundId(0), &mut Effects::default());
@@ -124,14 +126,17 @@ impl TraceCluster {
         score: &mut Score,
     ) {
         let Some(report) = self.report.take() else { return };
-        let (round, observed) = (report.round, core::mem::take(&mut self.observed));
+        let round = report.round;
+        let observed = core::mem::take(&mut self.observed);
         if let Some(following) = following {
             self.join_for(following);
         }
+
         let now_ms = self.start_ms + (round.0 - 1) * self.interval_ms;
         let seed = Digest::of(&round.0.to_le_bytes());
         let outcome = self.state.simulate_round(self.next_index(), report, (now_ms, seed), rules, decide);
         score.add_round(&self.state, &outcome, |node| presence_of(&observed, node).into());
+
         if self.policies.iter().any(|(slot, policy)| self.state.rolls_back(*slot, *policy)) {
             score.rollback_round = Some(round);
         }
@@ -157,12 +162,14 @@ impl TraceCluster {
             }
         }
         self.observed = if round.is_unknown { Vec::new() } else { self.latest.clone() };
+
         let mut queued = self.state.queue.iter().map(position).peekable();
         let outside = self.observed.iter().enumerate().filter(|(at, _)| queued.next_if_eq(at).is_none());
         let is_banned = |node: &NodeId| {
             self.state.members.get(node).is_some_and(|member| member.active_ban(self.state.meta.settled).is_some())
         };
         let up = outside.filter(|(_, presence)| **presence == Presence::Up).map(|(at, _)| key(at));
+
         for node in up.filter(|node| !is_banned(node)).collect::<Vec<_>>() {
             self.apply(&Command::Join(Join {
                 node,
@@ -180,7 +187,8 @@ impl TraceCluster {
     }
 
     fn next_report(&self) -> Report {
-        let (state, settled) = (&self.state, self.state.meta.settled);
+        let state = &self.state;
+        let settled = self.state.meta.settled;
         let mut return_requests = Bits::zeros(state.queue.len());
         let mut codes = Vec::with_capacity(state.queue.len());
         for (at, (node, member)) in state.queued().enumerate() {
@@ -190,6 +198,7 @@ impl TraceCluster {
                 return_requests.set(at);
             }
         }
+
         let column =
             |wanted: u8, value: u16| codes.iter().map(|code| if *code == wanted { value } else { 0 }).collect();
         let seat = SeatReport::flawless(column(presence::UP, rtt_code(1)));

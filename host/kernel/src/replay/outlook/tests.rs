@@ -23,13 +23,15 @@ impl Policy for Counter {
     }
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        let (mut memory, members) = (call.memory.to_vec(), call.members.len());
+        let mut memory = call.memory.to_vec();
+        let members = call.members.len();
         let mut misses = Vec::new();
         let observed = call.members.presence.iter().zip(&call.members.flags);
         for (row, (code, flags)) in memory.chunks_mut(self.description.memory_bytes as usize).zip(observed) {
             row[0] += u8::from(*code == presence::DOWN && flags & flag::MAINTENANCE == 0);
             misses.push(row[0]);
         }
+
         Evaluation::native(Ok(Judgement {
             strikes: misses.iter().map(|n| u16::from(*n) * self.strikes_per_miss).collect(),
             standing: misses.iter().map(|n| [2, 3, self.ban].iter().filter(|at| n >= at).count() as u8).collect(),
@@ -72,6 +74,7 @@ fn every_threshold_comes_true_in_its_round() {
     for down in [&["A"][..], &["A"], &["A", "C"]] {
         settle(&mut world, &policy, down, 0);
     }
+
     let foreseen = outlooks(&world, &policy);
     let warnings: Vec<String> = foreseen.values().map(|outlook| outlook.warning().unwrap().text).collect();
     let expected = [
@@ -79,6 +82,7 @@ fn every_threshold_comes_true_in_its_round() {
         "1 of 5 misses; if it stays away it is suspended in about 20 s and banned in about 40 s",
     ];
     assert_eq!(warnings, expected);
+
     for misses in 1..=4 {
         let before = world.state.clone();
         settle(&mut world, &policy, &["A", "C"], 0);
@@ -99,6 +103,7 @@ fn an_outage_is_announced_once_and_a_member_that_is_back_has_no_warning() {
         announced.end_outages(&world.state);
         outlooks(&world, &policy).get(&node("A")).map(|outlook| announced.announce(node("A"), outlook))
     };
+
     assert_eq!(round(&["A"], 0), Some(true));
     assert_eq!(round(&["A"], cause::LAG), None, "a suspect round does not count");
     assert_eq!(round(&["A"], 0), Some(false));

@@ -106,6 +106,7 @@ impl SigningRehearsal {
                 break;
             }
         }
+
         batches.reverse();
         Some(batches)
     }

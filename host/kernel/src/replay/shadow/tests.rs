@@ -38,12 +38,14 @@ impl ShadowedCluster {
         {
             settings.set_unchecked(key, value).unwrap();
         }
+
         let mut world = World::create(settings, policies);
         for name in ["A", "B", "C", "D", "E", "F", "G", "H", "I", "J"] {
             world.apply(join(&world, name));
         }
         world.settle(&SimulatedRound::default());
         world.settle(&SimulatedRound::default());
+
         world.stage(shadowed, true);
         let digest = policy(shadowed);
         let slot = NativePolicy::parse(shadowed).slot();
@@ -56,6 +58,7 @@ impl ShadowedCluster {
     fn apply(&mut self, command: Command) -> Option<RoundDifference> {
         self.world.apply(command.clone());
         self.index = LogIndex(self.index.0 + 1);
+
         let policies = &self.policies;
         let find = |policy: Option<Digest>| {
             policy.and_then(|policy| policies.get(&policy)).map(|native| native as &dyn Policy)
@@ -103,6 +106,7 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
         let down: BTreeSet<_> =
             names.iter().enumerate().filter(|(at, _)| bits >> at & 3 == 3).map(|(_, n)| node(n)).collect();
         let causes = if bits.is_multiple_of(17) { cause::LAG } else { 0 };
+
         let now_ms = cluster.world.now_ms;
         let name = names[(bits >> 20) as usize % names.len()];
         match bits >> 16 & 7 {
@@ -111,9 +115,11 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
             2 => cluster.operate(Operation::LiftNodes(vec![node(name)])),
             _ => drop(cluster.apply(join(&cluster.world, name))),
         }
+
         let round = cluster.settle(&SimulatedRound { down, causes, ..SimulatedRound::default() });
         assert_eq!((round.differing_points, round.differing_standings), (0, 0), "{round:?}");
         assert_eq!(cluster.shadow.real, cluster.world.state, "the shadow and the cluster applied the same log");
+
         // A simulation records no facts, uptimes and outages, on which no decision depends.
         let decided = |state: &State| {
             let mut members: Vec<_> = state.members.values().cloned().collect();
@@ -124,12 +130,14 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
             members
         };
         assert_eq!(decided(&cluster.shadow.simulated), decided(&cluster.world.state));
+
         // A simulation also keeps blocks that are all zero.
         let mut memory = cluster.shadow.simulated.slots[1].memory.clone();
         memory.drop_if_zero(0);
         assert_eq!(memory, cluster.world.state.slots[1].memory);
         bans = cluster.shadow.tally.simulated.banned;
     }
+
     assert!(bans > 5, "{bans} bans");
     let tally = cluster.shadow.tally();
     assert_eq!((tally.rounds, tally.real, tally.differing_members, tally.first), (300, tally.simulated, 0, None));
@@ -143,11 +151,13 @@ fn a_shadow_does_not_change_any_byte_of_the_real_decisions() {
     let mut with = without.clone();
     let shadow = ShadowRun { policy: policy("lenient"), since: LogIndex(1), round: RoundId(1) };
     with.slot_mut(Slot::Ban).row.shadow = Some(shadow);
+
     let report =
         cluster.world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() }).report;
     let find = |policy: Option<Digest>| {
         policy.and_then(|policy| cluster.policies.get(&policy)).map(|native| native as &dyn Policy)
     };
+
     let settlements = [without, with].map(|state| {
         let decision_inputs = DecisionInputs::gather(&state, report.clone(), Vec::new(), 7);
         let (ban, reward) = decision_inputs.policies();
@@ -163,20 +173,24 @@ fn a_stricter_policy_bans_a_member_that_the_active_one_only_warns() {
         "strikes:1,2,3,4",
         &[("guardrails.probation_rounds", "2")],
     );
+
     let same = cluster.round(&[]);
     assert_eq!((same.differing_points, same.differing_standings, same.real_points), (0, 0, Points(100)));
     cluster.round(&["A"]);
     assert_eq!(cluster.standings("A"), (Standing::Warned, Standing::Warned));
+
     let first = cluster.round(&["A"]);
     assert_eq!(cluster.standings("A"), (Standing::Warned, Standing::Suspended));
     assert_eq!((first.differing_standings, cluster.shadow.tally().first), (1, Some(first.round)));
     let banned = cluster.round(&["A"]);
     assert_eq!(cluster.standings("A"), (Standing::Warned, Standing::Banned));
+
     // The member is present in reality, but would not be paid during its ban of 4 rounds.
     for _ in 0..4 {
         let round = cluster.round(&[]);
         assert_eq!((round.differing_points, round.simulated_points), (1, Points(90)));
     }
+
     // The member is up after its ban: it joins the shadow again, and is in the queue from the next round on.
     let back = cluster.round(&[]);
     assert_eq!(back.round, RoundId(banned.round.0 + 5));
@@ -184,6 +198,7 @@ fn a_stricter_policy_bans_a_member_that_the_active_one_only_warns() {
     assert_eq!(cluster.round(&[]).simulated_points, Points(100));
     cluster.round(&[]);
     assert_eq!(cluster.standings("A"), (Standing::Good, Standing::Good), "{:?}", cluster.shadow.tally());
+
     let tally = cluster.shadow.tally();
     assert_eq!((tally.simulated.banned, tally.real.banned, tally.differing_members), (1, 0, 1));
     let difference = &tally.members[&node("A")];
@@ -199,6 +214,7 @@ fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up_also_to_a_c
     let a = node("A");
     let change = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
     cluster.operate(Operation::ChangeSettings([change].into()));
+
     // The shadow bans the member after 3 rounds, for 4 rounds. It can be removed 4 rounds later.
     for _ in 0..12 {
         cluster.round(&["A"]);
@@ -206,6 +222,7 @@ fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up_also_to_a_c
     cluster.operate(Operation::RemoveAbsentMembers { days: 0 });
     let is_known = |state: &State| state.members.contains_key(&a);
     assert_eq!((is_known(&cluster.shadow.real), is_known(&cluster.shadow.simulated)), (true, false));
+
     cluster.round(&[]);
     assert!(cluster.shadow.simulated.members[&a].hot.queue_state.is_queued());
 }
@@ -217,6 +234,7 @@ fn a_member_that_is_banned_in_reality_is_unknown_to_the_shadow() {
         cluster.round(&["B"]);
     }
     assert_eq!(cluster.standings("B"), (Standing::Banned, Standing::Good));
+
     let round = cluster.round(&[]);
     assert_eq!((round.simulated_points, round.differing_standings), (Points(90), 1));
     assert_eq!(cluster.shadow.simulated.members[&node("B")].hot.presence, Presence::Unknown);
@@ -224,8 +242,10 @@ fn a_member_that_is_banned_in_reality_is_unknown_to_the_shadow() {
     let tally = cluster.shadow.tally();
     assert_eq!((tally.real.banned, tally.simulated.banned), (1, 0));
     assert_eq!(tally.members[&node("B")].unobserved_rounds, 1, "B was still pinged in the round that banned it");
+
     cluster.round(&[]);
     assert_eq!(cluster.shadow.tally().members[&node("B")].unobserved_rounds, 2);
+
     // After four rounds of the ban and three of grace, B would have been back if it were alive.
     for _ in 0..10 {
         cluster.round(&[]);
@@ -240,11 +260,13 @@ fn operator_decisions_about_the_slot_do_not_change_the_shadow() {
     cluster.operate(Operation::SetShadow { slot: Slot::Ban, policy: Some(policy("strikes:1,2,3,4")) });
     cluster.world.stage("tyrant:3", true);
     cluster.index = cluster.world.state.meta.applied;
+
     // The shadow did not see the commands that staged the policy, so it starts again from the real state. The commands
     // below change only which policy is really active.
     cluster.shadow.real = cluster.world.state.clone();
     cluster.operate(Operation::Activate { slot: Slot::Ban, policy: policy("tyrant:3"), round: None });
     cluster.operate(Operation::Rollback(Slot::Ban));
+
     cluster.round(&["C"]);
     assert_eq!(cluster.shadow.policies().nth(1), Some(policy("strikes:1,2,3,4")));
     assert_eq!(cluster.standings("C"), (Standing::Good, Standing::Warned));
@@ -257,8 +279,10 @@ fn a_shadow_ends_after_three_faults_like_an_active_policy() {
         assert!(cluster.round(&["A"]).fault.is_some());
         assert_eq!((cluster.shadow.tally().simulated.faults, cluster.shadow.tally().rollback_round), (rounds, None));
     }
+
     let last = cluster.round(&[]);
     assert_eq!(cluster.shadow.tally().rollback_round, Some(last.round));
+
     let settle = cluster.world.settlement(&SimulatedRound::default());
     let tally = cluster.shadow.tally().clone();
     assert_eq!(cluster.apply(Command::Settle(Box::new(settle))), None);
@@ -284,6 +308,7 @@ fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy(
         let node = node("A");
         cluster.submit(OBJECTION_TYPE, "A", r#""sequence":1,"reason":"a power cut""#);
         cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into(), number: None });
+
         cluster.round(&[]);
         let hot = &cluster.shadow.simulated.members[&node].hot;
         assert_eq!((hot.strikes, hot.queue_state.is_queued()), (0, true), "{candidate}");
@@ -300,6 +325,7 @@ fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
         (hot.standing, hot.until, hot.excluded_at) = (standing, RoundId(until), RoundId(1));
         state
     };
+
     for (standing, until, asks) in
         [(Standing::Good, 0, true), (Standing::Suspended, 9, true), (Standing::Suspended, 2, false)]
     {

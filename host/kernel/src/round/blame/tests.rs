@@ -67,6 +67,7 @@ fn silence_is_excused_while_the_supers_may_be_its_cause() {
         partial.facts = vec![Indexed { index: 0, value }];
         partial
     };
+
     let mut world = cluster("ABCD");
     let mut refused = with_fact(checked(0, "-ppp"), fact::REJECTED);
     refused.void.set(0);
@@ -89,10 +90,12 @@ fn a_goodbye_between_the_merge_and_the_settlement_is_recorded_as_the_excuse() {
         let mut settle = world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
         settle.report = merge(&world.state, &world.next_round(), &world.state.queue, &[checked(0, "mppp")]);
         assert_eq!(settle.report.excuse(0, false), None);
+
         world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms })).reply.unwrap();
         if returns {
             world.declare("A", service(8_000)).reply.unwrap();
         }
+
         world.apply(Command::Settle(Box::new(settle))).reply.unwrap();
         let hot = &world.state.members[&node("A")].hot;
         assert_eq!((hot.strikes, hot.last_seen.unwrap().facts.has_excuse(ExcuseKind::Leaving)), (0, true));
@@ -120,6 +123,7 @@ fn a_node_that_died_in_an_outage_has_a_grace_period_and_then_leaves_without_a_st
         restarted(&mut world);
         assert_eq!(summary(&world), "not_seen doubtful reconnecting");
     }
+
     restarted(&mut world);
     assert_eq!((summary(&world).as_str(), world.state.members[&node("A")].hot.strikes), ("not_seen out -", 0));
 
@@ -288,6 +292,7 @@ fn the_network_counts_the_members_that_have_served_lately() {
     world.declare("E", None).reply.unwrap();
     world.apply(Command::Leave(Leave { node: node("D"), now_ms: world.now_ms })).reply.unwrap();
     world.check_round("ppp-");
+
     let mut counts = Vec::new();
     for _ in 0..24 {
         let writes = world.check_round(&"pppf"[..world.state.queue.len()]).writes.into_iter();
@@ -331,10 +336,12 @@ fn a_doubted_link_excuses_only_its_follower_and_leaves_it_time_to_reconnect() {
     (0..4).for_each(|_| drop(world.check_round("pppp")));
     assert_eq!(doubt_link(&mut world, "-mpp"), "not_seen doubtful cut_off");
     assert_eq!(world.state.members[&node("B")].hot.strikes, 1);
+
     for _ in 0..world.state.meta.settings.grace_rounds {
         world.check_round("-ppp");
         assert_eq!(summary(&world), "not_seen doubtful cut_off");
     }
+
     world.check_round("-ppp");
     assert_eq!(summary(&world), "not_seen down -");
 }

@@ -88,10 +88,12 @@ fn unconfirmed_silence_is_suspect_until_the_loss_is_accepted() {
     let causes = |state: &State, partials: &[PartialReport]| {
         merge_at_each_level(state, &OPEN, &state.queue, partials).guard_result.causes
     };
+
     let first = silent(0, "mmssssssss", &[0, 1]);
     assert_eq!(causes(&state, &[first.clone(), silent(1, "mmssssssss", &[0, 1])]), cause::CUT_OFF);
     assert_eq!(causes(&state, &[first.clone(), partial_from(1, "mmssssssss")]), 0, "another super's network worked");
     assert_eq!(causes(&state, &[first.clone(), partial_from(1, "ssssssssss")]), 0, "another super saw them");
+
     for i in [0, 1] {
         state.members.get_mut(&node(i)).unwrap().hot.trusted_up = false;
     }
@@ -104,6 +106,7 @@ fn only_those_up_in_the_last_trusted_round_can_be_missing() {
     for i in 10..20 {
         state.members.get_mut(&node(i)).unwrap().hot.trusted_up = false;
     }
+
     let result_of = |state: &State| evaluate_round(state, &single_report(6, 14), &[0]);
     assert_eq!((result_of(&state).missing, result_of(&state).trusted_up, result_of(&state).causes), (4, 10, 0));
     state.members.get_mut(&node(10)).unwrap().hot.trusted_up = true;
@@ -184,6 +187,7 @@ proptest! {
         for (i, trusted) in trusted.iter().enumerate() {
             state.members.get_mut(&node(i as u8)).unwrap().hot.trusted_up = *trusted;
         }
+
         let partials: Vec<PartialReport> = letters.iter().zip(&lags).enumerate()
             .map(|(seat, (letters, lag_ms))| PartialReport { lag_ms: *lag_ms, ..partial_from(seat as u8, letters) })
             .collect();
@@ -200,12 +204,14 @@ proptest! {
         let has = |position: usize, letter: u8| letters_at(position).any(|other| other == letter);
         let pinged_twice = |at: &usize| letters_at(*at).filter(|letter| b"sm".contains(letter)).count() >= 2;
         let disputed = |at: &usize| pinged_twice(at) && has(*at, b's') && has(*at, b'm');
-        let (pinged_twice, disputed) = ((0..40).filter(pinged_twice).count(), (0..40).filter(disputed).count());
+        let pinged_twice_count = (0..40).filter(pinged_twice).count();
+        let disputed = (0..40).filter(disputed).count();
+
         let share = |part: usize, whole: usize, percent: usize| part >= 5 && 100 * part >= percent * whole;
         let causes = [
             (share(missing, up, 30) || up > 1 && 3 * missing > 2 * up, cause::MISSING),
             (2 * lagging >= letters.len() && lagging > 0, cause::LAG),
-            (share(disputed, pinged_twice, 20), cause::DISAGREEMENT),
+            (share(disputed, pinged_twice_count, 20), cause::DISAGREEMENT),
         ];
         prop_assert_eq!(report.guard_result, GuardResult {
             causes: causes.iter().filter(|(holds, _)| *holds).map(|(_, cause)| cause).sum(),
@@ -213,7 +219,7 @@ proptest! {
             trusted_up: n(up),
             partials: n(letters.len()),
             lagging: n(lagging),
-            pinged_twice: n(pinged_twice),
+            pinged_twice: n(pinged_twice_count),
             disputed: n(disputed),
             term_before: Term(1),
         });

@@ -55,6 +55,7 @@ fn silences_of_one_moment_share_their_controls_which_include_the_last_witness_th
     assert_eq!(test.choose_controls(SILENCE, 1, |_| true), [77], "not all can be spared");
     let controls = test.choose_controls(SILENCE, 9_997, |position| position == 2);
     assert_eq!(controls, [77, 9_997, 9_998, 9_999, 1, 3, 4, 5]);
+
     for position in controls {
         test.note_attempt(Path::Ipv4, position, 10, true);
     }

@@ -75,6 +75,7 @@ fn absence_does_not_count_for_members_that_a_super_in_grace_pinged_last() {
     }
     assert_eq!(presence_letters(&merged(&state, &["----", "----"])), "d???");
     assert_eq!(presence_letters(&merged(&state, &["mmmm", "----"])), "dddd", "a miss counts in any grace");
+
     state.meta.seats[1].grace_until = RoundId(9);
     assert_eq!(
         presence_letters(&merged(&state, &["----", "----"])),
@@ -89,6 +90,7 @@ fn a_reconnecting_member_is_excused_by_any_grace_for_a_limited_time() {
     state.meta.seats[2].grace_until = RoundId(10);
     // Three grace periods, but at least ten rounds: load alone can extend a grace period for that long.
     assert_eq!((reconnect_rounds(3), reconnect_rounds(4)), (10, 12));
+
     for (i, (last_pinged_by, excused_absence_rounds)) in
         [(0b01, 0), (0b01, 1), (0b01, 9), (0b01, 10), (0b100, 10), (0, Absence::Counted.code())].into_iter().enumerate()
     {
@@ -97,6 +99,7 @@ fn a_reconnecting_member_is_excused_by_any_grace_for_a_limited_time() {
         hot.absence = Absence::from_code(excused_absence_rounds);
     }
     assert_eq!(presence_letters(&merged(&state, &["------", "------", "------"])), "d??ddd");
+
     state.meta.seats[2].grace_until = RoundId(9);
     assert_eq!(
         presence_letters(&merged(&state, &["------", "------", "------"])),
@@ -113,6 +116,7 @@ fn an_absence_counts_if_its_super_has_been_open_for_long_enough() {
     hot.absence = Absence::Counted;
     state.meta.seats[0].grace_until = RoundId(10);
     assert_eq!(presence_letters(&merged(&state, &["-", "-"])), "d");
+
     state.meta.seats[1].grace_until = RoundId(10);
     assert_eq!(presence_letters(&merged(&state, &["-", "-"])), "?", "both have just opened");
     assert_eq!(presence_letters(&merged(&state, &["-", "m"])), "d");
@@ -124,6 +128,7 @@ fn a_removed_super_gets_a_grace_period_and_its_reports_are_rejected() {
     state.members.get_mut(&node(1)).unwrap().hot.last_pinged_by = 0b01;
     let removed = state.meta.seats.pop().unwrap();
     state.meta.removed_seats.push(removed);
+
     let report = merged(&state, &["--"]);
     assert_eq!(presence_letters(&report), "?d");
     let seats: Vec<_> = report.seats.iter().map(|seat| (seat.seat.0, seat.reported, seat.grace_until.0)).collect();
@@ -170,6 +175,7 @@ fn columns_follow_the_current_queue() {
     let walked: Vec<NodeId> = (0..4).map(node).collect();
     current.members.get_mut(&node(1)).unwrap().hot.queue_state = QueueState::Out;
     requeue(&mut current);
+
     let mut observed = partial_from(0, "smms");
     observed.rtt = vec![10, 20, 30, 40];
     observed.data = vec![Indexed { index: 0, value: 5 }, Indexed { index: 3, value: 6 }];
@@ -177,6 +183,7 @@ fn columns_follow_the_current_queue() {
         vec![Indexed { index: 1, value: fact::LATE }, Indexed { index: 2, value: fact::LATE | fact::ABSENT }];
     observed.addresses = vec![Indexed { index: 3, value: "x".into() }];
     observed.return_requests.set(2);
+
     let report = merge_at_each_level(&current, &OPEN, &walked, &[observed]);
     assert_eq!(presence_letters(&report), "udu?");
     assert_eq!(report.seats[0].rtt, [10, 30, 40, 0]);
@@ -198,6 +205,7 @@ fn data_and_address_are_those_of_the_lowest_seat_that_saw_the_member() {
         partial.addresses = vec![Indexed { index: 0, value: address.into() }];
     }
     partials.reverse();
+
     let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
     assert_eq!((report.data[0], report.addresses[0].value.as_str()), (2, "b"));
 }
@@ -209,10 +217,12 @@ fn a_grace_period_begins_with_a_start_a_failure_or_a_pause() {
         f(&mut partial);
         Some(partial)
     };
-    let (quiet, none): (Option<PartialReport>, Option<PartialReport>) = (report_with(&|_| {}), None);
+    let quiet = report_with(&|_| {});
+    let none: Option<PartialReport> = None;
     let started = report_with(&|p| p.open_since_ms = 2);
     let paused = report_with(&|p| p.lag_ms = 5_000);
     let lagged = report_with(&|p| p.lag_ms = 4_999);
+
     for (reports, until) in [
         (vec![&quiet], 0),
         (vec![&started], 13),
@@ -248,12 +258,15 @@ fn load_alone_gives_grace_for_ten_rounds_in_a_row_at_most() {
         }
         graced
     };
+
     assert_eq!(graced_rounds(&|_| 1), (1..=10).collect::<Vec<_>>(), "under constant load");
     assert_eq!(graced_rounds(&|round| u32::from(round == 5)), [5, 6, 7, 8]);
+
     // One quiet round does not start a new series during the grace period.
     let alternating = graced_rounds(&|round| u32::from(!round.is_multiple_of(3)));
     assert!(!alternating.contains(&11), "{alternating:?}");
     assert_eq!(graced_rounds(&|round| u32::from(round <= 2)), [1, 2, 3, 4, 5]);
+
     // One quiet round after the grace period does not start one either: that takes as many quiet rounds as loaded ones.
     assert_eq!(graced_rounds(&|round| u32::from(round != 14)), (1..=10).collect::<Vec<_>>());
     let later = graced_rounds(&|round| u32::from(round <= 12 || round >= 24));
@@ -276,6 +289,7 @@ fn a_partial_report_is_accepted_only_from_its_signer_and_for_its_cluster() {
     let state = state(2, 2);
     let good = partial_from(1, "sm");
     assert_eq!(check(&sign(&good), &state), Ok(good.clone()));
+
     let wrong_seat = SignedPartialReport { ..sign(&good) };
     let cluster = PartialReport { cluster: "lab#00".into(), ..good.clone() };
     let forged = SignedPartialReport { signature: Signature([3; 64]), ..sign(&good) };
@@ -284,6 +298,7 @@ fn a_partial_report_is_accepted_only_from_its_signer_and_for_its_cluster() {
         signed.payload.pop();
         signed
     };
+
     for (signed, error) in [
         (sign(&partial_from(2, "sm")), PartialError::NoSeat),
         (forged, PartialError::Signature),
@@ -292,6 +307,7 @@ fn a_partial_report_is_accepted_only_from_its_signer_and_for_its_cluster() {
     ] {
         assert_eq!(check(&signed, &state), Err(error.clone()), "{error}");
     }
+
     // Signed by seat 1 for seat 0.
     let other = partial_from(0, "sm").payload();
     let key = crate::round::fixture::key(1);
@@ -300,6 +316,7 @@ fn a_partial_report_is_accepted_only_from_its_signer_and_for_its_cluster() {
     let signed = SignedPartialReport { payload: other, signature, ..wrong_seat };
     let error = PartialError::WrongSeat { expected: Seat(1), found: Seat(0) };
     assert_eq!(check(&signed, &state), Err(error));
+
     let bytes = crate::base::envelope::pae(PARTIAL_TYPE, b"no cbor");
     let signature = Signature(ed25519_dalek::Signer::sign(&key, &bytes).to_bytes());
     let signed = SignedPartialReport { payload: b"no cbor".to_vec(), signature, ..signed };
@@ -310,6 +327,7 @@ fn a_partial_report_is_accepted_only_from_its_signer_and_for_its_cluster() {
 fn an_invalid_column_is_named_in_the_error() {
     let good = partial_from(0, "smv");
     assert_eq!(check_lengths(&good, 3), Ok(()));
+
     let broken = |f: &dyn Fn(&mut PartialReport)| {
         let mut partial = good.clone();
         f(&mut partial);
@@ -365,6 +383,7 @@ proptest! {
             row.grace_until = RoundId(if *grace { 10 } else { 9 });
             row.reported = false;
         }
+
         let partials: Vec<PartialReport> = (0..seats)
             .filter(|seat| reported[usize::from(*seat)])
             .map(|seat| {
@@ -374,7 +393,10 @@ proptest! {
             .collect();
         let report = merge_at_each_level(&state, &OPEN, &walked, &partials);
         prop_assert!(report.is_well_formed(state.queue.len()));
-        let (mut missing, mut pinged_twice, mut disputed) = (0, 0, 0);
+
+        let mut missing = 0;
+        let mut pinged_twice = 0;
+        let mut disputed = 0;
         for (at, node) in state.queue.iter().enumerate() {
             let hot = &state.members[node].hot;
             let base = walked.iter().position(|walked| walked == node);
@@ -385,13 +407,18 @@ proptest! {
                 let counts = |p: &&PartialReport| letter != '-' || p.open_all_round;
                 partials.iter().filter(has_letter).filter(counts).map(|p| p.seat.0).collect()
             };
-            let (seen, missed, void, absent) = (seats_with('s'), seats_with('m'), seats_with('v'), seats_with('-'));
+            let seen = seats_with('s');
+            let missed = seats_with('m');
+            let void = seats_with('v');
+            let absent = seats_with('-');
+
             let last_pingers: BTreeSet<u8> = (0..8)
                 .filter(|seat| hot.absence.code() > 0 || hot.last_pinged_by & (1 << seat) != 0)
                 .collect();
             let in_grace: BTreeSet<u8> = (0..seats).filter(|seat| grace[usize::from(*seat)]).collect();
             let is_excused = hot.absence.code() < 10
                 && (hot.last_pinged_by == 0 || !last_pingers.is_disjoint(&in_grace));
+
             let expected = if !seen.is_empty() {
                 Presence::Up
             } else if !void.is_empty() || hot.queue_state == QueueState::Leaving {
@@ -402,6 +429,7 @@ proptest! {
                 Presence::Unknown
             };
             prop_assert_eq!(report.presence(at), expected);
+
             missing += u32::from(expected == Presence::Down);
             pinged_twice += u32::from(seen.len() + missed.len() >= 2);
             disputed += u32::from(!seen.is_empty() && !missed.is_empty());
@@ -411,6 +439,7 @@ proptest! {
             // Members that are not in the walked queue were not pinged, so they must not be down.
             prop_assert!(base.is_some() || report.presence(at) == Presence::Unknown);
         }
+
         let result = report.guard_result;
         prop_assert_eq!((result.missing, result.pinged_twice, result.disputed), (missing, pinged_twice, disputed));
         prop_assert_eq!((result.trusted_up as usize, result.partials as usize), (state.queue.len(), partials.len()));

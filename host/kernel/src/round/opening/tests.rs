@@ -13,13 +13,16 @@ fn openable(opening: &RoundOpener, now_us: u64, settled: u64) -> Result<(u64, u6
 fn a_leader_opens_the_round_after_the_settled_one_and_one_more() {
     let mut opening = RoundOpener::new(Term(1), 5);
     assert_eq!(openable(&opening, 7, 9), Ok((10, 9, 0)), "a new leader has no lag");
+
     opening.note_opened(RoundId(10), 7, I);
     assert_eq!(openable(&opening, 7 + I - 1, 9), Err(WaitReason::Due(7 + I)));
     assert_eq!(openable(&opening, 7 + I, 9), Ok((11, 9, 0)));
+
     opening.note_opened(RoundId(11), 7 + I, I);
     assert_eq!(openable(&opening, 7 + 2 * I, 9), Err(WaitReason::Settlement(RoundId(10))));
     assert_eq!(opening.due_us(RoundId(9)), None);
     assert_eq!(openable(&opening, 7 + 2 * I + 300, 10), Ok((12, 10, 300)), "the wait is the leader's lag");
+
     // A settlement of the previous leader may cover rounds that this leader would have opened.
     assert_eq!(openable(&opening, 7 + 2 * I, 15), Ok((16, 15, 0)));
 }
@@ -47,6 +50,7 @@ fn a_leader_needs_the_active_policies_and_those_of_the_next_two_rounds() {
     let digest = |i| Digest([i; 32]);
     state.slot_mut(Slot::Ban).row.active = Some(digest(2));
     state.slot_mut(Slot::Reward).row.active = Some(digest(1));
+
     for (round, policies) in [(11, vec![1, 2, 3]), (12, vec![1, 2])] {
         let round = RoundId(round);
         state.slot_mut(Slot::Ban).row.scheduled = Some(ScheduledActivation::activation(round, digest(3)));
@@ -56,15 +60,19 @@ fn a_leader_needs_the_active_policies_and_those_of_the_next_two_rounds() {
 
 #[test]
 fn a_super_is_open_while_it_receives_rounds_and_has_a_seat() {
-    let (mut availability, seat) = (Availability::default(), row(1));
+    let mut availability = Availability::default();
+    let seat = row(1);
     assert!(!availability.update(0, I, Some(&seat)), "it has not received a round yet");
+
     availability.note_round(5);
     assert!(availability.update(6, I, Some(&seat)));
     assert_eq!((availability.open_since_us(), availability.due_us(I)), (Some(6), Some(5 + 2 * I)));
     assert!(availability.update(4 + 2 * I, I, Some(&seat)));
     assert_eq!(availability.open_since_us(), Some(6));
+
     assert!(!availability.update(5 + 2 * I, I, Some(&seat)), "two intervals without a round");
     assert_eq!((availability.open_since_us(), availability.due_us(I)), (None, None));
+
     availability.note_round(9 * I);
     assert!(availability.update(9 * I, I, Some(&seat)));
     assert_eq!(availability.open_since_us(), Some(9 * I), "it opened again");
@@ -75,7 +83,8 @@ fn a_super_is_open_while_it_receives_rounds_and_has_a_seat() {
 
 #[test]
 fn a_super_whose_reports_are_lost_is_not_open() {
-    let (included, lost) = (row(1), SeatRow { reported: false, ..row(1) });
+    let included = row(1);
+    let lost = SeatRow { reported: false, ..row(1) };
     let mut availability = Availability::default();
     availability.note_round(0);
     for (round, sent, row, open) in [
@@ -96,11 +105,13 @@ fn a_super_whose_reports_are_lost_is_not_open() {
 
 #[test]
 fn a_lag_is_repeated_until_a_settled_report_contains_it() {
-    let (included, lost) = (row(1), SeatRow { reported: false, ..row(1) });
+    let included = row(1);
+    let lost = SeatRow { reported: false, ..row(1) };
     let mut availability = Availability::default();
     availability.note_report(RoundId(1), 70_000);
     availability.note_settlement(RoundId(1), Some(&lost));
     assert_eq!(availability.pending_lag_us(), 70_000, "that report was lost");
+
     availability.note_report(RoundId(2), 70_000);
     availability.note_report(RoundId(2), 70_000);
     availability.note_report(RoundId(3), 90_000);
@@ -108,10 +119,12 @@ fn a_lag_is_repeated_until_a_settled_report_contains_it() {
     assert_eq!(availability.pending_lag_us(), 90_000, "a later report is in flight");
     availability.note_settlement(RoundId(3), Some(&included));
     assert_eq!(availability.pending_lag_us(), 0);
+
     availability.note_report(RoundId(4), 3_000);
     availability.note_lag(50_900);
     availability.note_settlement(RoundId(4), Some(&included));
     assert_eq!(availability.pending_lag_us(), 50_900, "this delay was after the settled report");
+
     availability.note_report(RoundId(5), 20_000);
     availability.note_settlement(RoundId(5), Some(&included));
     assert_eq!(availability.pending_lag_us(), 50_900, "a report with a smaller lag does not contain it");
@@ -133,6 +146,7 @@ fn queues_of_the_last_settlements_are_kept() {
     assert_eq!(queues.get(RoundId(15)).map(|queue| queue[0]), Some(node(15)));
     assert_eq!(queues.get(RoundId(12)).map(|queue| queue[0]), Some(node(12)));
     assert_eq!((queues.get(RoundId(11)), queues.get(RoundId(16))), (None, None));
+
     // An older state, for example from a snapshot, is ignored.
     latest.meta.settled = RoundId(9);
     queues.store(&latest);

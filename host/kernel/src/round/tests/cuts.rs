@@ -24,7 +24,9 @@ pub(super) fn arrival(cut: Option<Cut>, sent_us: u64) -> Option<u64> {
     if until_us - from_us > REDIAL_US {
         return None;
     }
-    let (mut at_us, mut wait_us) = (sent_us, RETRANSMISSION_US);
+
+    let mut at_us = sent_us;
+    let mut wait_us = RETRANSMISSION_US;
     while at_us < until_us {
         at_us += wait_us;
         wait_us *= 2;
@@ -62,6 +64,7 @@ fn try_cuts(count: u8, lengths_us: &[u64], phases: u64) {
             sim.run(6 * I + I * phase / phases);
             sim.cut_off(*length_us, phase % 2 == 0);
             sim.run(sim.now_us + 8 * I);
+
             let case = format!("{count} followers, {length_us} us, phase {phase} of {phases}");
             assert!(sim.strikes().is_empty(), "{case}: {:?}", sim.strikes());
             assert!(sim.moves.is_empty(), "{case}: {:?}", sim.moves);
@@ -78,11 +81,13 @@ fn no_member_is_struck_while_the_super_is_cut_off() {
         vec![I / 50, I / 10, I / 5, I / 4, 3 * I / 10, I / 2, 9 * I / 10, 2 * I, 7 * I / 2, 9 * I],
         (1..30).map(|step| step * I / 10).chain((3..15).map(|rounds| rounds * I)).collect(),
     );
+
     std::thread::scope(|scope| {
         for count in sizes {
             scope.spawn(move || try_cuts(count, lengths_us, seeds(2, 6, 12)));
         }
     });
+
     // In this case, a ping is sent on a closed stream just before the cut ends, and another follower reconnects at
     // once.
     try_cuts(3, &[6 * I], 12);
@@ -101,6 +106,7 @@ fn a_dead_member_is_banned_on_time_even_in_a_network_of_one() {
             sim.run(died_us);
             sim.set_behaviour(0, behaviour);
             sim.run(20 * I);
+
             let after = sim.opened.iter().filter(|(_, at_us)| **at_us > died_us).map(|(round, _)| *round);
             let fifth = after.into_iter().nth(4).unwrap();
             let banned = sim.moves.iter().find(|moved| moved.to == Standing::Banned).unwrap();
@@ -123,9 +129,11 @@ fn followers_that_lose_power_together_are_not_struck() {
             sim.run(6 * I + I * phase / 10);
             (0..count).for_each(|i| sim.set_behaviour(i, Behaviour::Dead));
             sim.run(sim.now_us + 8 * I);
+
             (0..count).for_each(|i| sim.set_behaviour(i, Behaviour::Steady));
             sim.disconnect_followers(0, sim.now_us, sim.now_us);
             sim.run(sim.now_us + 8 * I);
+
             assert!(sim.strikes().is_empty(), "{count} followers, phase {phase}: {:?}", sim.strikes());
             assert_eq!(sim.rounds.last().unwrap().counts.0, u32::from(count));
         }
@@ -141,9 +149,11 @@ fn below_level_10_the_only_follower_leaves_the_queue_once_an_operator_confirms_t
         sim.run(6 * I);
         sim.set_behaviour(0, Behaviour::Dead);
         sim.run(20 * I);
+
         assert!(sim.moves.is_empty());
         let last = sim.rounds.last().unwrap();
         assert_eq!((last.counts.1, last.guard_result.causes), (1, cause::MISSING | cause::CUT_OFF));
+
         sim.apply(testing::operate(Operation::AcceptRound, "sold", 0));
         sim.run(32 * I);
         let hot = &sim.state.members[&node(0)].hot;

@@ -65,6 +65,7 @@ impl Walk {
             if ping.state != PingState::Live && self.silence_due_us(&ping).is_none() {
                 continue;
             }
+
             for path in Path::FAMILIES {
                 for position in self.link.choose_controls(self.silence(&ping, path), ping.nonce, |_| false) {
                     pings.extend(self.control_ping(path, position, now_us));
@@ -80,6 +81,7 @@ impl Walk {
         if !is_attached {
             return None;
         }
+
         // Positions beyond the end of the queue give nonces that no scheduled ping has.
         let index = self.queue.len().saturating_add(self.sent_controls);
         let nonce = Draw::of(&self.secret, &self.open, index as u32, 0).nonces[0];
@@ -116,11 +118,13 @@ impl Walk {
         if !matches!(result, PingState::Missed | PingState::Absent) {
             return 0;
         }
+
         // Of two silences, the one with the better link counts.
         let pings = self.pings_of(member).filter(|ping| ping.state == result);
         let silences = pings.map(|ping| self.silence(ping, self.link.tested_path(own_path, ping.position)));
         let states = silences.map(|silence| (link.state_at(silence), silence));
         let Some((state, silence)) = states.min_by_key(|(state, _)| *state) else { return 0 };
+
         match state {
             PathState::Untested if is_expected => fact::UNCONFIRMED,
             // The follower may have closed its stream during the cut, without a way to tell this super.

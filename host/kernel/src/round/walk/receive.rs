@@ -65,6 +65,7 @@ impl Walk {
         if !is_printable(&pong.address, PONG_ADDRESS_CHARS) {
             return self.receive_malformed(node);
         }
+
         let result = self.receive_answer(node, (pong.round, pong.term), pong.nonce, at_us, true);
         if result == MessageResult::Accepted
             && let Some(member) = self.member(node)
@@ -103,6 +104,7 @@ impl Walk {
         let Ok(position) = self.queue.binary_search(node) else {
             return self.count_unsolicited(node, MessageResult::Dropped);
         };
+
         let is_repeated = if self.is_reported {
             !self.carry.return_requests.insert(*node)
         } else {
@@ -126,12 +128,14 @@ impl Walk {
         if round < self.open.round {
             return self.count_unsolicited(node, MessageResult::StaleNonce);
         }
+
         let timeout_us = self.timing.timeout_us;
         let is_current = (round, term) == (self.open.round, self.open.term);
         let Some(member) = self.queue.binary_search(node).ok().and_then(|position| self.members.get_mut(position))
         else {
             return self.count_unsolicited(node, MessageResult::UnknownNonce);
         };
+
         let index = member.pings.into_iter().flatten().find(|index| {
             let ping = self.schedule.get(*index as usize);
             ping.is_some_and(|m| m.nonce == nonce && !matches!(m.state, PingState::Waiting | PingState::Absent))
@@ -148,12 +152,14 @@ impl Walk {
                 self.count_unsolicited(node, MessageResult::UnknownNonce)
             };
         };
+
         if let Some(attempt) = ping.attempt {
             self.link.note_answer(attempt, at_us);
             if let Some(last_rtt_us) = member.contact.last_rtt_us {
                 self.link.note_alive(attempt.path(), ping.position, last_rtt_us.into());
             }
         }
+
         if at_us > ping.sent_us.saturating_add(timeout_us) {
             match ping.state {
                 // The late answer is not the member's fault, so it adds no fact. It still counts as unsolicited, so
@@ -167,17 +173,20 @@ impl Walk {
             }
             return self.count_unsolicited(node, MessageResult::StaleNonce);
         }
+
         // A void ping that was never sent has no answer, because nobody knows its nonce. A ping that became void after
         // it was sent counts if it is answered in time.
         let received = if is_pong { &mut ping.got_pong } else { &mut ping.got_ping };
         if core::mem::replace(received, true) {
             return self.count_unsolicited(node, MessageResult::StaleNonce);
         }
+
         ping.state = PingState::Answered;
         if is_pong {
             let rtt_us = at_us.saturating_sub(ping.sent_us).clamp(1, u64::from(u32::MAX)) as u32;
             member.rtt_us = if member.rtt_us == 0 { rtt_us } else { member.rtt_us.min(rtt_us) };
         }
+
         // The answer closes the window of its ping, and this may end the walk. At time 0, no other window has ended.
         self.close_windows(0);
         MessageResult::Accepted
@@ -191,6 +200,7 @@ impl Walk {
             *unsolicited = unsolicited.saturating_add(1);
             return if *unsolicited > UNSOLICITED_MESSAGES { MessageResult::Flood } else { MessageResult::Dropped };
         };
+
         member.unsolicited = member.unsolicited.saturating_add(1);
         member.facts |= result.fact();
         if member.unsolicited > UNSOLICITED_MESSAGES {

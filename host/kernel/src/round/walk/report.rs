@@ -37,6 +37,7 @@ impl Walk {
             holdings_digest: self.holdings_digest,
             checks: None,
         };
+
         let link = self.link.results();
         let mut doubts = Doubts::default();
         for (position, (member, node)) in self.members.iter().zip(self.queue.iter()).enumerate() {
@@ -46,6 +47,7 @@ impl Walk {
             if member.refused && matches!(result, PingState::Absent | PingState::Missed) {
                 result = PingState::Void;
             }
+
             match result {
                 PingState::Answered => {
                     partial.pinged.set(position);
@@ -55,6 +57,7 @@ impl Walk {
                 PingState::Absent => {}
                 PingState::Void | PingState::Waiting | PingState::Live => partial.void.set(position),
             }
+
             let late = if late { fact::LATE } else { 0 };
             let rejected = if member.refused && result == PingState::Void { fact::REJECTED } else { 0 };
             let facts = member.facts | late | rejected | self.doubt_silence(member, result, &link, &mut doubts);
@@ -62,6 +65,7 @@ impl Walk {
             if facts != 0 {
                 partial.facts.push(Indexed { index: at, value: facts });
             }
+
             partial.rtt.push(if member.rtt_us == 0 { 0 } else { rtt_code(member.rtt_us) });
             if member.data != 0 {
                 partial.data.push(Indexed { index: at, value: member.data });
@@ -70,6 +74,7 @@ impl Walk {
                 partial.addresses.push(Indexed { index: at, value: member.address.clone() });
             }
         }
+
         self.doubts = doubts;
         self.limit_addresses(&mut partial.addresses);
         partial
@@ -113,6 +118,7 @@ pub(super) fn combine_pings<'a>(pings: impl Iterator<Item = &'a ScheduledPing>) 
             PingState::Void | PingState::Waiting | PingState::Live => void = true,
         }
     }
+
     let result = if missed {
         PingState::Missed
     } else if absent && void {

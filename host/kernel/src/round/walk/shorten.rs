@@ -33,17 +33,20 @@ impl Walk {
         if left_us <= span_us || self.is_over() {
             return false;
         }
+
         for ping in self.schedule.get_mut(self.next..).unwrap_or_default() {
             let waits_us = u128::from(ping.at_us.saturating_sub(spent_us)) * u128::from(span_us);
             let waits_us = waits_us.checked_div(left_us.into()).and_then(|us| u64::try_from(us).ok());
             ping.at_us = ping.at_us.min(spent_us.saturating_add(waits_us.unwrap_or_default()));
         }
+
         let timeout_us = self.timing.timeout_us.min(to.timeout_us.max(SHORTENED_TIMEOUT_US));
         if timeout_us < self.timing.timeout_us {
             // Members that were already pinged may use the old, longer time to answer, so their pings cannot be judged.
             let sent = self.schedule.get_mut(..self.next).unwrap_or_default();
             sent.iter_mut().filter(|ping| ping.state == PingState::Live).for_each(|ping| ping.state = PingState::Void);
         }
+
         self.timing.timeout_us = timeout_us;
         self.timing.interval_us = spent_us.saturating_add(span_us).saturating_add(timeout_us);
         self.due_us = self.due_us.min(self.next_us(now_us));

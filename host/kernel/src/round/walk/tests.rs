@@ -101,6 +101,7 @@ fn members_are_reported_as_seen_missed_or_absent() {
         }
     });
     assert!(end_us < START_US + INTERVAL_US);
+
     let partial = walk.build_partial(|_, _| false);
     assert_eq!(result_letters(&partial), "sma");
     assert_eq!(partial.rtt, [800, 0, 0]);
@@ -151,7 +152,8 @@ fn a_window_is_closed_by_its_answer_and_includes_its_end() {
 fn a_message_is_judged_by_the_time_at_which_it_was_read() {
     // The message was read in time, but processed after the deadline was checked.
     let mut walk = walk(1);
-    let (mut nonce, mut sent_us) = (0, 0);
+    let mut nonce = 0;
+    let mut sent_us = 0;
     run(&mut walk, |_, ping, at_us| (nonce, sent_us) = (ping.nonce, at_us));
     assert_eq!(walk.receive_pong(&NodeId([0; 32]), &pong(nonce), sent_us + TIMEOUT_US), MessageResult::Accepted);
     assert_eq!(result_letters(&walk.build_partial(|_, _| false)), "s");
@@ -161,10 +163,12 @@ fn a_message_is_judged_by_the_time_at_which_it_was_read() {
 fn a_late_answer_counts_as_missed_and_is_reported_as_a_fact() {
     let mut walk = walk(1);
     let node = NodeId([0; 32]);
-    let (mut nonce, mut sent_us) = (0, 0);
+    let mut nonce = 0;
+    let mut sent_us = 0;
     run(&mut walk, |_, ping, at_us| (nonce, sent_us) = (ping.nonce, at_us));
     assert_eq!(walk.receive_pong(&node, &pong(nonce), sent_us + TIMEOUT_US + 1), MessageResult::Late);
     assert_eq!(walk.receive_pong(&node, &pong(nonce), sent_us + TIMEOUT_US + 2), MessageResult::StaleNonce);
+
     let partial = walk.build_partial(|_, _| false);
     assert_eq!(result_letters(&partial), "m");
     assert_eq!(facts(&partial, 0), fact::LATE | fact::STALE_NONCE);
@@ -180,6 +184,7 @@ fn a_members_own_ping_answers_the_ping_of_the_super() {
             assert_eq!(walk.receive_pong(&ping.node, &pong(ping.nonce), at_us + 3), MessageResult::Accepted);
         }
     });
+
     let partial = walk.build_partial(|_, _| false);
     assert_eq!(result_letters(&partial), "ss");
     assert_eq!(partial.rtt, [0, 3], "only a pong measures a round trip");
@@ -190,6 +195,7 @@ fn messages_that_match_no_ping_are_facts_or_dropped() {
     let mut walk = walk(2);
     let node = NodeId([0; 32]);
     let (ping, sent_us) = first_ping(&mut walk);
+
     let pong_of = |round, term| Pong { round: RoundId(round), term: Term(term), ..pong(ping.nonce) };
     for (pong, result) in [
         (pong_of(5, 1), MessageResult::Dropped),
@@ -201,12 +207,14 @@ fn messages_that_match_no_ping_are_facts_or_dropped() {
     ] {
         assert_eq!(walk.receive_pong(&ping.node, &pong, sent_us + 1), result, "{pong:?}");
     }
+
     let other = if ping.node == node { NodeId([1; 32]) } else { node };
     assert_eq!(
         walk.receive_pong(&other, &pong(ping.nonce), sent_us + 1),
         MessageResult::UnknownNonce,
         "the nonce of another member"
     );
+
     let all = fact::STALE_NONCE | fact::OUT_OF_TURN | fact::MALFORMED;
     let partial = walk.build_partial(|_, _| false);
     assert_eq!(facts(&partial, u32::from(ping.node != node)), all);
@@ -252,10 +260,12 @@ fn repeated_answers_to_a_void_ping_are_a_flood_but_no_other_fact() {
     let nonce = ping.nonce;
     let end_us = sent_us + 2 * TIMEOUT_US;
     walk.tick(end_us, &mut Vec::new());
+
     for _ in 0..UNSOLICITED_MESSAGES {
         assert_eq!(walk.receive_pong(&node, &pong(nonce), end_us), MessageResult::Dropped);
     }
     assert_eq!(walk.receive_pong(&node, &pong(nonce), end_us), MessageResult::Flood);
+
     let partial = walk.build_partial(|_, _| false);
     assert_eq!((result_letters(&partial).as_str(), facts(&partial, 0)), ("v", fact::FLOOD));
 }
@@ -325,9 +335,11 @@ fn data_that_arrives_after_the_report_goes_into_the_next_walk() {
     run(&mut walk, |_, _, _| {});
     let partial = walk.build_partial(|_, _| false);
     assert_eq!((partial.refused, partial.return_requests.count()), (1, 0));
+
     assert_eq!(walk.receive_return_request(&node), MessageResult::Noted);
     assert_eq!(walk.receive_return_request(&node), MessageResult::Dropped, "once");
     walk.count_refusal();
+
     let mut next = Walk::new(WalkStart { carry: walk.carry(), ..start(2, 2, 0) });
     let partial = next.build_partial(|_, _| false);
     assert_eq!((partial.refused, partial.return_requests.get(0), partial.return_requests.get(1)), (1, false, true));
@@ -349,13 +361,16 @@ fn a_report_has_a_limited_number_of_addresses_and_no_member_is_always_left_out()
 
     let len = 2 * REPORT_ADDRESSES;
     let key = |at: usize| NodeId(core::array::from_fn(|byte| *at.to_be_bytes().get(byte).unwrap_or(&0)));
-    let (queue, mut reported): (Arc<[NodeId]>, _) = ((0..len).map(key).collect(), Bits::zeros(len));
+    let queue: Arc<[NodeId]> = (0..len).map(key).collect();
+    let mut reported = Bits::zeros(len);
+
     for secret in 0..16 {
         let mut walk = Walk::new(WalkStart { queue: queue.clone(), ..start(0, secret, 0) });
         queue.iter().for_each(|node| walk.attach(node));
         run(&mut walk, |walk, ping, at_us| {
             walk.receive_pong(&ping.node, &Pong { address: "here:1".into(), ..pong(ping.nonce) }, at_us);
         });
+
         let partial = walk.build_partial(|_, _| false);
         assert_eq!(partial.addresses.len(), REPORT_ADDRESSES);
         assert_eq!(crate::round::merge::check_lengths(&partial, len), Ok(()));
@@ -370,18 +385,21 @@ fn the_schedule_can_be_derived_again_from_the_secret() {
     let planned = draw::schedule(&[3; 16], &OPEN, 10_000, span_us, 1_000);
     assert_eq!(planned, draw::schedule(&[3; 16], &OPEN, 10_000, span_us, 1_000));
     assert_ne!(planned, draw::schedule(&[4; 16], &OPEN, 10_000, span_us, 1_000));
+
     let mut times = [0_u8; 10_000];
     planned.iter().for_each(|planned| times[planned.position as usize] += 1);
     assert!(times.iter().all(|n| (1..=2).contains(n)));
     let second = times.iter().filter(|n| **n == 2).count();
     assert!((900..1_100).contains(&second), "about one in ten, not {second}");
     assert!(planned.iter().all(|planned| planned.at_us < span_us) && planned.is_sorted_by_key(|planned| planned.at_us));
+
     // These values must never change, because audits derive the schedules of old rounds again.
     let first = draw::Draw::of(&[3; 16], &OPEN, 0, 10_000);
     assert_eq!(
         format!("{first:?}"),
         "Draw { order: 7131738671836898640, nonces: [14286750516057685341, 12451061261169544823], second: Some(2106705285) }"
     );
+
     let all = draw::schedule(&[3; 16], &OPEN, 10, span_us, 10_000);
     assert_eq!(all.len(), 20, "with 10,000 basis points, each member gets two pings");
 }
@@ -472,15 +490,18 @@ impl Model {
         if stalled {
             self.spoil(due_us);
         }
+
         self.now_us = now_us;
         let mut sent = Vec::new();
         walk.tick(now_us, &mut sent);
+
         let mut expected = Vec::new();
         for (planned, history) in self.planned.iter().zip(&mut self.pings) {
             let is_past = history.sent_us.is_some() || history.absent_us.is_some() || history.unsent;
             if is_past || START_US + planned.at_us > now_us {
                 continue;
             }
+
             history.after_stall = stalled;
             if !self.attached[planned.position as usize] {
                 history.absent_us = Some(now_us);
@@ -493,6 +514,7 @@ impl Model {
             history.sent_us = Some(now_us);
             expected.push(PingOut { node: NodeId([planned.position as u8; 32]), nonce: planned.nonce });
         }
+
         assert_eq!(sent, expected);
     }
 
@@ -512,6 +534,7 @@ impl Model {
             Some(_) if history.spoiled => 'v',
             Some(_) => 'm',
         };
+
         let pings = self.planned.iter().zip(&self.pings).filter(|(planned, _)| planned.position == position);
         let letters: Vec<char> = pings.map(|(_, history)| letter_of(history)).collect();
         let has = |letter| letters.contains(&letter);
@@ -541,31 +564,37 @@ proptest! {
         let pings = vec![PingHistory::default(); planned.len()];
         let attached = attached[..len.into()].to_vec();
         let mut model = Model { planned, pings, attached, now_us: START_US };
+
         for (position, attached) in model.attached.iter().enumerate() {
             if *attached {
                 walk.attach(&NodeId([position as u8; 32]));
             }
         }
+
         for act in acts.into_iter().chain(core::iter::repeat(Act::Tick)) {
             let Some(due_us) = walk.next_due_us() else { break };
             match act {
                 Act::Tick => model.tick(&mut walk, due_us),
                 Act::Late(us) | Act::Stall(us) => model.tick(&mut walk, due_us + us),
                 Act::Attach(i) | Act::Detach(i) => {
-                    let (node, on) = (NodeId([i % len; 32]), matches!(act, Act::Attach(_)));
+                    let node = NodeId([i % len; 32]);
+                    let on = matches!(act, Act::Attach(_));
                     if on { walk.attach(&node) } else { walk.detach(&node) }
                     model.attached[usize::from(i % len)] = on;
                 }
                 Act::Pong(i, us) | Act::OwnPing(i, us) => {
                     let i = i % model.pings.len();
-                    let (planned, history) = (model.planned[i], &mut model.pings[i]);
+                    let planned = model.planned[i];
+                    let history = &mut model.pings[i];
                     let Some(sent_us) = history.sent_us else { continue };
-                    let (node, at_us) = (NodeId([planned.position as u8; 32]), sent_us + us);
+                    let node = NodeId([planned.position as u8; 32]);
+                    let at_us = sent_us + us;
                     let result = if matches!(act, Act::Pong(..)) {
                         walk.receive_pong(&node, &pong(planned.nonce), at_us)
                     } else {
                         walk.receive_ping(&node, ROUND_TERM, planned.nonce, at_us)
                     };
+
                     history.answered |= us <= TIMEOUT_US;
                     let is_answer = matches!(result, MessageResult::Accepted | MessageResult::StaleNonce);
                     prop_assert!(us > TIMEOUT_US || is_answer);
@@ -584,6 +613,7 @@ proptest! {
                 }
             }
         }
+
         let expected: String = (0..u32::from(len)).map(|position| model.letter(position)).collect();
         prop_assert_eq!(result_letters(&walk.build_partial(|_, _| false)), expected);
     }
@@ -601,9 +631,11 @@ proptest! {
     ) {
         let mut walk = Walk::new(start(len, 9, 2_000));
         queue(len).iter().for_each(|node| walk.attach(node));
-        let (from_us, to_us) = (START_US + from_us, START_US + from_us + pause_us);
+        let from_us = START_US + from_us;
+        let to_us = from_us + pause_us;
         let asleep = |us: u64| (from_us..to_us).contains(&us);
         let wakes = |us: u64| if asleep(us) { to_us } else { us };
+
         let mut in_flight: Vec<(u64, PingOut)> = Vec::new();
         let mut paused = false;
         while let Some(due_us) = walk.next_due_us() {
@@ -616,6 +648,7 @@ proptest! {
                     queue(len).iter().for_each(|node| walk.detach(node));
                 }
             }
+
             for (_, ping) in in_flight.extract_if(.., |(at_us, _)| *at_us <= now_us) {
                 let result = walk.receive_pong(&ping.node, &pong(ping.nonce), now_us);
                 prop_assert!(matches!(result, MessageResult::Accepted | MessageResult::Late | MessageResult::Dropped));
@@ -630,6 +663,7 @@ proptest! {
                 queue(len).iter().for_each(|node| walk.attach(node));
             }
         }
+
         let partial = walk.build_partial(|_, _| false);
         prop_assert!(result_letters(&partial).chars().all(|c| c == 's' || c == 'v'), "{}", result_letters(&partial));
         prop_assert!(partial.facts.is_empty(), "{:?}", partial.facts);

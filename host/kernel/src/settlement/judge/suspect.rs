@@ -39,11 +39,13 @@ impl Settlement<'_> {
         if self.meta.level.has(Feature::AnswerClearsStrikes) {
             self.drop_answered_strikes(fx);
         }
+
         let answer = match self.check_answer(self.ban.row.active, &self.settle.ban.answer, guardrails::check_ban) {
             Ok(Some(answer)) => answer,
             Ok(None) => return,
             Err(fault) => return self.set_fault(Slot::Ban, fault),
         };
+
         let mut judged = BTreeSet::new();
         let requests = self.requested_standings(answer.columns);
         for (at, (request, strikes)) in requests.into_iter().zip(&answer.columns.strikes).enumerate() {
@@ -64,6 +66,7 @@ impl Settlement<'_> {
                 }
             }
         }
+
         let Self { rows, ban, .. } = self;
         let was_judged = |member: &Member| judged.contains(&member.profile.summary().number);
         apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, was_judged, fx);
@@ -103,6 +106,7 @@ mod tests {
                 world.apply(Command::Join(world.join(name))).reply.unwrap();
             }
             world.settle(&SimulatedRound::default());
+
             let both_miss = SimulatedRound { down: [node("A"), node("B")].into(), ..SimulatedRound::default() };
             world.settle(&both_miss);
             world.settle(&SimulatedRound { down: [node("B")].into(), causes: cause::LAG, ..SimulatedRound::default() });
@@ -123,12 +127,14 @@ mod tests {
             }
             world
         });
+
         let inputs = |world: &World, down: &str| {
             let round =
                 SimulatedRound { down: [node(down)].into(), causes: cause::MISSING, ..SimulatedRound::default() };
             let gathered = DecisionInputs::gather(&world.state, world.settlement(&round).report, Vec::new(), 0);
             gathered.inputs(Slot::Ban).map(|inputs| (inputs.round.suspect, inputs.members.presence))
         };
+
         assert_eq!(inputs(&older, "B"), None, "below feature level 5");
         assert_eq!(inputs(&world, "A"), None);
         assert_eq!(inputs(&world, "B"), Some((false, vec![presence::UP, presence::UNKNOWN])));

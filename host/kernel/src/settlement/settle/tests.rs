@@ -23,11 +23,13 @@ fn observations_are_kept_until_new_ones_replace_them() {
     settle.report.data = vec![5, 6];
     settle.report.seats[0].rtt = vec![900, 0];
     world.apply(Command::Settle(Box::new(settle)));
+
     let mut settle = world.settlement(&SimulatedRound { unknown: [node("B")].into(), ..SimulatedRound::default() });
     settle.report.pinged = vec![0b01, 0];
     settle.report.data = vec![7, 0];
     settle.report.seats[0].rtt = vec![800, 0];
     world.apply(Command::Settle(Box::new(settle)));
+
     let hot = |name| {
         let hot = &world.state.members[&node(name)].hot;
         (hot.last_pinged_by, hot.data, hot.rtt_us, hot.last_up, hot.presence, hot.trusted_up)
@@ -51,6 +53,7 @@ fn only_printable_addresses_of_members_in_the_queue_are_stored() {
     world.apply(Command::Settle(Box::new(settle)));
     assert_eq!(world.state.members[&node("A")].profile.address.as_deref(), Some("udp://a:1"));
     assert_eq!(world.state.members[&node("B")].profile.address, None);
+
     let mut settle = world.settlement(&SimulatedRound::default());
     settle.report.addresses = vec![address(0, "")];
     world.apply(Command::Settle(Box::new(settle)));
@@ -67,6 +70,7 @@ fn seats_are_updated_from_the_report_and_none_is_added() {
     other.seat = Seat(3);
     settle.report.seats.push(other);
     world.apply(Command::Settle(Box::new(settle)));
+
     let rows = &world.state.meta.seats;
     assert_eq!(rows.len(), 1);
     let row = &rows[0];
@@ -82,6 +86,7 @@ fn in_a_suspect_round_only_members_that_are_up_are_paid_and_nobody_is_judged() {
         world.apply(Command::Join(join));
     }
     world.settle(&SimulatedRound::default());
+
     let observed =
         SimulatedRound { down: [node("B")].into(), unknown: [node("C")].into(), ..SimulatedRound::default() };
     let mut settle = world.settlement(&observed);
@@ -99,18 +104,23 @@ fn in_a_suspect_round_only_members_that_are_up_are_paid_and_nobody_is_judged() {
         tariff: Tariff::default(),
         delta: encode_delta(&[0; 12], &[8; 12]),
     });
+
     let before = world.state.members.clone();
     let outcome = world.apply(Command::Settle(Box::new(settle)));
     for (name, paid, remembered) in [("A", 10, [8; 4]), ("B", 0, [0; 4]), ("C", 0, [0; 4])] {
-        let (earlier, hot) = (&before[&node(name)].hot, &world.state.members[&node(name)].hot);
+        let earlier = &before[&node(name)].hot;
+        let hot = &world.state.members[&node(name)].hot;
         assert_eq!(hot.earned.0, earlier.earned.0 + paid, "{name}");
         assert_eq!((hot.standing, hot.strikes), (Standing::Good, 0), "{name}");
+
         let number = world.state.members[&node(name)].profile.number;
-        let (mut reward, mut ban) = (Vec::new(), Vec::new());
+        let mut reward = Vec::new();
+        let mut ban = Vec::new();
         world.state.slot(Slot::Reward).memory.read(number, &mut reward);
         world.state.slot(Slot::Ban).memory.read(number, &mut ban);
         assert_eq!((reward, ban), (remembered.to_vec(), vec![0]), "{name}");
     }
+
     let record =
         outcome.writes.iter().find_map(|write| if let RowWrite::Round(record) = write { Some(record) } else { None });
     let called: Vec<bool> = record.unwrap().slots.iter().map(|slot| slot.called).collect();
@@ -134,14 +144,17 @@ fn a_round_counts_the_banned_members_outside_of_its_queue() {
         let of_round = |write| if let RowWrite::Round(record) = write { Some(record.banned) } else { None };
         world.settle(&SimulatedRound::default()).writes.into_iter().find_map(of_round).unwrap()
     };
+
     for name in ["A", "B", "C"] {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
     }
     assert_eq!(banned(&mut world), None);
+
     for name in ["A", "B"] {
         world.operate("", Operation::Ban { node: node(name), rounds: 9 }).reply.unwrap();
     }
     assert_eq!([banned(&mut world), banned(&mut world)], [None, Some(2)], "they leave the queue after a round");
+
     world.operate("", Operation::Expel(node("B"))).reply.unwrap();
     assert_eq!(banned(&mut world), Some(1));
 }

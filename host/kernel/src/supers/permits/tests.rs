@@ -28,11 +28,13 @@ fn used_by(name: &str) -> Result<Reply, Rejection> {
 
 #[test]
 fn a_permit_admits_one_validator_once() {
-    let (world, role) = (&mut World::create(Settings::default(), &[]), TrustedRole::Validator);
+    let world = &mut World::create(Settings::default(), &[]);
+    let role = TrustedRole::Validator;
     issue(world, 1, role).unwrap();
     assert_eq!(join(world, 1, "A", TrustedRole::Super), UNKNOWN);
     join(world, 1, "A", role).unwrap();
     assert!(world.state.validators.get(&node("A")).is_some());
+
     assert_eq!(join(world, 1, "B", role), used_by("A"));
     let taken = Rejection::Permit(PermitError::AddressTaken(node("A")));
     assert_eq!(world.state.check_listed(&applicant("B", role)), Err(taken));
@@ -45,11 +47,13 @@ fn a_permit_admits_one_validator_once() {
 
 #[test]
 fn a_super_can_retry_until_it_has_its_seat() {
-    let (world, role) = (&mut World::create(Settings::default(), &[]), TrustedRole::Super);
+    let world = &mut World::create(Settings::default(), &[]);
+    let role = TrustedRole::Super;
     issue(world, 1, role).unwrap();
     join(world, 1, "A", role).unwrap();
     assert_eq!(join(world, 1, "B", role), used_by("A"));
     join(world, 1, "A", role).unwrap();
+
     let new = Super { node: node("A"), name: String::new(), address: "10.0.0.9:7001".into() };
     let supers = Vec::from([world.state.meta.seats[0].holder.clone(), new]);
     world.apply(testing::update_supers(9, supers, world.now_ms)).reply.unwrap();
@@ -58,11 +62,14 @@ fn a_super_can_retry_until_it_has_its_seat() {
 
 #[test]
 fn permits_are_limited_in_number_and_time_and_can_be_revoked() {
-    let (world, role) = (&mut World::create(Settings::default(), &[]), TrustedRole::Validator);
+    let world = &mut World::create(Settings::default(), &[]);
+    let role = TrustedRole::Validator;
     (0..PERMITS).for_each(|number| drop(issue(world, number, role).unwrap()));
     assert!(matches!(issue(world, PERMITS, role), Err(Rejection::Full { .. })));
+
     world.operate("", Operation::RevokePermit(digest(0))).reply.unwrap();
     assert_eq!(join(world, 0, "A", role), UNKNOWN);
+
     world.now_ms += 60_000;
     assert_eq!(join(world, 1, "A", role), UNKNOWN);
     issue(world, PERMITS, role).unwrap();
@@ -74,7 +81,8 @@ fn of_two_validators_at_a_listed_address_the_first_in_the_log_keeps_it() {
     let mut world = World::create(Settings::default(), &[]);
     let mut add = |name| {
         let operation = Operation::AddValidator(applicant(name, TrustedRole::Validator).to_validator());
-        let (by, now_ms) = (AuthMethod::File, world.now_ms);
+        let by = AuthMethod::File;
+        let now_ms = world.now_ms;
         world.apply(Command::Operate(Operate { by, reason: String::new(), now_ms, operation, author: None })).reply
     };
     add("A").unwrap();

@@ -29,6 +29,7 @@ pub(super) fn add_missing_income(corrections: &mut Corrections, files: &State, b
         };
         corrections.add(Account::Treasury, Account::Earned(*node), income(member).minus(known));
     }
+
     // The points of a member that came and went unknown to the files are in its wallet.
     for (key, wallet) in backup.wallets.iter().filter(|(key, _)| files.owner_and_address(key).is_none()) {
         if wallet.former.as_ref().is_some_and(|former| !files.root_knows(former.removed_ms)) {
@@ -50,15 +51,18 @@ pub(super) fn plan(
         due.add(present_account(now, account, sources), points);
     }
     let conflicts = cover_overdrafts(&mut due, corrections, sources);
+
     let mut steps = Vec::new();
     for (node, member) in now.members.iter() {
-        let (earned, due) = (member.hot.earned, due.get(Account::Earned(*node)));
+        let earned = member.hot.earned;
+        let due = due.get(Account::Earned(*node));
         if earned < due {
             steps.push(Recovery::Credit(*node, due.minus(earned)));
         } else if earned > due {
             steps.push(Recovery::Deduction(*node, earned.minus(due)));
         }
     }
+
     let keys: BTreeSet<NodeId> =
         due.iter().filter_map(|(it, _)| holder(it)).chain(now.wallets.keys().copied()).collect();
     for key in keys {
@@ -105,6 +109,7 @@ fn cover_overdrafts(due: &mut Totals, corrections: &mut Corrections, sources: [&
             corrections.add(Account::Wallet(key), account, taken);
             debt = debt.minus(taken);
         }
+
         corrections.add(Account::Treasury, account, debt);
         if let Some(key) = holder(account).filter(|_| debt > Points::ZERO) {
             conflicts.push(Difference::lost(Subject::Conflicts, key, "paid or spent twice").with_points(debt));

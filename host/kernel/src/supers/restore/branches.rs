@@ -182,7 +182,9 @@ impl State {
         self.wallets.iter().for_each(|(key, wallet)| added.add(Account::Wallet(*key), wallet.balance));
         self.stored_branches().for_each(|branch| added.subtract_all(&branch.added));
         added.subtract_all(&self.corrections().totals());
-        let (genesis, until) = (self.meta.cluster.genesis, self.meta.applied);
+
+        let genesis = self.meta.cluster.genesis;
+        let until = self.meta.applied;
         let own =
             Branch { genesis, until, added, restored_until_ms: self.restored_until_ms(), term: Some(self.meta.term) };
         self.stored_branches().cloned().chain([own]).collect()

@@ -45,7 +45,8 @@ mod tests {
 
     #[test]
     fn of_two_related_incarnations_only_the_earlier_one_is_replaced() {
-        let (first, restored) = (lab(1, &[], 0), lab(2, &[1], 50));
+        let first = lab(1, &[], 0);
+        let restored = lab(2, &[1], 50);
         for (case, earlier, later) in [
             ("a restore", &first, &restored),
             ("the same backup again", &restored, &lab(3, &[1], 60)),
@@ -53,6 +54,7 @@ mod tests {
         ] {
             assert_eq!([earlier.is_replaced_by(later), later.is_replaced_by(earlier)], [true, false], "{case}");
         }
+
         for other in [restored.clone(), lab(7, &[], 0), lab(8, &[7], 99)] {
             assert!(!restored.is_replaced_by(&other) && !other.is_replaced_by(&restored), "{other:?}");
         }

@@ -56,11 +56,13 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         // A repeated request makes its lost change again.
         answered_requests: _,
     } = later;
+
     let mut it = Comparison { now, later, lost: Vec::new() };
     it.compare_meta(meta);
     members.iter().for_each(|(node, member)| it.compare_member(&now.latest_key(node), member));
     let keys: BTreeSet<&NodeId> = wallets.keys().chain(now.wallets.keys()).collect();
     keys.into_iter().for_each(|key| it.compare_wallet(key, wallets.get(key).cloned().unwrap_or_default()));
+
     for (slot, state) in Slot::ALL.into_iter().zip(slots) {
         let next = state.row.target();
         if next != now.slot(slot).row.target() {
@@ -70,14 +72,17 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
     for (digest, row) in policies.iter().filter(|(digest, _)| !now.policies.contains_key(digest)) {
         it.lose(Subject::Policies, row.slot, format!("{} was staged", describe_policy(later, Some(*digest))));
     }
+
     for validator in validators.set.iter().filter(|it| now.validators.get(&it.node).is_none()) {
         it.lose(Subject::Validators, &validator.name, format!("{}@{}", validator.node, validator.address));
     }
     contents.keys().for_each(|batch| it.lose(Subject::Records, format!("batch {batch}"), "it was not sealed"));
+
     for payout in payouts.values().filter(|payout| !now.has_payout_with_returns(payout)) {
         let subject = if now.same_payout(payout).is_some() { Subject::Returns } else { Subject::Payouts };
         it.lose(subject, &payout.name, payout.paid.describe());
     }
+
     it.carry_over_unconfirmed();
     it.lost.sort_by_key(|difference| difference.subject);
     it.lost
@@ -98,6 +103,7 @@ impl Comparison<'_> {
         if self.later.unconfirmed_restore().is_none() {
             return;
         }
+
         let known: BTreeSet<_> = self.lost.iter().map(|it| (it.subject, it.name.clone())).collect();
         let is_new = |it: &&Difference| !it.is_applied && !known.contains(&(it.subject, it.name.clone()));
         for mut difference in self.later.restore_differences().filter(is_new).cloned() {
@@ -108,6 +114,7 @@ impl Comparison<'_> {
             }
             self.lost.push(difference);
         }
+
         let this = Difference::lost(Subject::Restores, &self.later.meta.cluster, "");
         if self.now.restore_differences().all(|known| *known != this) {
             self.lost.push(this);
@@ -174,12 +181,15 @@ impl Comparison<'_> {
             unused_components: _,
             records: _,
         } = meta;
-        let (now, later) = (self.now, self.later);
+
+        let now = self.now;
+        let later = self.later;
         let is_kept =
             |node| now.meta.has_seat(node) || now.meta.permits.iter().flatten().any(|it| it.used_by == Some(node));
         for holder in seats.iter().map(|row| &row.holder).filter(|holder| !is_kept(holder.node)) {
             self.lose(Subject::Supers, holder.display_name(), format!("{}@{}", holder.node, holder.address));
         }
+
         for paid in later.paid_keys() {
             if let Some(other) = now.find_paid_key(paid.key)
                 && (other.round, other.now_ms) != (paid.round, paid.now_ms)
@@ -188,6 +198,7 @@ impl Comparison<'_> {
                 self.lose(Subject::Conflicts, format!("the compensation of {}", format_utc(paid.now_ms)), detail);
             }
         }
+
         for permit in permits.iter().flatten().filter(|permit| !permit.is_spent) {
             let detail = format!("for a {}, until {}", permit.role, format_utc(permit.expires_ms));
             self.lose(Subject::Tokens, permit.digest, detail);
@@ -195,6 +206,7 @@ impl Comparison<'_> {
         for operator in operators.iter().flatten() {
             self.lose(Subject::Operators, &operator.name, operator.role.to_string());
         }
+
         if let Some(list) = approvers.as_ref().filter(|list| now.meta.approvers.as_ref() != Some(list)) {
             self.lose(Subject::Approvers, format!("version {}", list.version), list.describe());
         }
@@ -204,6 +216,7 @@ impl Comparison<'_> {
         for (old, new) in key_replacements.iter().flatten().filter(|(old, new)| now.next_key(old) != Some(*new)) {
             self.lose(Subject::KeyReplacements, old, format!("by {new}"));
         }
+
         if *page != now.meta.page {
             self.lose(Subject::Settings, "the texts of the first page", "");
         }
@@ -218,6 +231,7 @@ impl Comparison<'_> {
             let owner = then.owner_key().map(|key| format!(", and verify its owner {key}")).unwrap_or_default();
             return self.lose(Subject::Lists, node, format!("sync the list of {} again{owner}", row.endpoint));
         };
+
         let Profile {
             class,
             owner,
@@ -248,6 +262,7 @@ impl Comparison<'_> {
             outages: _,
             restriction_changed_ms: _,
         } = &*then.profile;
+
         if *class != now.profile.class {
             self.lose(Subject::Classes, node, format!("class {class}"));
         }
@@ -257,6 +272,7 @@ impl Comparison<'_> {
         if *labels != now.profile.labels {
             self.lose(Subject::Labels, node, labels.clone().unwrap_or_default().to_string());
         }
+
         self.compare_hot(node, now, &then.hot);
         self.compare_service(node, now, service.as_deref().cloned().unwrap_or_default());
         self.compare_requests(node, now, owner.as_deref().cloned().unwrap_or_default());
@@ -296,6 +312,7 @@ impl Comparison<'_> {
             passed_by: _,
             away: _,
         } = then;
+
         let was_excluded = standing.is_excluded() && (until.0 == 0 || *until > self.later.meta.settled);
         let is_excluded =
             now.hot.standing.is_excluded() && (now.hot.until.0 == 0 || now.hot.until > self.now.meta.settled);
@@ -326,6 +343,7 @@ impl Comparison<'_> {
             relapses: _,
             former_place: _,
         } = then;
+
         if approved.as_ref() != now.profile.approved_endpoint() {
             self.lose(
                 Subject::Endpoints,
@@ -352,6 +370,7 @@ impl Comparison<'_> {
             requests: _,
             receipts: _,
         } = then;
+
         if self.now.has_other_owner(self.later, node) {
             self.lose(Subject::Owners, node, "");
         }
@@ -361,6 +380,7 @@ impl Comparison<'_> {
         if retirement.is_some() && now.retirement().is_none() {
             self.lose(Subject::Retirements, node, "");
         }
+
         for objection in earlier_objections.into_iter().flatten().chain(objection) {
             let is_known =
                 now.objections().any(|own| (own.time_ms, &own.answer) == (objection.time_ms, &objection.answer));
@@ -381,12 +401,14 @@ impl Comparison<'_> {
             transfer: _,
             empty_since_ms: _,
         } = then;
+
         if retired_ms.is_some() && !self.now.is_retired(key) {
             self.lose(Subject::Retirements, key, "");
         }
         if former.is_some() && self.now.has_other_owner(self.later, key) {
             self.lose(Subject::Owners, key, "");
         }
+
         let is_new_status = status.as_deref() != self.now.key_status(key);
         let is_refused_alike = self.now.check_key(key) == self.later.check_key(key);
         match status.as_deref() {

@@ -173,6 +173,7 @@ mod tests {
             operate(Operation::SetClass { node: id(1), class: 1 }),
             operate(Operation::ClosePayout { name: "march".into(), minimum: 0 }),
         ];
+
         let cluster = restored(&world, 9, None);
         assert!(!missed(&world, &commands[..1], &cluster).has_decisions());
         let text = missed(&world, &commands, &cluster).to_string();

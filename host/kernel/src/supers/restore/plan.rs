@@ -76,6 +76,7 @@ impl State {
         let Some(SurvivingFiles { state: later, mut payout_rows }) = files else {
             return run(self, store_branches(backup_branches, backup.corrections()));
         };
+
         let (before_payouts, after_payouts): (&[Phase], &[Phase]) = if later.includes(backup) {
             (
                 &[begin, changed_keys, changed_lists, new_members, changed_owners, changed_rules],
@@ -91,6 +92,7 @@ impl State {
             let steps = phase(self, &later);
             run(self, steps)?;
         }
+
         let mut paid_later = Totals::default();
         for payout in later.payouts.values() {
             let known = backup.same_payout(payout);
@@ -98,36 +100,43 @@ impl State {
                 Some(known) => rows_of(known)?,
                 None => payout_rows.remove(&payout.number).unwrap_or_default(),
             };
+
             paid_later.add_all(&paid_by(Some(payout), &rows));
             paid.subtract_all(&paid_by(self.same_payout(payout), &rows));
             if self.same_payout(payout).is_none() {
                 let name = if self.payout(&payout.name).is_some() { second_name(payout) } else { payout.name.clone() };
                 run(self, Vec::from([Recovery::Payout(Payout { name, ..payout.clone() }, rows.clone())]))?;
             }
+
             // The next payout may have paid returned points, so they must be back before it.
             let steps = self.missing_returns(payout, &rows);
             run(self, steps)?;
             paid.add_all(&paid_by(self.same_payout(payout), &rows));
         }
+
         for phase in after_payouts {
             let steps = phase(self, &later);
             run(self, steps)?;
         }
         let steps = returning_validators(self, backup, &later);
         run(self, steps)?;
-        let (mut branches, mut corrections) = (later.branches(paid_later), later.corrections());
+
+        let mut branches = later.branches(paid_later);
+        let mut corrections = later.corrections();
         if later.shares_root_with(backup) {
             branches = branches::merge(backup_branches, branches);
             corrections.merge(&backup.corrections());
         } else {
             balances::add_missing_income(&mut corrections, &later, backup);
         }
+
         let mut unpaid = corrections.totals();
         branches.iter().for_each(|branch| unpaid.add_all(&branch.added));
         unpaid.subtract_all(&paid);
         let (steps, overdrafts) = balances::plan(self, &unpaid, &mut corrections, [&later, backup]);
         run(self, steps)?;
         run(self, store_branches(branches, corrections))?;
+
         let lost = [describe_fork(backup, &later), overdrafts, super::losses::between(self, &later)].concat();
         run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
     }
@@ -238,6 +247,7 @@ fn changed_keys(now: &State, later: &State) -> Vec<Recovery> {
         later.key_statuses().filter(|(key, _)| is_refused_later(key) && now.latest_key(key) == **key).collect();
     // The new key of a replacement may have been replaced or expelled afterwards.
     keys.sort_by_cached_key(|(key, _)| Reverse(later.key_chain(key).count()));
+
     let mut steps: Vec<_> = keys.into_iter().map(|(key, status)| Recovery::Key(*key, status.clone())).collect();
     let announced = later.meta.key_replacements.iter().flatten().filter(|(old, _)| now.next_key(old).is_none());
     steps.extend(announced.map(|&(old, new)| Recovery::NextKey(old, new)));
@@ -252,21 +262,25 @@ fn changed_lists(now: &State, later: &State) -> Vec<Recovery> {
         dropped: Vec<NodeId>,
         rows: Vec<ListRow>,
     }
+
     let mut lists = BTreeMap::<&str, Changes>::new();
     for (node, then) in later.members.iter() {
-        let (Some(entry), Some(row), member) = (then.list_entry(), then.list_row(), now.members.get(node)) else {
-            continue;
-        };
+        let (Some(entry), Some(row)) = (then.list_entry(), then.list_row()) else { continue };
+        let member = now.members.get(node);
+
         let changes = lists.entry(&entry.list).or_default();
         let has_row = member.and_then(Member::list_row).as_ref() == Some(&row);
         let is_dropped = member.is_none_or(Member::is_dropped);
         if entry.is_dropped && !(has_row && is_dropped) {
-            changes.came_and_went.extend((!has_row).then_some(row));
+            if !has_row {
+                changes.came_and_went.push(row);
+            }
             changes.dropped.push(*node);
         } else if !entry.is_dropped && (!has_row || is_dropped) {
             changes.rows.push(row);
         }
     }
+
     let mut steps = Vec::new();
     for (list, changes) in &lists {
         steps.extend(changes.came_and_went.chunks(LIST_CHANGE_ROWS).map(|rows| list_step(list, &[], rows)));
@@ -296,10 +310,12 @@ fn list_step(list: &str, dropped: &[NodeId], rows: &[ListRow]) -> Recovery {
 fn new_members(now: &State, later: &State) -> Vec<Recovery> {
     let mut steps = Vec::new();
     for (key, member) in later.members.iter() {
-        let (node, profile) = (now.latest_key(key), &member.profile);
+        let node = now.latest_key(key);
+        let profile = &member.profile;
         if now.members.contains_key(&node) || member.is_listed() {
             continue;
         }
+
         let join = Join {
             node,
             name: profile.name.clone(),
@@ -393,11 +409,13 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
         if member.profile.approved_endpoint() != then.profile.approved_endpoint() {
             steps.push(Recovery::Endpoint(node, then.profile.approved_endpoint().cloned()));
         }
+
         if let (None, Some(retirement)) = (member.retirement(), then.retirement()) {
             steps.push(Recovery::Retirement(node, retirement.clone()));
         }
         steps.extend(changed_ban(node, member, then, later));
     }
+
     // An endpoint is free for another member only after its approval is withdrawn.
     steps.sort_by_key(|step| matches!(step, Recovery::Endpoint(_, Some(_))));
     steps
@@ -408,10 +426,11 @@ fn changed_ban(node: NodeId, member: &Member, then: &Member, later: &State) -> O
     let settled = later.meta.settled;
     if let Some(ban) = then.active_ban(settled).filter(|_| then.profile.decided_by.is_none()) {
         let is_new = (member.hot.standing, member.hot.until) != (then.hot.standing, ban.until);
-        return is_new.then(|| Recovery::Ban(node, ban.until.since(settled), ban.reason.into()));
+        return if is_new { Some(Recovery::Ban(node, ban.until.since(settled), ban.reason.into())) } else { None };
     }
+
     let would_still_last = member.hot.standing.is_excluded() && member.hot.until > settled;
-    (would_still_last && !then.hot.standing.is_excluded()).then_some(Recovery::Lift(node))
+    if would_still_last && !then.hot.standing.is_excluded() { Some(Recovery::Lift(node)) } else { None }
 }
 
 fn removals(now: &State, later: &State) -> Vec<Recovery> {
@@ -435,5 +454,5 @@ fn returning_validators(now: &State, backup: &State, later: &State) -> Vec<Recov
     set.retain(|it| {
         !now.meta.has_seat(it.node) && (later.includes(backup) || backup.validators.get(&it.node).is_some())
     });
-    Vec::from_iter((!set.is_empty()).then_some(Recovery::Validators(set)))
+    if set.is_empty() { Vec::new() } else { Vec::from([Recovery::Validators(set)]) }
 }

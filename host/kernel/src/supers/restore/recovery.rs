@@ -217,6 +217,7 @@ impl State {
         if self.meta.leader.is_some() || self.unconfirmed_restore().is_none() {
             return Err(Rejection::AlreadyFounded);
         }
+
         let is_applied = self.apply_step(step, decision, fx);
         // From feature level 7 on, the last steps list all that is not applied.
         let mut differences = step.differences(self.meta.stamp_ms);
@@ -307,19 +308,22 @@ impl State {
     }
 
     fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)], fx: &mut Effects) -> bool {
-        let (node, settled) = (join.node, self.meta.settled);
+        let node = join.node;
+        let settled = self.meta.settled;
         // The later state may have had a larger table, and the points of its members need their rows.
         let is_full =
             !self.has(Feature::RestoreBranches) && self.members.len() as u64 >= self.meta.settings.known_members();
         if is_full || self.members.contains_key(&node) || self.trusted_nodes().any(|(other, ..)| other == node) {
             return false;
         }
+
         let group = self.update_network_group(join);
         self.add_member(join, group, join.now_ms);
         self.restore_owner(node, fx);
         if matches!(self.key_status(&node), Some(KeyStatus::Admitted(_))) {
             self.set_key_status(node, None, fx);
         }
+
         let Some(member) = self.members.get_mut(&node) else { return false };
         member.hot.left_at = settled;
         member.hot.absence = Absence::RemovedBySupers;
@@ -327,6 +331,7 @@ impl State {
         if !former_keys.is_empty() {
             member.profile.owner.get_or_insert_default().former_keys = Some(former_keys.into());
         }
+
         fx.store_hot(member.profile.number);
         fx.store_profile(node, member);
         true
@@ -343,6 +348,7 @@ impl State {
         let Some(member) = self.members.get_mut(&node) else { return false };
         let issued = self.meta.issue(&mut member.hot, points);
         fx.store_hot(member.profile.number);
+
         let line = self.ledger_line(
             LineKind::Compensation,
             Account::Treasury,
@@ -355,8 +361,10 @@ impl State {
     }
 
     fn recover_claim(&mut self, claim: &ClaimAgain, fx: &mut Effects) -> bool {
-        let (node, settled) = (claim.node, self.meta.settled);
+        let node = claim.node;
+        let settled = self.meta.settled;
         self.issue_lacking(node, claim.points, "claimed", fx);
+
         let Some(member) = self.members.get_mut(&node) else { return false };
         let points = claim.points.min(member.hot.earned);
         member.hot.earned = member.hot.earned.minus(points);
@@ -365,6 +373,7 @@ impl State {
             let first = || Box::new(LastClaim { round: settled, since_round: 0, ..(**last).clone() });
             member.profile.claim.get_or_insert_with(first).total = last.total;
         }
+
         fx.store_hot(member.profile.number);
         fx.store_profile(node, member);
         self.change_wallet(claim.to, |wallet| wallet.credit(points), fx);
@@ -381,7 +390,8 @@ impl State {
     }
 
     fn recover_wallet(&mut self, key: NodeId, balance: Points, fx: &mut Effects) {
-        let (before, now_ms) = (self.wallet_balance(&key), self.meta.stamp_ms);
+        let before = self.wallet_balance(&key);
+        let now_ms = self.meta.stamp_ms;
         if balance > before {
             let points = self.meta.issue(&mut Hot::default(), balance.minus(before));
             self.change_wallet(key, |wallet| wallet.credit(points), fx);
@@ -412,6 +422,7 @@ impl State {
             self.set_owner(node, key, fx);
             fx.events.push(ClusterEvent::Owner { node, now_ms, change: OwnerChange::OwnerSet(key) });
         }
+
         if let Some(member) = self.members.get_mut(&node) {
             let data = member.profile.owner.get_or_insert_default();
             (data.key, data.payout_address) = (owner, address);
@@ -426,6 +437,7 @@ impl State {
         if !self.is_free_key(&new) {
             return false;
         }
+
         if self.members.contains_key(&old) {
             self.replace_key(old, new, fx);
         } else {
@@ -448,11 +460,13 @@ impl State {
         {
             return false;
         }
+
         let mut due = BTreeMap::new();
         for row in rows {
             let points = due.entry(self.latest_key(&row.node)).or_insert(Points::ZERO);
             *points = points.plus(row.points);
         }
+
         let purpose = format!("paid by {}", payout.name);
         for (node, points) in due {
             if self.members.contains_key(&node) {
@@ -464,7 +478,9 @@ impl State {
                 fx.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
             }
         }
-        let (number, round) = (self.payouts.len() as u32 + 1, self.meta.settled);
+
+        let number = self.payouts.len() as u32 + 1;
+        let round = self.meta.settled;
         self.pay_rows(Payout { number, round, index: fx.index, returned: None, ..payout.clone() }, rows.into(), fx);
         decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), payout.paid.describe(), fx);
         true

@@ -45,11 +45,14 @@ fn a_super_gets_the_lowest_free_seat_and_keeps_it_until_it_is_removed() {
     let mut world = cluster();
     assert!(update_supers(&mut world, 9, &["c", "b", "super"]).reply.is_ok());
     assert_eq!(seats(&world), "0:super 1:b 2:c", "in order of key, not in the order of the command");
+
     update_supers(&mut world, 10, &["super", "c", "d"]);
     assert_eq!(seats(&world), "0:super 2:c 3:d", "the seat of a removed super is not free at once");
+
     settle(&mut world, |seat| seat.reported = seat.seat != Seat(1));
     update_supers(&mut world, 11, &["super", "c", "d", "e"]);
     assert_eq!(seats(&world), "0:super 1:e 2:c 3:d", "it is free after the grace period");
+
     update_supers(&mut world, 12, &["d"]);
     assert_eq!(seats(&world), "3:d");
     let row = &world.state.meta.seats[0];
@@ -63,6 +66,7 @@ fn a_repeated_roster_changes_nothing_and_an_earlier_one_is_rejected() {
     let before = world.state.meta.clone();
     update_supers(&mut world, 9, &["b", "super"]);
     assert_eq!((&world.state.meta.seats, &world.state.meta.removed_seats), (&before.seats, &before.removed_seats));
+
     let late = update_supers(&mut world, 8, &["super"]);
     assert_eq!(
         late.reply,
@@ -92,6 +96,7 @@ fn a_new_address_is_stored_and_acknowledgements_of_a_removed_super_are_deleted()
     update_supers(&mut world, 9, &["super"]);
     assert_eq!(world.state.meta.seats[0].holder.address, "a:1");
     assert_eq!(world.state.policies[&policy("flat")].ready_seats, [Seat(0)]);
+
     let outcome = update_supers(&mut world, 10, &["b"]);
     assert!(world.state.policies.values().all(|row| row.ready_seats.is_empty()));
     let changes: Vec<String> = outcome
@@ -123,8 +128,10 @@ fn bits_of_a_removed_seat_are_cleared_after_its_grace_or_when_the_seat_is_needed
     let mut last = world.settlement(&SimulatedRound::default());
     last.report.pinged = vec![0b0000_0011, 0b0000_0110];
     world.apply(Command::Settle(Box::new(last)));
+
     update_supers(&mut world, 10, &["super", "d", "e", "f", "g", "h"]);
     assert_eq!(last_pinged_by(&world), [0b011, 0b110], "the bits stay while followers reconnect");
+
     update_supers(&mut world, 11, &["super", "d", "e", "f", "g", "h", "i", "j"]);
     assert_eq!(last_pinged_by(&world), [0b001, 0], "no seat is free for the new supers");
     assert!(world.state.meta.removed_seats.is_empty());
@@ -143,20 +150,24 @@ fn excused_absences_are_counted_until_a_super_pings_the_member() {
     };
     let both = || [node("A"), node("B")].into();
     let absent = [fact::ABSENT; 2];
+
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), ..SimulatedRound::default() }, [0, 0], absent),
         [1, 1].map(Absence::Excused)
     );
+
     // A suspect round does not count.
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), causes: 2, ..SimulatedRound::default() }, [0, 0], absent),
         [1, 1].map(Absence::Excused)
     );
+
     // Only B is absent. A is unknown for another reason.
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), ..SimulatedRound::default() }, [0, 0], [0, fact::ABSENT]),
         [1, 2].map(Absence::Excused)
     );
+
     // A is pinged again. The absence of B is no longer excused, so B stays marked until a super pings it.
     assert_eq!(
         round(&mut world, SimulatedRound { down: [node("B")].into(), ..SimulatedRound::default() }, [1, 0], absent),
@@ -178,6 +189,7 @@ fn a_member_that_returns_to_the_queue_has_not_been_pinged_yet() {
     world.settle(&SimulatedRound::default());
     let now_ms = world.now_ms;
     assert_ne!(world.state.members[&node("A")].hot.last_pinged_by, 0);
+
     world.apply(Command::Leave(crate::Leave { node: node("A"), now_ms }));
     world.settle(&SimulatedRound::default());
     let join = world.join("A");

@@ -18,6 +18,7 @@ fn walked(world: &World, letters: &str) -> PartialReport {
     plan.interval_us = 3_600_000_000;
     let timeout_us = plan.timeout_us;
     let mut walk = CheckWalk::new(plan, &open, state.queue.clone(), Targets::of(state, &state.queue), [1; 16], 0);
+
     let letter = |position: u32| letters.as_bytes()[position as usize];
     let mut silent = None;
     let mut now_us = 0;
@@ -31,6 +32,7 @@ fn walked(world: &World, letters: &str) -> PartialReport {
                 silent = Some((check.position, now_us + timeout_us));
             }
         }
+
         for control in walk.take_controls() {
             let answers = letter(silent.unwrap().0) != b'c' && letter(control.position) != b'd';
             walk.end_control(control.id, Some(now_us + 300).filter(|_| answers));
@@ -39,6 +41,7 @@ fn walked(world: &World, letters: &str) -> PartialReport {
             walk.record(position, CheckResult { verdict: HostReason::Timeout.into(), duration_us: timeout_us as u32 });
         }
     }
+
     PartialReport { checks: Some(walk.finish(now_us, |_| true)), ..checked(0, &"p".repeat(letters.len())) }
 }
 
@@ -126,11 +129,13 @@ fn a_failure_is_compared_with_the_others_on_its_own_path() {
         for (position, address) in (0..).zip(addresses.iter().copied()) {
             controls.add(position, named(address));
         }
+
         controls.note_result(0, Verdict::from(reason).into(), false);
         for control in controls.begin(0, 1_000, u64::from, |_| false) {
             assert!(controls.is_waiting());
             controls.end(control.id, Some(1).filter(|_| control.id.path() != lost));
         }
+
         assert!(!controls.is_waiting());
         assert_eq!(controls.doubted(|_| true).0 == [0], is_doubted, "{addresses:?} {reason:?} {lost:?}");
     }

@@ -7,7 +7,9 @@ use crate::{NodeId, RoundId};
 
 pub(super) fn parse(change: &ChangeLogEntry) -> Option<ChangeSubject> {
     let (subject, suffix) = change.subject.split_once("; ").unwrap_or((&change.subject, ""));
-    let (words, to) = (subject.split(' ').collect::<Vec<_>>(), change.to.as_str());
+    let words = subject.split(' ').collect::<Vec<_>>();
+    let to = change.to.as_str();
+
     Some(match *words.as_slice() {
         ["policy", slot, ref step @ ..] => ChangeSubject::Policy(slot.parse().ok()?, policy_step(step, suffix)?),
         ["approvers"] => ChangeSubject::Approvers,

@@ -35,6 +35,7 @@ fn a_table_is_one_line_of_the_change_log_and_has_only_what_changes() {
     set(&mut world, &[row("A", "1"), row("B", "2")], false);
     let plan = world.state.plan_labels(&[row("A", "5"), row("B", "2")], false).unwrap();
     assert_eq!((plan.table().rows, plan.unchanged), (vec![(node("A"), vec![Some("5".into())])], 1));
+
     let writes = world.operate("hourly", Operation::SetLabelTable(plan.table().into())).writes;
     let lines = writes.iter().filter_map(|write| if let RowWrite::Change(line) = write { Some(line) } else { None });
     let lines: Vec<_> = lines.map(|it| format!("{} | {} | {} | {}", it.subject, it.from, it.to, it.reason)).collect();
@@ -60,12 +61,14 @@ fn a_row_that_cannot_apply_is_skipped_with_its_reason() {
         let plan = world.state.plan_labels(rows, false).unwrap();
         Vec::from_iter(plan.skipped.iter().map(|(at, skip)| (*at, skip.code())))
     };
+
     let rows = [row("Z", "1"), row("A B", "1"), row("C", "1"), row("C", "2")];
     assert_eq!(
         skips(&world, &rows),
         [(0, "unknown_node"), (1, "ambiguous_name"), (2, "repeated_node"), (3, "repeated_node")]
     );
     assert_eq!(skips(&world, &[row("A Z", "6 GB")]), []);
+
     read_as_number(&mut world, "bytes");
     assert_eq!(skips(&world, &[row("A", "6 GB"), row("B", "")]), [(0, "no_number")]);
 }
@@ -77,6 +80,7 @@ fn a_table_applies_whole_or_not_at_all() {
     let valid = LabelTable { keys: vec!["bytes".into()], rows };
     let mut invalid = valid.clone();
     invalid.rows[1].1 = vec![Some("x".repeat(200))];
+
     for (level, table) in [(FeatureLevel::NEWEST, invalid), (FeatureLevel::EIGHT, valid)] {
         let mut world = cluster(level);
         assert!(world.operate("", Operation::SetLabelTable(table.into())).reply.is_err());

@@ -25,10 +25,12 @@ fn a_ban_has_the_policys_length_and_ends_with_a_fresh_start() {
     let mut world = banned(FeatureLevel::NEWEST);
     assert_eq!(world.listed("a").hot.until, world.state.meta.settled.plus(6));
     assert_eq!(world.listed("a").profile.reason, "too many misses");
+
     world.check_listed(5, "");
     assert_eq!((standing(&world), world.pool_names().as_str()), (Standing::Suspended, "bcd"));
     world.check_listed(1, "");
     assert_eq!((standing(&world), world.pool_names().as_str()), (Standing::Probation, "abcd"));
+
     world.check_listed(10, "");
     assert_eq!((standing(&world), world.listed("a").hot.strikes), (Standing::Good, 0));
 }
@@ -51,6 +53,7 @@ fn leaving_the_list_does_not_end_a_ban_but_an_operator_can() {
         world.check_listed(2, "");
     }
     assert_eq!(world.listed("a").imposed_standing(), Standing::Banned);
+
     world.operate("", Operation::LiftNodes(vec![key("a")])).reply.unwrap();
     world.check_listed(3, "");
     assert_eq!(world.listed("a").imposed_standing(), Standing::Good);

@@ -21,6 +21,7 @@ fn column(world: &World, name: &str) -> [i64; 3] {
     for (at, verdict) in positions.into_iter().zip([PASSED, PASSED, NOT_FOUND]) {
         partial.checks.as_mut().unwrap().columns.set(at, CheckResult { verdict, duration_us: 1_024 });
     }
+
     let report = merge(&state, &world.next_round(), &state.queue, &[partial]);
     let inputs = DecisionInputs::gather(&state, report, Vec::new(), 0).inputs(Slot::Reward).unwrap();
     positions.map(|at| inputs.members.extra[0].values[at])
@@ -47,9 +48,11 @@ fn a_sync_records_each_change_of_a_label_that_a_policy_reads() {
     let mut world = World::with_list("enforce", "ab");
     world.sync(&["a http://a.org country=DE", "b http://b.org score=1"]);
     let mut state = requesting(&world, "label.country=NZ");
+
     let plan = state.plan_sync("mirrors", prepare(&rows(&["a http://a.org country=NZ", "b http://b.org score=2"])));
     let sync = testing::operate(Operation::ChangeList(plan.unwrap().parts().remove(0).into()), "", world.now_ms);
     let writes = state.apply(crate::LogIndex(state.meta.applied.0 + 1), &sync).writes;
+
     let logged =
         |write| if let RowWrite::Change(row) = write { Some(format!("{}>{}", row.from, row.to)) } else { None };
     assert_eq!(writes.into_iter().filter_map(logged).collect::<Vec<_>>(), ["country=DE>country=NZ", ">2 changed"]);

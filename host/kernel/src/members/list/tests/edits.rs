@@ -21,6 +21,7 @@ fn a_claimed_member_moves_only_within_its_server() {
     assert_eq!(world.sync(&["a https://a.org/pub"]).count(RowEffect::Changed), 1);
     assert_eq!(world.listed("a").profile.endpoint().unwrap().place(), "a.org/pub");
     assert_eq!(world.listed("a").owner_key(), Some(id(OWNER)));
+
     for row in ["a https://a.org:8443/pub", "a https://b.org/pub"] {
         let plan = world.sync(&[row]);
         assert_eq!((plan.skipped, plan.not_updated), (vec![(0, Skip::MovesClaimed)], vec!["a".into()]));

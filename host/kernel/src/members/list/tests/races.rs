@@ -20,6 +20,7 @@ fn a_sync_of_any_size_is_one_command_from_level_8_on() {
         let mut world = World::at_level(level, Settings::default(), &[]);
         let operations = plan(&world, "mirrors", &lines);
         assert_eq!(operations.len(), commands);
+
         for operation in operations {
             world.operate("", operation).reply.unwrap();
         }
@@ -36,10 +37,12 @@ fn an_outdated_plan_changes_nothing() {
         |_| Operation::VerifyOwner { node: key("a"), owner: id(OWNER) },
         |_| Operation::Expel(key("c")),
     ];
+
     for rival in rivals {
         let mut world = World::with_list("enforce", "ab");
         let sync = plan(&world, "mirrors", &["a http://moved.org", "c http://c.org", "d http://d.org"]).remove(0);
         world.operate("", rival(&world)).reply.unwrap();
+
         let before = listed_rows(&world);
         let reply = world.operate("", sync).reply;
         assert!(matches!(reply, Err(Rejection::Changed { .. })), "{reply:?}");

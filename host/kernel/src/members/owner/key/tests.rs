@@ -45,6 +45,7 @@ fn only_the_owner_claims_retires_and_changes_the_owner() {
     }
     assert_eq!(world.submit(OWNER_TYPE, &[9, OWNER], &about(2, 1, "owner", OWNER)), wrong_signer(2));
     assert_eq!(world.submit(MAINTENANCE_TYPE, &[9], &of_1(r#""sequence":5,"duration_ms":60000"#)), wrong_signer(OWNER));
+
     // The node's key cannot use up the sequence of the owner.
     world.submit(MAINTENANCE_TYPE, &[1], r#""sequence":9000000000000000000,"duration_ms":60000"#).unwrap();
     world.submit(CLAIM_TYPE, &[OWNER], &of_1(r#""sequence":1,"amount":5"#)).unwrap();
@@ -59,14 +60,19 @@ fn requests_about_keys_have_no_effect_if_replayed_reordered_or_expired() {
     let sign = |world: &World, signers: [u8; 2], sequence| {
         signed(&world.state, OWNER_TYPE, &signers, &about(1, sequence, "owner", signers[1])).unwrap()
     };
-    let (first, skipped) = (sign(&world, [1, OWNER], 1), sign(&world, [OWNER, 9], 1));
-    let (away, back, late) = (sign(&world, [OWNER, 51], 2), sign(&world, [51, OWNER], 3), sign(&world, [OWNER, 9], 4));
+    let first = sign(&world, [1, OWNER], 1);
+    let skipped = sign(&world, [OWNER, 9], 1);
+    let away = sign(&world, [OWNER, 51], 2);
+    let back = sign(&world, [51, OWNER], 3);
+    let late = sign(&world, [OWNER, 9], 4);
+
     let owner_after = |world: &mut World, command: &Command| {
         world.apply(command.clone());
         world.state.members[&id(1)].owner_key().unwrap()
     };
     let owners = [&back, &away, &first, &back, &away, &skipped, &first].map(|command| owner_after(&mut world, command));
     assert_eq!(owners, [OWNER, 51, 51, OWNER, OWNER, OWNER, OWNER].map(id));
+
     let replacement = signed(&world.state, KEY_REPLACEMENT_TYPE, &[OWNER, 8], &about(1, 5, "new_key", 8)).unwrap();
     world.now_ms += 3_600_000;
     world.round(&[]);
@@ -92,7 +98,8 @@ fn a_new_key_keeps_everything_and_the_old_one_is_refused() {
     [&mut world, &mut unchanged].into_iter().for_each(|world| world.round(&[1]));
 
     let summary = |world: &World, key| {
-        let (member, mut memory) = (&world.state.members[&id(key)], Vec::new());
+        let member = &world.state.members[&id(key)];
+        let mut memory = Vec::new();
         world.state.slot(Slot::Ban).memory.read(member.profile.number, &mut memory);
         let hot = &member.hot;
         (member.profile.number, hot.age, hot.standing, hot.strikes, memory, hot.earned.0 + hot.claimed.0)
@@ -104,6 +111,7 @@ fn a_new_key_keeps_everything_and_the_old_one_is_refused() {
     let replaced = Err(Rejection::Admission(AdmissionError::Replaced(id(4))));
     assert_eq!(world.apply(request).reply, Ok(Reply::Done));
     assert_eq!(world.submit(MAINTENANCE_TYPE, &[1], r#""sequence":5,"duration_ms":60000"#), replaced);
+
     world.now_ms += 400 * 86_400_000;
     (0..2).for_each(|_| world.round(&[]));
     assert_eq!(world.join_key(1), replaced);
@@ -133,12 +141,14 @@ fn a_new_key_must_be_unused_and_comes_at_most_three_times_a_day() {
     assert_eq!(world.replace(1, 1, 2), Err(Rejection::Key(KeyError::KeyInUse)));
     let without_owner = world.submit(KEY_REPLACEMENT_TYPE, &[2, 8], &about(2, 1, "new_key", 8));
     assert_eq!(without_owner, Err(Rejection::Key(KeyError::NoOwner)));
+
     for (old, new) in [(1, 4), (4, 5), (5, 6)] {
         world.replace(old, new.into(), new).unwrap();
         world.round(&[]);
     }
     assert_eq!(world.replace(6, 7, 1), Err(Rejection::Key(KeyError::KeyInUse)));
     assert!(matches!(world.replace(6, 7, 7), Err(Rejection::Key(KeyError::TooOften(_)))));
+
     world.now_ms += SIGNED_EXPIRY_MS;
     world.round(&[]);
     world.replace(6, 7, 7).unwrap();

@@ -95,6 +95,7 @@ fn a_cut_off_pays_at_most_its_limits_and_the_balances() {
     let now_ms = world.now_ms;
     let request =
         |name, time_ms| PayoutRequest { until: Some(CutOff::new(time_ms, 0, limits)), ..PayoutRequest::new(name, 0) };
+
     assert_eq!(refusal(&mut world, request("march", now_ms + 1)), PayoutError::FutureCutOff { now_ms });
     let (payout, rows) = close_with(&mut world, request("march", now_ms));
     assert_eq!((paid(&rows), payout.until_ms), (vec![("a", 5), ("b", 20)], Some(now_ms)));
@@ -116,11 +117,13 @@ fn a_close_is_refused_if_more_than_rounds_happened_since_its_preview() {
             return_rows(world, "march", vec![(1, row)]).unwrap();
         },
     ];
+
     for change in changes {
         let request = preview(&world);
         change(&mut world);
         assert_eq!(refusal(&mut world, request), PayoutError::Changed);
     }
+
     let request = preview(&world);
     rounds(&mut world, 1);
     let first = close_with(&mut world, request.clone());
@@ -146,8 +149,10 @@ fn with_a_cut_off_a_close_is_refused_only_if_its_rows_differ_from_the_preview() 
     let limits = world.state.members.values().map(|member| (member.profile.number, member.hot.earned));
     let until = Some(CutOff::new(world.now_ms, 0, limits));
     let request = previewed(&world.state, PayoutRequest { until, ..PayoutRequest::new("may", 50) });
+
     compensate(&mut world, "B", 100);
     assert_eq!(paid(&close_with(&mut world.clone(), request.clone()).1), [("a", 120)]);
+
     leave(&mut world, "B");
     rounds(&mut world, 1);
     assert_eq!(refusal(&mut world, request), PayoutError::Changed, "a member that left is paid below the minimum");
@@ -160,6 +165,7 @@ fn a_preview_marks_new_and_changed_addresses() {
     give_address(&mut world, "B", "other").unwrap();
     give_address(&mut world, "C", "c").unwrap();
     rounds(&mut world, 1);
+
     let Ok(PayoutPlan::New(_, rows)) = world.state.plan_payout(&PayoutRequest::new("april", 0)) else { panic!() };
     let changes = [(1, Some(last[1].address.clone())), (2, None)];
     let changes = changes.map(|(position, before)| AddressChange { position, before });
@@ -176,11 +182,13 @@ fn a_row_returns_once_and_is_neither_income_nor_a_claim() {
         [member.hot.earned, member.claimed(), member.paid_out(), world.state.paid_points(), world.state.meta.issued]
     };
     assert_eq!(totals(&world), [0, 5, 15, 35, 40].map(Points));
+
     let row = |position: u32, points| (position, PayoutRow { points: Points(points), ..rows[1].clone() });
     for wrong in [vec![row(2, 15)], vec![row(1, 36)], vec![row(1, -1)], vec![row(1, 15), row(1, 15)]] {
         assert_eq!(return_rows(&mut world, "march", wrong), Err(Rejection::Payout(PayoutError::WrongRows)));
     }
     assert_eq!(return_rows(&mut world, "may", vec![row(1, 15)]), Err(Rejection::Payout(PayoutError::Unknown)));
+
     for moves in [true, false] {
         assert_eq!(return_rows(&mut world, "march", vec![row(1, 15)]), Ok(moves));
         assert_eq!(totals(&world), [15, 5, 0, 20, 40].map(Points));
@@ -195,8 +203,10 @@ fn a_return_finds_a_member_that_retired_and_was_removed() {
     let (_, rows) = close(&mut world, "march");
     rounds(&mut world, 30);
     assert_eq!(earned(&world, "A"), None);
+
     return_rows(&mut world, "march", vec![(0, rows[0].clone())]).unwrap();
     assert_eq!(world.apply(Command::Join(world.join("A"))).reply, Err(Rejection::Retired));
+
     give_address(&mut world, "A", "new account").unwrap();
     rounds(&mut world, 30);
     let (_, rows) = close(&mut world, "april");
@@ -211,10 +221,12 @@ fn points_wait_for_an_address_or_an_admission_until_the_table_of_members_fills()
         close(&mut world, "march");
         world.apply(world.owner_request(node("A"), OwnerAction::Retire { reason: String::new() })).reply.unwrap();
         rounds(&mut world, 24 * PAYOUT_WAIT_DAYS);
+
         for name in ["A", "B"] {
             let reply = world.operate("", Operation::RemoveMember(node(name))).reply;
             assert!(matches!(reply, Err(Rejection::NotRemovable { why }) if why.contains("wait for a payout")));
         }
+
         rounds(&mut world, 3);
         assert_eq!((earned(&world, "A"), earned(&world, "B")), (without_address, Some(30)));
     }
@@ -237,6 +249,7 @@ fn a_network_that_needs_ethereum_neither_accepts_nor_pays_another_address() {
     let change = SettingChange { key: "payouts.addresses".into(), value: "ethereum".into() };
     world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
     rounds(&mut world, 2);
+
     for text in ["ADDRESS", "0x5aAe…eAed", &format!("eth:{ETHEREUM}"), &format!("<{ETHEREUM}>")] {
         assert!(matches!(give_address(&mut world, "A", text), Err(Rejection::Malformed { .. })), "{text}");
     }

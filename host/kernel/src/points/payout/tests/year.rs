@@ -46,7 +46,8 @@ impl Year {
         let mut world = World::create(settings, &["flat:13"]);
         world.checks_proofs = true;
         let (accounts, holders, cases, prices) = Default::default();
-        let (random, start_ms) = (Random::new(seed), world.now_ms);
+        let random = Random::new(seed);
+        let start_ms = world.now_ms;
         let mut year = Self {
             world,
             random,
@@ -93,12 +94,14 @@ impl Year {
 
     /// Whether the cluster accepts a request of an account's owner.
     fn request(&mut self, at: usize, payload_type: &str, cosigner: Option<u8>, fields: &str) -> bool {
-        let (account, state) = (&self.accounts[at], &self.world.state);
+        let account = &self.accounts[at];
+        let state = &self.world.state;
         let Some(member) = state.members.get(&account.node()) else { return false };
         let sequence = match payload_type {
             CLAIM_TYPE => member.profile.claim.as_ref().map_or(1, |last| last.sequence + 1),
             _ => member.sequence(account.owner.is_some()).next(),
         };
+
         let signers: Vec<u8> = [account.owner.unwrap_or(account.key)].into_iter().chain(cosigner).collect();
         let fields = format!(r#""node":"{}","sequence":{sequence}{fields}"#, account.node());
         self.world.submit(payload_type, &signers, &fields).is_ok()
@@ -127,7 +130,8 @@ impl Year {
     }
 
     fn add_account(&mut self) {
-        let (at, key) = (self.accounts.len(), self.new_key());
+        let at = self.accounts.len();
+        let key = self.new_key();
         self.accounts.push(Account::default());
         self.give_key(at, key);
         assert!(self.join(at));
@@ -146,14 +150,16 @@ impl Year {
     /// Something happens to a random node. The cluster may refuse it.
     fn act(&mut self) {
         let at = self.random.index(self.accounts.len());
-        let (node, now_ms) = (self.accounts[at].node(), self.world.now_ms);
+        let node = self.accounts[at].node();
+        let now_ms = self.world.now_ms;
         let (case, happened) = match self.random.index(40) {
             0..7 => ("join", self.join(at)),
             7..13 => ("leave", self.world.apply(Command::Leave(Leave { node, now_ms })).reply.is_ok()),
             13..21 => ("address", self.set_address(at)),
             21..23 => ("ban", self.operate(Operation::Ban { node, rounds: 50 })),
             23..25 => {
-                let (owner, is_sale) = (self.new_key(), self.accounts[at].owner.is_some());
+                let owner = self.new_key();
+                let is_sale = self.accounts[at].owner.is_some();
                 let is_set = self.request(at, OWNER_TYPE, Some(owner), &format!(r#","owner":"{}""#, id(owner)));
                 if is_set {
                     (self.accounts[at].owner, self.accounts[at].address) = (Some(owner), None);
@@ -188,7 +194,10 @@ impl Year {
             36 => ("removal", self.operate(Operation::RemoveAbsentMembers { days: 0 })),
             _ => ("return", self.return_transfer(at)),
         };
-        self.cases.extend(happened.then_some(case));
+
+        if happened {
+            self.cases.insert(case);
+        }
     }
 
     /// One of the last two transfers for an account has failed. Sometimes the operator repays it at once.
@@ -200,12 +209,15 @@ impl Year {
         let payout = self.world.state.payouts[number].clone();
         let rows: Vec<_> =
             (0_u32..).zip(rows.iter().cloned()).filter(|(_, row)| row.address == failed.address).collect();
+
         for (_, row) in rows.iter().filter(|(position, _)| !payout.is_returned(*position as usize)) {
             let account = &mut self.accounts[self.holders[&row.node]];
             account.take_back(&payout.name, self.prices[&payout.name].0);
-            self.cases
-                .extend((!self.world.state.members.contains_key(&account.node())).then_some("return after a removal"));
+            if !self.world.state.members.contains_key(&account.node()) {
+                self.cases.insert("return after a removal");
+            }
         }
+
         let is_returned = return_rows(&mut self.world, &payout.name, rows).unwrap();
         if is_returned && self.world.state.unconfirmed_restore().is_none() && self.random.index(2) == 0 {
             self.close(0, self.closed_ms);
@@ -216,7 +228,8 @@ impl Year {
 
     /// Closes a period, and checks that the payout pays or shows every point from before its end.
     fn close(&mut self, minimum: i64, until_ms: u64) {
-        let (name, price) = (format!("payout-{:03}", self.prices.len()), PRICES[self.random.index(PRICES.len())]);
+        let name = format!("payout-{:03}", self.prices.len());
+        let price = PRICES[self.random.index(PRICES.len())];
         // Raising the level to 0 only advances the cluster's time, which the preview needs.
         self.world.apply(testing::raise_level(FeatureLevel(0), self.world.now_ms)).reply.unwrap();
         let state = &self.world.state;
@@ -247,19 +260,25 @@ impl Year {
             ..PayoutRequest::new(&name, minimum as u64)
         };
         let Ok(PayoutPlan::New(planned, planned_rows)) = state.plan_payout(&terms) else { panic!("no plan") };
-        let (has_warned, request) = (state.repriced_by(&planned).next().is_some(), previewed(state, terms));
+        let has_warned = state.repriced_by(&planned).next().is_some();
+        let request = previewed(state, terms);
         let by_address: BTreeMap<String, _> = by_address.into_iter().map(|(key, nodes)| (key.into(), nodes)).collect();
+
         self.check_marked_addresses(&planned_rows);
         let (payout, rows) = close_with(&mut self.world, request);
         let expected =
             by_address.iter().flat_map(|(address, nodes)| nodes.iter().map(move |row| (*row, address.as_str())));
         let found = rows.iter().map(|row| ((row.node, row.points.0), row.address.as_str()));
         assert_eq!(found.collect::<BTreeSet<_>>(), expected.collect::<BTreeSet<_>>(), "{name}");
+
         let shares = [payout.paid, payout.without_address, payout.below_minimum, payout.expelled];
         assert_eq!(shares.iter().map(|share| share.points.0).sum::<i64>(), due, "{name}");
         for (share, case) in shares.iter().zip(["paid", "without address", "below the minimum", "withheld"]) {
-            self.cases.extend((share.members > 0).then_some(case));
+            if share.members > 0 {
+                self.cases.insert(case);
+            }
         }
+
         for row in rows {
             let at = self.holders[&row.node];
             let lots = self.accounts[at].take_oldest(row.points.0);
@@ -267,6 +286,7 @@ impl Year {
             let payment = Payment { lots, address: row.address.as_str().into(), is_returned: false };
             self.accounts[at].payments.insert(name.clone(), payment);
         }
+
         let waiting = self.accounts.iter_mut().flat_map(|account| &mut account.unpaid);
         waiting.filter(|lot| lot.time_ms < until_ms).for_each(|lot| lot.rate = Some(price.0));
         self.prices.insert(name, price);
@@ -288,10 +308,11 @@ impl Year {
 
     /// Every account has got the rate of each payout, to within one unit of its currency, and a cumulative export agrees.
     fn check_money(&self) {
-        let (mut sheet, mut total) = (Sheet::new(Decimals::new(6)), 0);
+        let mut sheet = Sheet::new(Decimals::new(6));
+        let mut total = 0;
         for payout in self.world.state.payouts.values() {
-            let (rows, (_, decimals, rate)) =
-                (&self.world.stored_rows.payout_rows[&payout.number], self.prices[&payout.name]);
+            let rows = &self.world.stored_rows.payout_rows[&payout.number];
+            let (_, decimals, rate) = self.prices[&payout.name];
             let unit = 10_u128.pow(6 - u32::from(decimals));
             sheet.add(rows, payout.price.as_ref(), |position| payout.is_returned(position)).unwrap();
             for (_, row) in rows.iter().enumerate().filter(|(position, _)| !payout.is_returned(*position)) {
@@ -306,7 +327,8 @@ impl Year {
 
     fn run(&mut self) {
         (0..5).for_each(|_| self.add_account());
-        let (mut months, mut backups) = (0, Vec::new());
+        let mut months = 0;
+        let mut backups = Vec::new();
         for day in 1..=365 {
             (0..ROUNDS_DAY).for_each(|_| self.settle());
             self.act();
@@ -319,6 +341,7 @@ impl Year {
             if day % 70 == 0 {
                 self.restore_several(&mut backups);
             }
+
             // A month is closed about ten days late, and sometimes after the next one has ended.
             if day >= 30 * (months + 1) && self.random.index(10) == 0 {
                 months += 1;
@@ -327,12 +350,14 @@ impl Year {
             }
             self.check_balances();
         }
+
         for at in 0..self.accounts.len() {
             self.admit(at);
             self.set_address(at);
         }
         self.world.now_ms += 1;
         self.close(0, self.world.now_ms);
+
         assert!(self.world.state.members.values().all(|member| member.hot.earned == Points::ZERO));
         self.check_balances();
         self.check_money();

@@ -50,16 +50,20 @@ impl Cluster {
         cluster.accept(testing::create(testing::creation(row(0).holder.node, settings, 0)));
         cluster.accept(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }));
         cluster.start_term();
+
         for command in [REWARD, BAN].into_iter().flat_map(|text| PolicyUpload::native(text).installation(&[0], 0)) {
             cluster.accept(command);
         }
         cluster.set_supers(2);
+
         for (number, name) in (0..).zip(["a", "b", "c", "d"]) {
             cluster.join(name);
-            let (node, address) = (validator(number), "localhost:1".into());
+            let node = validator(number);
+            let address = "localhost:1".into();
             let validator = Validator { node, name: name.into(), address, has_connected: false };
             cluster.operate(Operation::AddValidator(validator));
         }
+
         cluster.rounds(2, "ssss");
         cluster
     }
@@ -104,7 +108,8 @@ impl Cluster {
 
     /// Opens the round that is `ahead` of the last settled one. All supers observe the same: see [`partial_from`].
     pub(super) fn observe(&self, ahead: u64, letters: &str) -> MergeInput {
-        let (meta, queue) = (&self.state.meta, self.state.queue.clone());
+        let meta = &self.state.meta;
+        let queue = self.state.queue.clone();
         let open = OpenRound { round: meta.settled.plus(ahead), term: meta.term, base: meta.settled };
         let partial = |row: &SeatRow| PartialReport {
             open,

@@ -39,6 +39,7 @@ impl Cluster {
             let fails = failing.contains(&member.profile.name.as_str());
             checks.columns.set(at, if fails { NOT_FOUND } else { PASSED }.into());
         }
+
         let mut observed = self.observe(1, &letters);
         observed.partials.iter_mut().for_each(|partial| partial.checks = Some(checks.clone()));
         MergeInput { signed: observed.partials.iter().map(sign).collect(), ..observed }
@@ -57,10 +58,12 @@ impl Cluster {
             cluster.accept(command);
         }
         cluster.rounds(2, "ssss");
+
         let first_sync = cluster.log.len();
         cluster.sync(&["paid", "free", "broken", "dead"]);
         cluster.operate(Operation::VerifyOwner { node: listed("paid"), owner: id(50) });
         cluster.check_rounds(3, &["dead"]);
+
         cluster.sync(&["paid", "broken", "dead"]);
         cluster.check_rounds(2, &["broken", "dead"]);
         cluster.sync(&["paid", "free", "broken", "dead"]);
@@ -114,6 +117,7 @@ fn a_shadow_follows_syncs_and_pays_only_a_claimed_member() {
     for (index, command) in entries {
         shadow.apply_entry(index, command, &mut |inputs| decide(inputs, BAN, "flat:20"));
     }
+
     let points = |name| shadow.tally().members.get(&listed(name)).map(|it| (it.real_points.0, it.simulated_points.0));
     assert_eq!(["paid", "free", "broken", "dead"].map(points), [Some((120, 240)), None, None, None]);
     assert_eq!(shadow.simulated.queue, cluster.state.queue);
@@ -131,7 +135,9 @@ fn a_backtest_of_a_stricter_policy_bans_a_listed_member_sooner() {
         }
         run.score().total()
     };
-    let (active, strict) = (score_of(BAN), score_of(STRICT));
+
+    let active = score_of(BAN);
+    let strict = score_of(STRICT);
     assert_eq!([&active, &strict].map(|score| (score.suspensions.total, score.bans.total)), [(0, 1); 2]);
     assert_eq!(strict.excluded_ms, active.excluded_ms + 2 * 10_000);
 }

@@ -31,7 +31,8 @@ impl Cluster {
         let attestation = self.state.attestation(&self.state.batches[&batch], &[code]).unwrap();
         let message = pae(ATTESTATION_TYPE, &attestation.payload());
         let signatures = (0..signers).map(|n| (validator(n), Signature(key(50 + n).sign(&message).to_bytes())));
-        let (attempt, set_version) = (attestation.attempt, attestation.set_version);
+        let attempt = attestation.attempt;
+        let set_version = attestation.set_version;
         Command::Seal(Box::new(Seal {
             batch,
             attempt,
@@ -54,12 +55,14 @@ impl Cluster {
 #[test]
 fn audits_and_statements_find_a_verdict_that_rests_on_false_facts() {
     let mut honest = Cluster::with_batches(FeatureLevel::NEWEST, "quota");
-    let (mut lying, calls) = (honest.clone(), honest.audit().unwrap().policy_calls);
+    let mut lying = honest.clone();
+    let calls = honest.audit().unwrap().policy_calls;
     for (batch, code) in [(3, 1), (1, 0)] {
         honest.accept(honest.seal_of(batch, code, 3));
     }
     assert_eq!(honest.audit().unwrap().policy_calls, calls + 2);
     assert!(!honest.apply(honest.seal_of(2, 1, 1)) && honest.audit().is_ok(), "a rejected seal proves nothing");
+
     let mut skipping = Auditor::new(State::default());
     skipping.skip_policies();
     assert_eq!(
@@ -71,6 +74,7 @@ fn audits_and_statements_find_a_verdict_that_rests_on_false_facts() {
     lying.accept(lying.seal_of(3, 0, 3));
     let found = difference(lying.audit());
     assert_eq!((found.subject.as_str(), found.node), ("code from the signing policy for record 3", Some(node("a"))));
+
     let cosign = |accepted| {
         let cluster = lying.state.meta.cluster.clone();
         lying.cosign(&mut Cosigner::start(cluster, State::default(), None, None, accepted).unwrap())
@@ -94,7 +98,9 @@ fn a_quota_is_backtested_on_history_of_other_policies_and_levels() {
         for batch in [3, 1, 2] {
             cluster.accept(cluster.seal_of(batch, 0, 3));
         }
-        let (mut state, quota) = (State::default(), NativePolicy::parse("quota"));
+
+        let mut state = State::default();
+        let quota = NativePolicy::parse("quota");
         let replay = |(command, after): &(Command, State)| PastBatch::replay(&mut state, after.meta.applied, command);
         let verdicts = cluster.log.iter().filter_map(replay).flat_map(|past| past.judge(&quota, "{}").unwrap().0);
         assert_eq!(verdicts.map(|verdict| verdict == Verdict::Signed).collect::<Vec<_>>(), [false, true, true]);
@@ -108,9 +114,11 @@ fn a_quota_needs_level_8_and_can_then_judge_an_older_batch() {
     let upload = PolicyUpload::native("quota");
     upload.chunks().into_iter().for_each(|chunk| cluster.accept(chunk));
     assert!(upload.stage(0).feature().level() == FeatureLevel::EIGHT && !cluster.apply(upload.stage(0)));
+
     cluster.accept(testing::raise_level(FeatureLevel::EIGHT, 0));
     cluster.order_record();
     cluster.activate_signing("quota");
+
     let sent_count = |state: &State, batch: u64| {
         state.contents_to_judge(&state.batches[&batch]).unwrap().authors.map(|facts| facts[0].today.records)
     };

@@ -37,7 +37,8 @@ fn walk(timing: Timing) -> Walk {
 
 /// Ticks until the walk is over; followers answer each ping after `answers_us`. Returns the end and the pinged members.
 fn run(walk: &mut Walk, answers_us: u64) -> (u64, Vec<NodeId>) {
-    let (mut now_us, mut pinged) = (0, Vec::new());
+    let mut now_us = 0;
+    let mut pinged = Vec::new();
     while let Some(due_us) = walk.next_due_us() {
         now_us = due_us;
         let mut pings = Vec::new();
@@ -60,14 +61,17 @@ fn run(walk: &mut Walk, answers_us: u64) -> (u64, Vec<NodeId>) {
 
 #[test]
 fn a_round_of_an_hour_ends_within_seconds_and_keeps_the_order_of_its_pings() {
-    let (long, short) = (timing(HOUR_US, 2 * SECOND_US), timing(SECOND_US, SECOND_US / 4));
+    let long = timing(HOUR_US, 2 * SECOND_US);
+    let short = timing(SECOND_US, SECOND_US / 4);
     let mut unchanged = walk(long);
     let (_, expected) = run(&mut unchanged, 1_900_000);
+
     let mut shortened = walk(long);
     let now_us = 5 * SECOND_US;
     shortened.tick(0, &mut Vec::new());
     assert!(shortened.shorten(now_us, &short));
     assert!(!shortened.shorten(now_us + 9, &short), "the walk is short enough already");
+
     let (end_us, pinged) = run(&mut shortened, 1_900_000);
     assert_eq!(pinged, expected);
     assert!(end_us <= now_us + short.longest_us(), "{end_us}");
@@ -83,10 +87,12 @@ fn open_pings_are_void_if_their_timeout_is_shortened() {
         let due_us = walk.next_due_us().unwrap();
         walk.tick(due_us, &mut pings);
     }
+
     let now_us = walk.next_due_us().unwrap() - 1;
     let pinged = pings.len();
     assert!(walk.shorten(now_us, &timing(SECOND_US, SECOND_US / 4)));
     run(&mut walk, 0);
+
     let partial = walk.build_partial(|_, _| false);
     assert_eq!((partial.void.count(), partial.answered.count()), (pinged, 50 - pinged));
 }

@@ -14,7 +14,8 @@ fn walk_with_expected_members(len: u8) -> Walk {
 #[test]
 fn others_are_pinged_when_a_member_is_silent_and_their_answers_confirm_it() {
     for (answer, unconfirmed) in [(true, false), (false, true)] {
-        let (mut walk, mut pings) = (walk_with_expected_members(3), 0);
+        let mut walk = walk_with_expected_members(3);
+        let mut pings = 0;
         let silent = NodeId([0; 32]);
         run(&mut walk, |walk, ping, at_us| {
             pings += 1;
@@ -25,6 +26,7 @@ fn others_are_pinged_when_a_member_is_silent_and_their_answers_confirm_it() {
                 assert_eq!(result, if is_turn { MessageResult::Accepted } else { MessageResult::Noted });
             }
         });
+
         assert_eq!(pings, 3 + 2, "two others are pinged");
         let partial = walk.build_partial(|_, _| false);
         assert_eq!(
@@ -68,6 +70,7 @@ fn doubted(start: WalkStart, silent: u8, rtt_us: u64) -> (Vec<u16>, Vec<(Path, P
             walk.receive_pong(&ping.node, &pong(ping.nonce), at_us + rtt_us);
         }
     });
+
     let partial = walk.build_partial(|_, _| false);
     ((0..silent).map(|at| facts(&partial, at.into())).collect(), walk.doubts().iter().collect())
 }

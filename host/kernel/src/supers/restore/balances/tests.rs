@@ -47,13 +47,15 @@ fn spent_twice(world: &World) -> i64 {
 
 /// A random credit, claim or payout. Returns the key, and the changes of its earned, claimed and paid points.
 fn move_points(world: &mut World, random: &mut Random, number: usize) -> (u8, [i64; 3]) {
-    let (key, points) = (1 + random.index(4) as u8, 1 + random.index(1_000) as i64);
+    let key = 1 + random.index(4) as u8;
+    let points = 1 + random.index(1_000) as i64;
     let Some(member) = world.state.members.get(&id(key)).cloned() else {
         // This is more than all sides together spend.
         give(world, key, 100_000);
         world.sign_for(PAYOUT_ADDRESS_TYPE, &[key], key, 1, r#""address":"bank""#);
         return (key, [100_000, 0, 0]);
     };
+
     match random.index(3) {
         0 => {
             world.settle_rounds(1);
@@ -76,7 +78,8 @@ fn move_points(world: &mut World, random: &mut Random, number: usize) -> (u8, [i
 #[test]
 fn any_backup_with_any_files_has_each_point_of_both_once() {
     for seed in 0..seeds(1, 4, 4) {
-        let (mut random, mut first) = (Random::new(seed), World::create(Settings::default(), &[]));
+        let mut random = Random::new(seed);
+        let mut first = World::create(Settings::default(), &[]);
         first.checks_proofs = true;
         // Each copy of the cluster comes with the movements that it knows, by their numbers.
         let mut copies = vec![(first, BTreeMap::<usize, (u8, [i64; 3])>::new())];
@@ -88,6 +91,7 @@ fn any_backup_with_any_files_has_each_point_of_both_once() {
                 ledger.extend(its_ledger);
                 files = Some(other).filter(|other| other.state.complements(&backup.state));
             }
+
             let mut world = restored(&backup, genesis, files);
             for key in 1..=4 {
                 let sum = |at: usize| ledger.values().filter(|it| it.0 == key).map(|it| it.1[at]).sum::<i64>();
@@ -95,6 +99,7 @@ fn any_backup_with_any_files_has_each_point_of_both_once() {
                 assert_eq!(found, [sum(0), sum(1)], "seed {seed}, restore {genesis}, key {key}");
             }
             assert_eq!(world.state.paid_points().0, ledger.values().map(|it| it.1[2]).sum::<i64>());
+
             for _ in 0..2 {
                 ledger.insert(copies.len(), move_points(&mut world, &mut random, copies.len()));
                 copies.push((world.clone(), ledger.clone()));
@@ -113,6 +118,7 @@ fn a_claim_a_payout_and_a_return_that_both_sides_made_count_once() {
         close(world, "april");
         give(world, 1, 3);
     }
+
     let world = restored(&backup, 101, Some(&files));
     assert_eq!([earned(&world, 1), world.state.paid_points().0], [6, 20]);
     assert_eq!([earned(&world, 2), world.balance(2), spent_twice(&world)], [0, 20, 0]);
@@ -125,9 +131,11 @@ fn different_payouts_of_one_name_both_count_and_points_that_both_paid_are_report
     give(&mut backup, 1, 7);
     give(&mut files, 1, 5);
     close(&mut files, "march");
+
     let world = restored(&backup, 101, Some(&files));
     assert!(world.state.payouts[&2].name.starts_with("march-"));
     assert_eq!([earned(&world, 1), world.state.paid_points().0, spent_twice(&world)], [0, 45, 13]);
+
     for side in [&backup, &files, &restored(&backup, 103, Some(&files))] {
         let again = restored(side, 102, Some(&world));
         assert_eq!([earned(&again, 1), again.state.paid_points().0, spent_twice(&again)], [0, 45, 0]);
@@ -147,6 +155,7 @@ fn after_a_fork_the_backups_decisions_stay_and_the_files_add_members_and_protect
         let change = SettingChange { key: key.into(), value: value.into() };
         world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
     }
+
     let world = restored(&backup, 101, Some(&files));
     let address = |key| world.state.members[&id(key)].payout_address().unwrap().as_str();
     assert_eq!((address(1), address(4), earned(&world, 3), earned(&world, 4)), ("bank 2", "bank 4", 30, 40));
@@ -162,8 +171,10 @@ fn a_recovered_compensation_cannot_be_repeated_and_one_that_both_sides_paid_is_r
         let line = Compensation { node: id(1), points: Points(5), round: RoundId(0), reason: String::new() };
         world.operate("", Operation::CompensateOnce { key: Digest::of(key), lines: vec![line] }).reply.is_ok()
     };
+
     files.now_ms += 1_000;
     assert!(pay(&mut backup, b"both") && pay(&mut files, b"both") && pay(&mut files, b"later"));
+
     let mut world = restored(&backup, 101, Some(&files));
     assert!(!pay(&mut world, b"later"));
     assert!(!pay(&mut restored(&backup, 102, None), b"both"));
@@ -179,6 +190,7 @@ fn points_that_a_restore_at_level_7_lost_come_back_with_the_newer_backup_once() 
     give(&mut newer, 1, 100);
     give(&mut newer, 2, 20);
     assert_eq!(earned(&restored(&older, 99, Some(&newer)), 1), 110);
+
     for compensated in [1, 100] {
         let mut files = older.clone();
         let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
@@ -186,6 +198,7 @@ fn points_that_a_restore_at_level_7_lost_come_back_with_the_newer_backup_once() 
         files.now_ms = newer.now_ms;
         files.apply(Command::Restore(Box::new(restore))).reply.unwrap();
         give(&mut files, 1, compensated);
+
         let twin = restored(&newer, 97, Some(&files));
         files = restored(&older, 98, Some(&files));
         for (genesis, backup) in (100..).zip([&newer, &older, &newer, &twin]) {

@@ -26,12 +26,16 @@ impl World {
             assert!(later.state.complements(&self.state));
             self.now_ms = later.now_ms;
         }
-        let (backup, rows) = (self.state.clone(), self.stored_rows.payout_rows.clone());
+
+        let backup = self.state.clone();
+        let rows = self.stored_rows.payout_rows.clone();
         let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
-        let (genesis, now_ms) = (Genesis([genesis; 16]), self.now_ms);
+        let genesis = Genesis([genesis; 16]);
+        let now_ms = self.now_ms;
         self.apply(Command::Restore(Box::new(Restore { genesis, founder, now_ms, level: FeatureLevel::NEWEST })))
             .reply
             .unwrap();
+
         let files = later.map(|later| SurvivingFiles {
             state: later.state.clone(),
             payout_rows: later.stored_rows.payout_rows.iter().map(|(number, rows)| (*number, rows.to_vec())).collect(),
@@ -106,16 +110,19 @@ fn a_restored_cluster_closes_no_payout_until_it_is_confirmed() {
 
 #[test]
 fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
-    let (mut world, mut later) = (with_address(), with_address());
+    let mut world = with_address();
+    let mut later = with_address();
     later.sign_for(OWNER_TYPE, &[1, OWNER], 1, 2, &format!(r#""owner":"{}""#, id(OWNER)));
     later.sign_for(PAYOUT_ADDRESS_TYPE, &[OWNER], 1, 1, r#""address":"bank 2""#);
     later.join_key(3).unwrap();
     later.sign_for(PAYOUT_ADDRESS_TYPE, &[3], 3, 1, r#""address":"bank 3""#);
+
     replace_key(&mut later, 1, 2, 4);
     later.settle_rounds(2);
     let (march, rows) = close(&mut later, "march");
     replace_key(&mut later, 4, 3, 5);
     later.settle_rounds(1);
+
     later.operate("thief", Operation::Expel(id(2))).reply.unwrap();
     let settings = [("cluster.admission", "invited"), ("payouts.hide_addresses", "true"), ("round.grace_rounds", "9")];
     let settings = settings.map(|(key, value)| SettingChange { key: key.into(), value: value.into() });
@@ -126,11 +133,13 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     let state = &world.state;
     assert_eq!((state.latest_key(&id(1)), state.check_key(&id(2))), (id(5), Err(AdmissionError::Expelled)));
     assert!(state.is_closed() && state.hides_payout_addresses() && state.next_approvers_version() == 4);
+
     let member = &state.members[&id(5)];
     assert_eq!((member.owner_key(), member.payout_address().unwrap().as_str()), (Some(id(OWNER)), "bank 2"));
     let then = &later.state.members[&id(5)];
     assert_eq!((member.hot.earned, member.paid_out()), (then.hot.earned, then.paid_out()));
     assert_eq!((rows.len(), state.paid_points()), (2, march.paid.points));
+
     let joined_later = &state.members[&id(3)];
     assert_eq!(joined_later.payout_address().unwrap().as_str(), "bank 3");
     assert_eq!(joined_later.paid_out(), later.state.members[&id(3)].paid_out());
@@ -142,6 +151,7 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
 fn decisions_about_members_are_applied_again_or_listed() {
     let mut world = World::with_keys(&[1, 2, 3]);
     world.operate("by mistake", Operation::Ban { node: id(3), rounds: 500 }).reply.unwrap();
+
     let mut later = world.clone();
     later.join_key(4).unwrap();
     let endpoint = Endpoint::parse("mirror.example.org:80/debian", "").ok();
@@ -161,6 +171,7 @@ fn decisions_about_members_are_applied_again_or_listed() {
     ] {
         later.operate("decided", operation).reply.unwrap();
     }
+
     later.sign_for(MAINTENANCE_TYPE, &[1], 1, 1, r#""duration_ms":3600000"#);
     later.sign_for(OBJECTION_TYPE, &[2], 2, 1, r#""reason":"it was up""#);
     later.settle_rounds(10);
@@ -171,6 +182,7 @@ fn decisions_about_members_are_applied_again_or_listed() {
     assert_eq!((first.profile.approved_endpoint(), fourth.profile.class), (endpoint.as_ref(), 7));
     assert_eq!(second.ban(world.state.meta.settled).map(|ban| ban.until), Some(world.state.meta.settled.plus(40)));
     assert_eq!((second.profile.reason.as_str(), third.hot.standing), ("decided", Standing::Good));
+
     let applied = [(Subject::Joins, 1), (Subject::Maintenance, 1), (Subject::Endpoints, 1), (Subject::Classes, 1)];
     assert_eq!(world.findings(true)[1..], [&applied[..], &[(Subject::Bans, 2)]].concat());
     let lost = [(Subject::Admissions, 1), (Subject::Objections, 1), (Subject::Operators, 1)];
@@ -180,12 +192,16 @@ fn decisions_about_members_are_applied_again_or_listed() {
 #[test]
 fn the_list_is_whole_stays_after_the_confirmation_and_survives_a_second_attempt() {
     let backup = World::with_keys(&[1]);
-    let (mut first, mut second, mut later) = (backup.clone(), backup.clone(), backup);
+    let mut first = backup.clone();
+    let mut second = backup.clone();
+    let mut later = backup;
     for key in 11..=18 {
         later.operate("", Operation::Admit { node: id(key), terms: Terms::default() }).reply.unwrap();
     }
+
     first.restore_backup(9, Some(&later));
     assert_eq!(first.findings(false), [(Subject::Admissions, 8)]);
+
     second.restore_backup(10, Some(&first));
     second.operate("", Operation::ConfirmRestore).reply.unwrap();
     assert_eq!(second.findings(false), [(Subject::Admissions, 8), (Subject::Restores, 1)]);
@@ -200,6 +216,7 @@ fn a_buyer_does_not_get_the_points_that_the_seller_has_claimed() {
     later.settle_rounds(1);
     later.sign_for(CLAIM_TYPE, &[OWNER], 1, 1, r#""amount":30"#);
     later.sign_for(OWNER_TYPE, &[OWNER, 51], 1, 2, &format!(r#""owner":"{}""#, id(51)));
+
     world.restore_backup(9, Some(&later));
     let member = &world.state.members[&id(1)];
     assert_eq!((member.owner_key(), member.hot.earned, member.claimed()), (Some(id(51)), Points(0), Points(30)));
@@ -208,7 +225,8 @@ fn a_buyer_does_not_get_the_points_that_the_seller_has_claimed() {
 
 #[test]
 fn a_restore_of_an_older_backup_includes_a_newer_one_only_through_its_files() {
-    let (older, mut newer) = (with_address(), with_address());
+    let older = with_address();
+    let mut newer = with_address();
     newer.settle_rounds(1);
     for later in [None, Some(&newer)] {
         let mut attempt = with_address();
@@ -222,13 +240,15 @@ fn a_restore_of_an_older_backup_includes_a_newer_one_only_through_its_files() {
 #[test]
 fn returned_points_are_paid_once() {
     for is_paid_again in [false, true] {
-        let (mut world, mut later) = (with_address(), with_address());
+        let mut world = with_address();
+        let mut later = with_address();
         close(&mut world, "march");
         let rows = (0..).zip(close(&mut later, "march").1).collect();
         later.operate("", Operation::ReturnPayout { name: "march".into(), rows }).reply.unwrap();
         if is_paid_again {
             close(&mut later, "april");
         }
+
         world.restore_backup(9, Some(&later));
         let books = |state: &State| (state.members[&id(1)].hot.earned, state.paid_points(), state.meta.issued);
         assert_eq!(books(&world.state), books(&later.state));
@@ -242,13 +262,16 @@ fn a_key_replacement_can_be_repeated_after_the_new_key_has_joined() {
     world.restore_backup(9, None);
     world.join_key(4).unwrap();
     world.settle_rounds(3);
+
     let of_another = format!(r#""node":"{}","sequence":1,"new_key":"{}""#, id(1), id(2));
     assert_eq!(world.submit(KEY_REPLACEMENT_TYPE, &[OWNER, 2], &of_another), Err(Rejection::Key(KeyError::KeyInUse)));
+
     replace_key(&mut world, 1, 1, 4);
     world.settle_rounds(1);
     assert_eq!(world.join_key(4), Err(Rejection::SlowDown));
     let [member, duplicate] = [1, 4].map(|key| world.state.members[&id(key)].clone());
     assert!(duplicate.hot.earned > Points::ZERO);
+
     world.settle_rounds(STORED_QUEUES + 1);
     let merged = &world.state.members[&id(4)];
     assert_eq!((world.state.latest_key(&id(1)), merged.profile.number), (id(4), member.profile.number));
@@ -284,8 +307,10 @@ fn only_a_super_that_the_operator_keeps_may_rejoin_without_a_token() {
     use crate::supers::permits::{Applicant, TrustedRole, return_secret};
     for keeps_supers in [false, true] {
         let mut world = World::create(crate::Settings::default(), &[]);
-        let (later, old) = (world.clone(), world.state.meta.seats[0].holder.node);
+        let later = world.clone();
+        let old = world.state.meta.seats[0].holder.node;
         world.restore_with(9, Some(&later), keeps_supers);
+
         let digest = Digest::of(&return_secret(&world.state.meta.cluster, old));
         let may_join = |node, after_days: u64| {
             let applicant = Applicant { node, role: TrustedRole::Super, name: String::new(), address: "a:1".into() };

@@ -51,7 +51,9 @@ impl Account {
 
     pub fn earn(&mut self, time_ms: u64, points: i64) {
         self.income.push((time_ms, points));
-        self.unpaid.extend((points > 0).then_some(Lot { time_ms, points, rate: None }));
+        if points > 0 {
+            self.unpaid.push(Lot { time_ms, points, rate: None });
+        }
     }
 
     pub fn income_since(&self, from_ms: u64) -> i64 {
@@ -67,10 +69,13 @@ impl Account {
         let mut taken = Vec::new();
         for lot in &mut self.unpaid {
             let part = lot.points.min(points);
-            taken.extend((part > 0).then_some(Lot { points: part, ..*lot }));
+            if part > 0 {
+                taken.push(Lot { points: part, ..*lot });
+            }
             lot.points -= part;
             points -= part;
         }
+
         assert_eq!(points, 0, "the cluster has moved points that key {} never had", self.key);
         self.unpaid.retain(|lot| lot.points > 0);
         taken

@@ -12,11 +12,13 @@ impl Year {
             self.cases.extend(previous.map(|it| if chosen > it { "newer backup next" } else { "older backup next" }));
             self.cases.extend(self.world.state.unconfirmed_restore().map(|_| "restore without a confirmation"));
             previous = Some(chosen);
+
             if self.random.index(3) == 0 {
                 self.restore_by_mistake(backups[chosen].clone());
             } else {
                 self.restore(backups[chosen].clone());
             }
+
             self.carry_on();
             backups.push(self.world.clone());
             if self.random.index(2) == 0 {
@@ -38,10 +40,12 @@ impl Year {
 
     /// All files are lost right after a backup, and an older backup runs for a while before the admin finds the right one.
     fn restore_by_mistake(&mut self, wrong: World) {
-        let (right, genesis) = (core::mem::replace(&mut self.world, wrong), self.new_key());
+        let right = core::mem::replace(&mut self.world, wrong);
+        let genesis = self.new_key();
         self.world.now_ms = right.now_ms;
         self.world.restore_backup(genesis, None);
         self.world.start_restored();
+
         for at in 0..self.accounts.len() {
             self.join(at);
             self.compensate(at);
@@ -50,21 +54,30 @@ impl Year {
             assert!(self.operate(Operation::ConfirmRestore));
         }
         (0..3).for_each(|_| self.settle());
+
         self.restore(right);
         self.cases.insert("points on both sides of a fork");
     }
 
     /// Restores a backup with the files of the supers.
     fn restore(&mut self, backup: World) {
-        let (later, genesis) = (core::mem::replace(&mut self.world, backup), self.new_key());
-        let (backup, was) = (&self.world.state, &later.state);
-        self.cases.extend((was.payouts.len() > backup.payouts.len()).then_some("paid after a backup"));
+        let later = core::mem::replace(&mut self.world, backup);
+        let genesis = self.new_key();
+        let backup = &self.world.state;
+        let was = &later.state;
+        if was.payouts.len() > backup.payouts.len() {
+            self.cases.insert("paid after a backup");
+        }
         let is_other_branch =
             backup.meta.cluster != was.meta.cluster && !was.ancestors().contains(&backup.meta.cluster.genesis);
-        self.cases.extend(is_other_branch.then_some("backup of another branch"));
+        if is_other_branch {
+            self.cases.insert("backup of another branch");
+        }
+
         self.world.restore_backup(genesis, Some(&later));
         self.world.start_restored();
         self.check_balances();
+
         for at in 0..self.accounts.len() {
             self.repeat_admission(at);
             let account = &mut self.accounts[at];
@@ -79,7 +92,8 @@ impl Year {
 
     /// A key that either side has expelled is expelled after the restore, and the report names it.
     fn repeat_admission(&mut self, at: usize) {
-        let (node, state) = (self.accounts[at].node(), &self.world.state);
+        let node = self.accounts[at].node();
+        let state = &self.world.state;
         if self.accounts[at].is_expelled || state.check_key(&node).is_ok() {
             return;
         }

@@ -10,6 +10,7 @@ impl Year {
         if self.accounts.iter().all(|account| account.last_paid_address().is_none()) {
             return;
         }
+
         let changes = self.world.address_changes(rows);
         for (position, row) in rows.iter().enumerate() {
             let last = self.accounts[self.holders[&row.node]].last_paid_address();
@@ -45,6 +46,7 @@ impl Year {
                     months.entry((lot.time_ms - self.start_ms) / MONTH_MS).or_default().insert(name);
                 }
             }
+
             for (month, payouts) in months {
                 let from_ms = self.start_ms + month * MONTH_MS;
                 let mut coverage = Coverage::new([], keys.clone().collect());
@@ -52,9 +54,12 @@ impl Year {
                 shown.retain(|it| {
                     !coverage.rows(it, |payout, keys| self.world.rows_of(payout, keys)).unwrap().is_empty()
                 });
+
                 let shown: BTreeSet<&str> = shown.iter().map(|it| it.payout.name.as_str()).collect();
                 assert!(shown.is_superset(&payouts), "month {month} of key {}: {shown:?}, {payouts:?}", account.key);
-                self.cases.extend((payouts.len() > 1).then_some("several payouts of a month"));
+                if payouts.len() > 1 {
+                    self.cases.insert("several payouts of a month");
+                }
             }
         }
     }
