@@ -64,6 +64,7 @@ impl Dialer {
                 addresses.push(address);
             }
         }
+
         let attempt = |address: String| async move {
             let io = self.connector.connect(&Replica { address: address.clone(), ..to.clone() }, lane).await?;
             Ok::<_, io::Error>((address, io))
@@ -71,6 +72,7 @@ impl Dialer {
         let (address, io) = first_success(addresses.into_iter().map(attempt).collect())
             .await
             .map_err(|errors| errors.into_iter().next().unwrap_or_else(|| io::ErrorKind::NotConnected.into()))?;
+
         self.addresses.lock().reached.insert(to.key, address);
         Ok(io)
     }

@@ -287,6 +287,7 @@ impl Inner {
         if !self.roster.admits(&caller.0) {
             return Err(Status::permission_denied(format!("{} is not among the supers that this one knows", caller.0)));
         }
+
         let offered = self.unstarted.lock().as_ref().map(UnstartedReplica::offered_identity);
         match offered.ok_or_else(|| Status::unavailable("this replica is starting"))? {
             Some(offered) if offered.replica == id => {
@@ -330,6 +331,7 @@ impl Inner {
                 Ok::<_, StartError>(core)
             })
             .await?;
+
         // It is already set if the core was running before this call.
         let _ = self.running.set(());
         Ok(core)
@@ -345,6 +347,7 @@ impl Inner {
             }
             return Err(OfferError::AlreadyReplica { replica: core.id, cluster: cluster.clone() });
         }
+
         if offer.check_only {
             let ours = self.unstarted.lock().as_ref().and_then(UnstartedReplica::offered_identity);
             return match ours {
@@ -353,6 +356,7 @@ impl Inner {
                 None => Err(OfferError::NoOffer),
             };
         }
+
         let mut unstarted = self.unstarted.lock();
         let unstarted = unstarted.as_mut().ok_or(OfferError::Starting)?;
         unstarted.accept_offer(offer)?;

@@ -67,7 +67,8 @@ impl Introducer {
     ) -> Self {
         let membership_index = AtomicU64::new(u64::MAX);
         let [a, b, c, d, e, f, g, h, ..] = identity.cluster.genesis.0;
-        let (own_id, incarnation) = (identity.replica, u64::from_be_bytes([a, b, c, d, e, f, g, h]));
+        let own_id = identity.replica;
+        let incarnation = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
         Self { own_id, incarnation, address, log, dialer, progress, membership_index, contacts: Mutex::default() }
     }
 
@@ -102,11 +103,13 @@ impl Introducer {
         self.contacts.lock().others.insert(from, Contact { last_message: Some(Instant::now()), ..Contact::default() });
         let Some(introduction) = introduction else { return Ok(None) };
         let progress = messages::check_introduction(&introduction).map_err(ExchangeError::Malformed)?;
+
         self.dialer.set_reported_address(key, introduction.address);
         let progress_check = self.progress.merge_reports(from, progress);
         if let Some(at) = introduction.removed_at {
             self.progress.exclude(Exclusion::Removed { at, reason: String::new() });
         }
+
         if let Some(why) = self.progress.exclusion() {
             return Err(ExchangeError::SelfExcluded(why));
         }
@@ -114,6 +117,7 @@ impl Introducer {
             self.record_refusal(from, &why.to_string(), false);
             return Err(ExchangeError::PeerExcluded(why));
         }
+
         if !introduction.health.is_empty() {
             self.contacts.lock().leader_report = Some((from, Instant::now(), introduction.health));
         }
@@ -128,6 +132,7 @@ impl Introducer {
             contact.diverged = diverged;
             contact.refusal.replace(why.to_owned())
         };
+
         if before.as_deref() != Some(why) {
             tracing::error!(replica, why, "a super of the group cannot take part");
         }

@@ -122,10 +122,12 @@ impl Machine {
         watcher: Arc<dyn Watcher>,
         log: LogView,
     ) -> Result<Self, store::StoreError> {
-        let (last_applied, early_replies) = (RwLock::new(store.last_applied()?), Mutex::default());
+        let last_applied = RwLock::new(store.last_applied()?);
+        let early_replies = Mutex::default();
         let state_check = Arc::new(SharedCheck::new(&state));
         let state = StateLock::new(state);
         log.set_applied(store.last_applied()?.applied);
+
         let writes = Default::default();
         let shared = Shared {
             store,
@@ -172,7 +174,8 @@ impl Machine {
     /// Makes the state durable. Entries are applied meanwhile.
     pub(crate) async fn checkpoint(&self) -> io::Result<()> {
         // When the end of the log is reported, nothing may write to the store any more.
-        let (shared, open) = (Arc::clone(&self.shared), self.shared.log.keep_open());
+        let shared = Arc::clone(&self.shared);
+        let open = self.shared.log.keep_open();
         let write = move || {
             let written = shared.checkpoint();
             drop((shared, open));
@@ -262,7 +265,9 @@ impl Shared {
         from_snapshot: bool,
     ) -> AppliedBatch {
         let meta = &state.meta;
-        let (index, settled, time) = (meta.applied, meta.settled, StateTime::of(meta));
+        let index = meta.applied;
+        let settled = meta.settled;
+        let time = StateTime::of(meta);
         AppliedBatch { last_applied, index, settled, time, commands, duration: began.elapsed(), from_snapshot }
     }
 
@@ -300,6 +305,7 @@ impl RaftStateMachine<Types> for Machine {
             if batch.is_empty() {
                 return Ok(());
             }
+
             self.shared.answer_applied(&mut batch)?;
             if let (Some(applied), Some((next, _))) = (self.last_applied().applied, batch.front())
                 && next.log_id.index > applied.index.saturating_add(1)
@@ -307,9 +313,11 @@ impl RaftStateMachine<Types> for Machine {
             {
                 // Skipping entries of the log would give this replica another state than the others. Only openraft's
                 // storage tests apply entries that the log lacks, and they leave gaps.
-                let (next, applied) = (next.log_id.index, applied.index);
+                let next = next.log_id.index;
+                let applied = applied.index;
                 return Err(io::Error::other(format!("entry {next} cannot be applied after entry {applied}")));
             }
+
             let Some(last) = batch.back().map(|(entry, _)| place(&entry.log_id)) else { continue };
             self.shared.log.wait_until_flushed(last).await?;
             if let Some(batch) = self.shared.try_apply(self.shared.complete_batch(batch))? {
@@ -324,7 +332,8 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Spool) -> Result<(), io::Error> {
-        let (shared, meta) = (Arc::clone(&self.shared), meta.clone());
+        let shared = Arc::clone(&self.shared);
+        let meta = meta.clone();
         shared.log.wait_until_all_flushed().await?;
         // This write is not counted, because it takes minutes on a healthy disk.
         self.shared.blocking.run(move || shared.install(&meta, &snapshot)).await

@@ -118,6 +118,7 @@ impl Inner {
         let mut known_leader = None;
         // A leader can make the first step of a change, lose its leadership, and then answer that it does not lead.
         let mut may_be_in_log = false;
+
         let failure = loop {
             may_be_in_log |= metrics.borrow_watched().state.is_leader();
             let changed = match known_leader.take() {
@@ -136,6 +137,7 @@ impl Inner {
                 },
                 None => Self::change_as_leader(inner, inner.key, change.clone()).await,
             };
+
             match changed {
                 LeaderAnswer::Answer(ChangeResult::Done(replica)) => return Ok(replica),
                 LeaderAnswer::Answer(ChangeResult::Refused { code, detail }) => {
@@ -144,6 +146,7 @@ impl Inner {
                 LeaderAnswer::Answer(ChangeResult::Unknown) => return Err(GroupError::Unknown.into()),
                 LeaderAnswer::NotLeader(leader) => known_leader = leader.filter(|leader| *leader != core.id),
             }
+
             if known_leader.is_none() {
                 tokio::select! {
                     biased;
@@ -157,6 +160,7 @@ impl Inner {
                 break GroupError::NoLeader;
             }
         };
+
         Err(ChangeError::Group(if may_be_in_log { GroupError::Unknown } else { failure }))
     }
 
@@ -184,6 +188,7 @@ impl Inner {
                 return LeaderAnswer::NotLeader(now.current_leader);
             }
         }
+
         let attempt = Some((request.change.clone(), request.target));
         let Ok(_guard) = inner.change_lock.try_lock() else {
             let running = inner.latest_change.lock().clone();
@@ -196,11 +201,13 @@ impl Inner {
             let detail = "another change of the group is under way; retry when it is done".to_owned();
             return LeaderAnswer::Answer(ChangeResult::Refused { code: RefusalCode::Busy, detail });
         };
+
         *inner.latest_change.lock() = attempt;
         let ChangeRequest { change, expected_index, reason, target, operator } = request;
         let set_origin = |origin| *inner.change_origin.lock() = origin;
         let author = Author { operator, via: Some(via) };
         set_origin(ChangeOrigin { reason, author: Some(author.clone()) });
+
         let editor = Editor { inner, core };
         let done = async {
             if let Some(target) = target
@@ -208,6 +215,7 @@ impl Inner {
             {
                 return Ok(replica);
             }
+
             // `apply` cannot refuse a membership entry, and the super that asks may not know of a revocation yet.
             if inner.view.read(|state| state.authorize(Some(&author), OperatorRole::Admin)).is_err() {
                 return refuse(
@@ -215,6 +223,7 @@ impl Inner {
                     "the operator's token is revoked, has expired or is not an admin's".into(),
                 );
             }
+
             // The lock prevents other changes by this leader. If another leader changes the group, this change fails.
             editor.check_unchanged(expected_index)?;
             match change {
@@ -223,6 +232,7 @@ impl Inner {
                 MembershipChange::Remove(key) => editor.remove(key).await,
             }
         };
+
         let done = async {
             let replica = done.await?;
             // Writes the change into the state before answering, so that the next reader finds it there, with the seat.
@@ -234,6 +244,7 @@ impl Inner {
             }
             Ok(replica)
         };
+
         LeaderAnswer::Answer(match timeout(CHANGE_TIMEOUT, done).await {
             Ok(Ok(replica)) => ChangeResult::Done(replica),
             Ok(Err(ChangeError::Refused { code, detail })) => {
@@ -265,12 +276,14 @@ impl Editor<'_> {
     /// The members, once this leader can know which of them answer. A new leader has no answers yet, and would take all
     /// others for unreachable.
     async fn heard_members(&self) -> Result<Vec<Member>, ChangeError> {
-        let (mut metrics, deadline) = (self.core.raft.metrics(), Instant::now() + self.inner.timing.election_max);
+        let mut metrics = self.core.raft.metrics();
+        let deadline = Instant::now() + self.inner.timing.election_max;
         loop {
             let now = metrics.borrow_and_update().clone();
             if !now.state.is_leader() {
                 return Err(GroupError::NoLeader.into());
             }
+
             let members = status::members(self.inner, self.core, &now);
             if members.iter().all(|member| member.since_answer.is_some()) || Instant::now() >= deadline {
                 return Ok(members);
@@ -302,8 +315,10 @@ impl Editor<'_> {
                 Err(reason) => why = format!(" there, not at {address}: {reason}"),
             }
         }
+
         if let Some(member) = members.iter().find(|member| member.key == key && member.reachable == Some(true)) {
-            let (id, at) = (member.replica, &member.address);
+            let id = member.replica;
+            let at = &member.address;
             return refuse(
                 RefusalCode::AlreadyMember,
                 format!("{key} is replica {id} of the group at {at} and answers{why}"),
@@ -315,6 +330,7 @@ impl Editor<'_> {
                 format!("the group has {REPLICAS} replicas, which is the maximum; remove one first"),
             );
         }
+
         // The log index of a committed entry is unique for ever, so it becomes the id of the new replica.
         let id = write_result(self.core.raft.write_blank().await)?.log_id.index;
         let mut replica = Replica { key, address, name: String::new() };
@@ -329,6 +345,7 @@ impl Editor<'_> {
                 return refuse(RefusalCode::Unreachable, format!("{error}; {hint}"));
             }
         }
+
         write_result(self.core.raft.add_learner(id, replica, false).await)?;
         Ok(id)
     }
@@ -341,12 +358,14 @@ impl Editor<'_> {
         if learner.voter {
             return refuse(RefusalCode::AlreadyMember, format!("{key} is a voter already"));
         }
+
         let voters = members.iter().filter(|member| member.voter);
         // A replica takes over the seat of an earlier one with its key.
         let seated: BTreeSet<NodeId> = voters.map(|member| member.key).filter(|seated| *seated != key).collect();
         if seated.len() >= usize::from(SEATS) {
             return refuse(RefusalCode::Full, format!("all {SEATS} seats are taken; remove a voter first"));
         }
+
         self.wait_until_stable(learner.replica).await?;
         let id = learner.replica;
         // Which members answer may have changed during the wait.
@@ -358,8 +377,10 @@ impl Editor<'_> {
             let detail = format!("{key} also answers as replica {replica} at {address}; stop that super first");
             return refuse(RefusalCode::AlreadyMember, detail);
         }
+
         let after: Vec<&Member> = others.into_iter().filter(|member| member.voter || member.replica == id).collect();
         check_majority(&before, &after)?;
+
         // Replacing the voters removes no learner.
         let learners: BTreeSet<u64> =
             earlier.iter().filter(|member| !member.voter).map(|member| member.replica).collect();
@@ -367,6 +388,7 @@ impl Editor<'_> {
             self.change(ChangeMembers::RemoveNodes(learners)).await?;
         }
         self.change(ChangeMembers::ReplaceAllVoters(after.iter().map(|member| member.replica).collect())).await?;
+
         for member in earlier {
             self.notify_removed(member);
         }
@@ -380,15 +402,18 @@ impl Editor<'_> {
             let members = status::members(self.inner, self.core, metrics);
             members.into_iter().find(|member| member.replica == id)
         };
+
         let mut metrics = self.core.raft.metrics();
         let stable = self.inner.timing.election_max;
         let mut until = Instant::now() + stable;
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+
         loop {
             let now = metrics.borrow_and_update().clone();
             let Some(member) = find_member(&now) else {
                 return refuse(RefusalCode::UnknownMember, format!("replica {id} is no longer a member of the group"));
             };
+
             // A learner without any entry may need a large snapshot, however short the log is.
             let lag = member.lag.filter(|lag| Some(*lag) <= now.last_log_index);
             let is_behind = member.reachable != Some(true) || lag.is_none_or(|lag| lag > MAX_LAG);
@@ -399,6 +424,7 @@ impl Editor<'_> {
                 }
                 continue;
             }
+
             // A learner answers no heartbeats while it installs a snapshot.
             if is_behind && let Some(bytes) = self.core.network.transfers().sent_bytes(id) {
                 let detail = format!(
@@ -418,6 +444,7 @@ impl Editor<'_> {
                     format!("{} lacks {lacks} entries of the log, {MAX_LAG} are allowed; retry later", member.address);
                 return refuse(RefusalCode::NotCaughtUp, detail);
             }
+
             match timeout_at(until, metrics.changed()).await {
                 Err(_) => return Ok(()),
                 Ok(Ok(())) => {}
@@ -431,18 +458,21 @@ impl Editor<'_> {
         let Some(member) = members.iter().find(|member| member.key == key) else {
             return refuse(RefusalCode::UnknownMember, format!("{key} is not a member of the group"));
         };
+
         let id = member.replica;
         if !member.voter {
             self.change(ChangeMembers::RemoveNodes(BTreeSet::from([id]))).await?;
             self.notify_removed(member);
             return Ok(id);
         }
+
         let before: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
         let after: Vec<&Member> = before.iter().copied().filter(|member| member.replica != id).collect();
         if after.is_empty() {
             return refuse(RefusalCode::Quorum, "0 of 0 voters would remain: the last voter cannot be removed".into());
         }
         check_majority(&before, &after)?;
+
         if id == self.core.id {
             // This leader would have to lead without a vote until its own removal is committed. The next leader removes
             // it instead: `NoLeader` makes the caller retry there.
@@ -450,6 +480,7 @@ impl Editor<'_> {
             tracing::info!(%leader, "leadership transferred: this super is being removed");
             return Err(GroupError::NoLeader.into());
         }
+
         let removal = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
         self.change(removal).await?;
         self.notify_removed(member);
@@ -458,10 +489,12 @@ impl Editor<'_> {
 
     /// Notifies a replica that it was removed, if it is reachable: no other replica contacts it any more.
     fn notify_removed(&self, member: &Member) {
-        let (calls, route) = (self.inner.calls.clone(), self.core.route(member.replica));
+        let calls = self.inner.calls.clone();
+        let route = self.core.route(member.replica);
         let to = Replica { key: member.key, address: member.address.clone(), name: String::new() };
         let reason = self.inner.change_origin.lock().reason.clone();
         let at = status::membership_index(&self.metrics()).0;
+
         runtime::spawn(Box::pin(async move {
             if let Err(error) = calls.notify_removed(route, &to, at, reason).await {
                 tracing::debug!(%error, "the removed super could not be notified");
@@ -478,7 +511,8 @@ impl Editor<'_> {
 fn check_majority(before: &[&Member], after: &[&Member]) -> Result<(), ChangeError> {
     let reachable = |voters: &[&Member]| voters.iter().filter(|member| member.reachable == Some(true)).count();
     for (voters, when) in [(before, "answer now"), (after, "would remain reachable")] {
-        let (answering, all) = (reachable(voters), voters.len());
+        let answering = reachable(voters);
+        let all = voters.len();
         if answering <= all / 2 {
             let needed = all / 2 + 1;
             let detail = format!("{answering} of {all} voters {when}, {needed} are needed; bring one back first");
@@ -532,6 +566,7 @@ mod tests {
     fn a_change_needs_a_majority_that_answers_before_and_after_it() {
         let all = [member(0, true), member(1, true), member(2, false)];
         let of = |ids: &[usize]| ids.iter().map(|at| &all[*at]).collect::<Vec<_>>();
+
         assert_eq!(
             check_majority(&of(&[0, 1, 2]), &of(&[0, 1])),
             Ok(()),

@@ -65,6 +65,7 @@ pub(crate) fn read_append(from: &pb::Append) -> Result<AppendEntriesRequest<Type
     if from.entries.iter().any(|entry| entry.len() > ENTRY_BYTES) {
         return Err(Malformed("an entry that is too long").into());
     }
+
     let append = AppendEntriesRequest {
         vote: read_vote(from.vote)?,
         prev_log_id: from.previous.map(read_place),
@@ -108,7 +109,8 @@ pub(crate) fn write_append_answer(from: AppendResult<Types>) -> pb::Appended {
 }
 
 pub(crate) fn read_vote_request(from: &pb::VoteRequest) -> Result<(Route, VoteRequest<Types>), Malformed> {
-    let (vote, last_log_id) = (read_vote(from.vote)?, from.last.map(read_place));
+    let vote = read_vote(from.vote)?;
+    let last_log_id = from.last.map(read_place);
     Ok((read_route(from.route)?, VoteRequest::new(vote, last_log_id)))
 }
 
@@ -133,7 +135,8 @@ pub(crate) fn read_vote_answer(from: &pb::VoteAnswer) -> Result<VoteResponse<Typ
 }
 
 pub(crate) fn write_vote_answer(from: &VoteResponse<Types>) -> pb::VoteAnswer {
-    let (vote, last) = (Some(write_vote(from.vote)), from.last_log_id.map(write_place));
+    let vote = Some(write_vote(from.vote));
+    let last = from.last_log_id.map(write_place);
     pb::VoteAnswer { vote, granted: from.vote_granted, last, introduction: None }
 }
 
@@ -142,7 +145,8 @@ pub(crate) fn read_transfer(from: pb::HandOverRequest) -> Result<(Route, Transfe
 }
 
 pub(crate) fn write_transfer(route: Route, from: &TransferLeaderRequest<Types>) -> pb::HandOverRequest {
-    let (vote, last) = (Some(write_vote(*from.from_leader())), from.last_log_id().copied().map(write_place));
+    let vote = Some(write_vote(*from.from_leader()));
+    let last = from.last_log_id().copied().map(write_place);
     pb::HandOverRequest { route: Some(route), vote, to: *from.to_node_id(), last }
 }
 
@@ -200,6 +204,7 @@ pub(crate) fn check_introduction(from: &pb::Introduction) -> Result<Vec<Progress
         return Err(Malformed("an introduction with too many replicas"));
     }
     read_text(from.address.clone(), ADDRESS_BYTES)?;
+
     let position = |at: Option<_>| at.map(read_position).ok_or(Malformed("progress without a log position"));
     let read = |&pb::Progress { replica, starts, run, at_start, last }| {
         Ok(Progress { replica, starts, run, at_start: position(at_start)?, last: position(last)? })

@@ -121,7 +121,8 @@ impl Network {
         dialer: Dialer,
         blocking: BlockingMode,
     ) -> Self {
-        let (channels, addresses) = (Mutex::default(), ReplicaAddresses::default());
+        let channels = Mutex::default();
+        let addresses = ReplicaAddresses::default();
         let rivals = Rivals::default();
         let transfers = Transfers::default();
         let inner = Inner { dialer, introducer, state_check, blocking, channels, addresses, rivals, transfers };
@@ -158,6 +159,7 @@ impl Network {
         {
             return channel.clone();
         }
+
         if channels.len() >= CHANNELS {
             channels.clear();
         }
@@ -172,6 +174,7 @@ impl Network {
         let route = introducer.route(to);
         let state_check = Arc::clone(&self.inner.state_check);
         let rivals = self.inner.rivals.clone();
+
         Peer {
             route,
             key: replica.key,

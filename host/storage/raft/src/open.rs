@@ -112,6 +112,7 @@ impl ReplicaFiles {
         let (log, head) = LogFile::open(log)?;
         let without_log = store.is_without_log()?;
         let applied = store.last_applied()?.applied;
+
         if head.purged > applied {
             return Err(OpenError::StateLost);
         }
@@ -120,6 +121,7 @@ impl ReplicaFiles {
             (Some(_), _, true) if head.last.is_some() => return Err(OpenError::LogBehind),
             (Some(_) | None, _, _) => {}
         }
+
         let state = store.load()?;
         Ok(Self { log, head, store, state, without_log })
     }
@@ -178,11 +180,13 @@ impl ReplicaFiles {
         if found != ClusterId::default() && found != identity.cluster {
             return Err(OpenError::OtherState { found, expected: identity.cluster });
         }
+
         // The log may be bound while the state is still marked as having no log. The last start then stopped between
         // the two steps of `bind`.
         if self.head.identity.is_none() || self.without_log {
             self.bind(&identity)?;
         }
+
         let progress = Arc::new(self.count_start(identity.replica)?);
         let (log, end) = Log::start(self.log, Arc::clone(&self.store), &self.head, blocking, Arc::clone(&progress))
             .map_err(OpenError::Thread)?;
@@ -196,7 +200,8 @@ impl ReplicaFiles {
         let starts = self.log.count_start()?;
         let term = self.head.vote.map_or(0, |vote| vote.term);
         let index = self.head.last.max(self.store.last_applied()?.applied).map_or(0, |last| last.index);
-        let (at_start, last) = (LogPosition { term, index }, LogPosition { term, index: 0 });
+        let at_start = LogPosition { term, index };
+        let last = LogPosition { term, index: 0 };
         let own = Progress { replica, starts, run: runtime::random_u64(), at_start, last };
         Ok(ProgressTable::new(own, self.head.progress.clone(), self.head.exclusion.clone()))
     }
@@ -212,6 +217,7 @@ impl ReplicaFiles {
             let term = last_applied.applied.map_or(0, |place| place.term);
             self.head.vote = Some(Vote { term, replica: 0, committed: false });
         }
+
         self.log.bind(identity, self.head.vote)?;
         if self.without_log {
             // This write marks the state as having a log.

@@ -103,6 +103,7 @@ impl ProgressTable {
             self.exclude(lost);
             return None;
         }
+
         let Some(stored) = rows.others.get(&report.replica).copied() else {
             if rows.others.len() < MAX_REPLICAS {
                 rows.others.insert(report.replica, report);
@@ -110,6 +111,7 @@ impl ProgressTable {
             }
             return None;
         };
+
         let (older, newer) =
             if report.starts < stored.starts && !is_own_report { (report, stored) } else { (stored, report) };
         let lost = detect_loss(&older, &newer);
@@ -141,8 +143,11 @@ fn detect_loss(known: &Progress, started: &Progress) -> Option<Exclusion> {
     }
     // Each start is counted on disk first, so a repeated number means a copied disk.
     let is_copy = started.starts <= known.starts;
-    (is_copy || started.at_start < known.last)
-        .then_some(Exclusion::Incomplete { acknowledged: known.last.index, last: started.at_start.index })
+    if is_copy || started.at_start < known.last {
+        Some(Exclusion::Incomplete { acknowledged: known.last.index, last: started.at_start.index })
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -186,6 +191,7 @@ mod tests {
                 assert_eq!(table.merge_reports(2, [restored]), Err(lost.clone()));
             }
         }
+
         let table = table();
         table.merge_reports(2, [start(2, 2, 21, at(1, 5))]).unwrap();
         assert!(table.merge_reports(2, [start(2, 2, 99, at(1, 5))]).is_err(), "a copy from before the latest start");
@@ -194,14 +200,16 @@ mod tests {
 
     #[test]
     fn a_replica_learns_from_any_other_that_it_lost_data() {
-        let (witness, third, restored) = (table(), ProgressTable::new(start(3, 1, 30, at(1, 5)), vec![], None), {
-            ProgressTable::new(start(2, 2, 21, at(1, 7)), vec![], None)
-        });
+        let witness = table();
+        let third = ProgressTable::new(start(3, 1, 30, at(1, 5)), vec![], None);
+        let restored = ProgressTable::new(start(2, 2, 21, at(1, 7)), vec![], None);
         witness.record_acknowledged(2, at(1, 9));
+
         // The third replica met the restored one first, before it knew of the loss.
         assert_eq!(third.merge_reports(2, restored.report(at(1, 0))), Ok(()));
         assert_eq!(third.merge_reports(1, witness.report(at(1, 9))), Ok(()));
         assert!(third.merge_reports(2, restored.report(at(1, 0))).is_err());
+
         assert_eq!(restored.exclusion(), None);
         restored.merge_reports(3, third.report(at(1, 0))).unwrap();
         assert_eq!(restored.exclusion(), Some(Exclusion::Incomplete { acknowledged: 9, last: 7 }));

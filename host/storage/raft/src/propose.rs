@@ -78,17 +78,20 @@ impl Inner {
             Ok(core) => core,
             Err(error) => return commands.iter().map(|_| Err(error)).collect(),
         };
+
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let mut answers: Vec<Option<ProposeResult>> =
             commands.iter().map(|command| (!encoding::fits_log(command)).then_some(Err(GroupError::TooLong))).collect();
         let mut metrics = core.raft.server_metrics();
         let mut known_leader = None;
+
         loop {
             let pending: Vec<usize> =
                 answers.iter().enumerate().filter(|(_, answer)| answer.is_none()).map(|(at, _)| at).collect();
             if pending.is_empty() {
                 break;
             }
+
             let batch: Vec<_> = pending.iter().filter_map(|at| commands.get(*at).cloned()).collect();
             let attempts = Self::attempt(inner, core, known_leader.take().unwrap_or(core.id), batch, deadline).await;
             let mut next = None;
@@ -107,6 +110,7 @@ impl Inner {
             if answers.iter().all(Option::is_some) {
                 break;
             }
+
             known_leader = next.filter(|leader| *leader != core.id);
             // If an answer named the leader, retry there at once. Otherwise wait for a change.
             let retry_at = Instant::now() + RETRY_PAUSE;
@@ -118,12 +122,19 @@ impl Inner {
                     () = inner.stopping.cancelled() => {}
                 }
             }
-            let stopped = if inner.stopping.is_cancelled() { Some(GroupError::Stopped) } else { None };
-            let failure = stopped.or((Instant::now() >= deadline).then_some(GroupError::NoLeader));
-            if let Some(error) = failure {
-                answers.iter_mut().filter(|answer| answer.is_none()).for_each(|answer| *answer = Some(Err(error)));
+
+            let error = if inner.stopping.is_cancelled() {
+                GroupError::Stopped
+            } else if Instant::now() >= deadline {
+                GroupError::NoLeader
+            } else {
+                continue;
+            };
+            for answer in &mut answers {
+                answer.get_or_insert(Err(error));
             }
         }
+
         answers.into_iter().map(|answer| answer.unwrap_or(Err(GroupError::Unknown))).collect()
     }
 
@@ -141,6 +152,7 @@ impl Inner {
             [command] if !command.is_leader_only() => Arc::clone(command),
             _ => return inner.send_commands(core, leader, &commands, deadline).await,
         };
+
         let (result, attempt) = oneshot::channel();
         let is_first = {
             let mut proposals = inner.waiting.proposals.lock();
@@ -151,13 +163,11 @@ impl Inner {
         if is_first {
             runtime::spawn(Box::pin(Self::send_waiting(Arc::clone(inner), leader)));
         }
-        vec![
-            timeout_at(deadline, attempt)
-                .await
-                .ok()
-                .and_then(Result::ok)
-                .unwrap_or(Attempt::Done(Err(GroupError::Unknown))),
-        ]
+
+        match timeout_at(deadline, attempt).await {
+            Ok(Ok(attempt)) => vec![attempt],
+            Ok(Err(_)) | Err(_) => vec![Attempt::Done(Err(GroupError::Unknown))],
+        }
     }
 
     async fn send_waiting(inner: Arc<Self>, leader: u64) {
@@ -166,6 +176,7 @@ impl Inner {
         let waiting = inner.waiting.proposals.lock().remove(&leader).unwrap_or_default();
         let (commands, mut results): (Vec<_>, Vec<_>) =
             waiting.into_iter().map(|one| (one.command, one.result)).unzip();
+
         let Some(core) = inner.core.get() else { return };
         let sent = inner.send_commands(core, leader, &commands, Instant::now() + PROPOSE_TIMEOUT);
         let Some(attempts) = while_awaited(&mut results, sent).await else { return };
@@ -188,19 +199,12 @@ impl Inner {
         let Some(replica) = core.replica(leader) else {
             return commands.iter().map(|_| Attempt::NotLeader(None)).collect();
         };
+
         let mut attempts = Vec::with_capacity(commands.len());
         let mut rest = commands;
         while !rest.is_empty() {
-            let mut bytes = Vec::new();
-            let mut sum = 0;
-            for command in rest.iter().take(FORWARD_COMMANDS) {
-                let encoded = command.to_cbor();
-                sum += encoded.len();
-                bytes.push(encoded);
-                if sum > FORWARD_BYTES {
-                    break;
-                }
-            }
+            let bytes = encode_batch(rest);
+
             let count = bytes.len();
             let call = Box::pin(self.calls.forward(core.route(leader), &replica, bytes, deadline));
             // A leader that has transferred its leadership still answers, and only its answer has the outcome.
@@ -235,6 +239,7 @@ impl Inner {
             proposed_by(caller, command)
         });
         let attempts = write_commands(core, &stamped.collect::<Vec<_>>(), Instant::now() + PROPOSE_TIMEOUT).await;
+
         let mut answers = Vec::with_capacity(attempts.len());
         let mut leaders = BTreeSet::new();
         let mut refused = 0;
@@ -248,6 +253,7 @@ impl Inner {
                 }
             }
         }
+
         // The sender retries all or none of them: a command that was accepted here must not be sent again.
         if refused == answers.len() {
             LeaderAnswer::NotLeader(leaders.pop_last())
@@ -287,6 +293,7 @@ impl Inner {
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let mut metrics = core.raft.server_metrics();
         let mut known_leader = None;
+
         loop {
             let read_index = match known_leader.take() {
                 Some(leader) if leader != core.id => match core.replica(leader) {
@@ -302,6 +309,7 @@ impl Inner {
                 },
                 _ => self.local_read_index(core).await.map_err(|_| GroupError::Stopped)?,
             };
+
             match read_index {
                 LeaderAnswer::Answer(None) => return Ok(LogIndex(0)),
                 LeaderAnswer::Answer(Some(place)) => {
@@ -311,6 +319,7 @@ impl Inner {
                 }
                 LeaderAnswer::NotLeader(leader) => known_leader = leader.filter(|leader| *leader != core.id),
             }
+
             if known_leader.is_none() {
                 tokio::select! {
                     biased;
@@ -381,6 +390,21 @@ async fn while_awaited<R, T>(results: &mut [oneshot::Sender<R>], work: impl Futu
     }
 }
 
+/// Encodes as many of the first `commands` as one call to the leader carries.
+fn encode_batch(commands: &[Arc<Command>]) -> Vec<Vec<u8>> {
+    let mut batch = Vec::new();
+    let mut bytes = 0;
+    for command in commands.iter().take(FORWARD_COMMANDS) {
+        let encoded = command.to_cbor();
+        bytes += encoded.len();
+        batch.push(encoded);
+        if bytes > FORWARD_BYTES {
+            break;
+        }
+    }
+    batch
+}
+
 fn proposed_by(node: NodeId, mut command: Command) -> Arc<Command> {
     command.set_via(node);
     Arc::new(command)
@@ -396,6 +420,7 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
     if !allowed.contains(&false) || !core.raft.server_metrics().borrow_watched().state.is_leader() {
         return append_commands(core, commands, deadline).await;
     }
+
     let rest: Vec<_> = commands
         .iter()
         .zip(&allowed)
@@ -404,9 +429,11 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
         .collect();
     let mut attempts =
         if rest.is_empty() { Vec::new() } else { append_commands(core, &rest, deadline).await }.into_iter();
+
     allowed
         .iter()
-        .map(|allowed| allowed.then(|| attempts.next()).flatten().unwrap_or(Attempt::NotLeader(None)))
+        .map(|allowed| if *allowed { attempts.next() } else { None })
+        .map(|attempt| attempt.unwrap_or(Attempt::NotLeader(None)))
         .collect()
 }
 
@@ -420,6 +447,7 @@ async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Insta
         Ok(written) => written.fuse(),
         Err(_stopped) => return commands.iter().map(|_| Attempt::Done(Err(GroupError::Stopped))).collect(),
     };
+
     let mut attempts = Vec::with_capacity(commands.len());
     while attempts.len() < commands.len() {
         attempts.push(match timeout_at(deadline, written.next()).await {

@@ -72,6 +72,7 @@ impl RaftService {
         if self.inner.core.get().is_some_and(|core| core.introducer.is_foreign(route)) {
             return Err(Status::failed_precondition("this super belongs to another incarnation of the cluster"));
         }
+
         let core = self.inner.core_for(caller, route.to).await?;
         let members = core.members();
         let known = members.membership().get_node(&route.from);
@@ -83,6 +84,7 @@ impl RaftService {
             }
             None => self.inner.roster.admits(&caller.0),
         };
+
         if let Some(why) = core.introducer.progress.exclusion() {
             return Err(ExchangeError::SelfExcluded(why).into());
         }
@@ -100,6 +102,7 @@ impl RaftService {
             let vote = core.raft.server_metrics().borrow_watched().vote;
             Some(Ok(vote_answer(core, &VoteResponse::new(vote, None, false), removed_at)))
         };
+
         match introduced {
             Err(ExchangeError::PeerExcluded(_)) => answer(None),
             Err(refused) => Some(Err(refused.into())),
@@ -137,6 +140,7 @@ impl RaftService {
             let own_vote = core.raft.server_metrics().borrow_watched().vote;
             vote_request.leadership_transfer_from = messages::transferring_leader(vote_request.vote, own_vote);
         }
+
         let introduced = core.introducer.handle_introduction(route.from, caller.0, request.introduction);
         Ok(match Self::reject_vote_request(core, route.from, introduced) {
             Some(answer) => CheckedVoteRequest::Rejected(answer),
@@ -156,10 +160,12 @@ impl RaftService {
         let route = read_route(first.route)?;
         let core = self.check_caller(caller, route).await?;
         core.introducer.handle_introduction(route.from, caller.0, first.introduction.take())?;
+
         let first = messages::read_append(&first)?;
         let mut introduction = Some(core.introducer.build_introduction(None));
         // A stream has one leader. Entries that the leader has already committed are not live here: see `LiveEntries`.
         core.machine.observe_leader(first.vote.leader_id.term, first.leader_commit.as_ref().map(types::place));
+
         let refused = Arc::new(Mutex::new(None));
         let reader = AppendReader { service: self.clone(), caller, route, inbound, refused: Arc::clone(&refused) };
         let requests = stream::once(async { first }).chain(stream::unfold(reader, AppendReader::next));
@@ -169,6 +175,7 @@ impl RaftService {
             }
             Err(fatal) => Err(stopping(&fatal)),
         });
+
         // The reason why reading stopped follows after the last answer.
         let last = stream::once(async move { refused.lock().take() });
         let last = last.filter_map(|refused| async move { refused.map(Err) });
@@ -200,7 +207,8 @@ wire::service! {
 impl RaftService {
     async fn append(&self, request: Request<Streaming<pb::Append>>) -> Result<Response<AppendAnswers>, Status> {
         let caller = caller(&request)?;
-        let (service, inbound) = (self.clone(), request.into_inner());
+        let service = self.clone();
+        let inbound = request.into_inner();
         // The call itself is answered at once; its first append may come later.
         let answers = stream::once(async move { service.answer_appends(caller, inbound).await });
         let answers =
@@ -224,7 +232,9 @@ impl RaftService {
             CheckedVoteRequest::Vote(core, vote_request) => (core, vote_request),
             CheckedVoteRequest::Rejected(answer) => return answer,
         };
-        let (sender, log_end) = (vote_request.vote.leader_id.voted_for, vote_request.last_log_id);
+
+        let sender = vote_request.vote.leader_id.voted_for;
+        let log_end = vote_request.last_log_id;
         let mut answer = core.raft.pre_vote(vote_request).await.map_err(|error| stopping(&error))?;
         answer.vote_granted &= !core.network.rivals().precedes(core.id, sender, log_end);
         Ok(vote_answer(core, &answer, None))
@@ -247,19 +257,23 @@ impl RaftService {
         let head = messages::read_snapshot_head(inbound.message().await?.unwrap_or_default())?;
         let vote = messages::read_vote(head.vote)?;
         let core = self.check_caller(caller, read_route(head.route)?).await?;
+
         let Ok(permit) = Arc::clone(&self.receiving).try_acquire_owned() else {
             return Err(Status::resource_exhausted("this replica is already receiving a snapshot"));
         };
         let spool = receive(&self.inner, &mut inbound).await?;
+
         let last_applied =
             LastApplied::from_bytes(&head.mark).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (last_log_id, last_membership) =
             types::raft_last_applied(last_applied).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let meta = types::SnapshotMeta { last_log_id, last_membership };
+
         // Installing an incomplete snapshot would stop this replica.
         let checked = core.machine.check_snapshot(&meta, &spool).await;
         checked.map_err(|error| Status::invalid_argument(format!("invalid snapshot: {error}")))?;
         let snapshot = Snapshot { meta, snapshot: spool };
+
         // The installation continues if the caller disconnects, so the permit must outlive this call too.
         let raft = core.raft.clone();
         let installing = tokio::spawn(async move {
@@ -268,6 +282,7 @@ impl RaftService {
         });
         let answer = installing.await.map_err(|error| stopping(&error))?;
         let answer = answer.map_err(|error| stopping(&error))?;
+
         // openraft answers at once if the log already has the snapshot's entries, even if they are not on disk yet. The
         // leader counts them as stored.
         core.machine.log().wait_until_all_flushed().await.map_err(|error| stopping(&error))?;
@@ -325,6 +340,7 @@ impl RaftService {
     async fn invite(&self, request: Request<pb::InviteRequest>) -> Result<Response<pb::InviteAnswer>, Status> {
         let caller = caller(&request)?;
         let offer = calls::read_offer(&request.into_inner())?;
+
         let members = self.inner.core.get().map(Core::members);
         let member = members.is_some_and(|all| all.membership().nodes().any(|(_, replica)| replica.key == caller.0));
         let answer = if member || self.inner.roster.admits(&caller.0) {
@@ -383,6 +399,7 @@ async fn receive(inner: &Inner, inbound: &mut Streaming<pb::SnapshotPart>) -> Re
         let _has_failed_before = inner.disk_failure.set(why.clone());
         Status::internal(why)
     };
+
     tracing::info!("receiving a snapshot from the leader");
     let spool = inner.spool_location.create().map_err(fail)?;
     while let Some(part) = inbound.message().await? {

@@ -166,14 +166,16 @@ impl Group {
 
     async fn open_replica(options: GroupOptions, wall: Arc<dyn WallClock>) -> Result<Self, StartError> {
         let files = ReplicaFiles::open(&options.log, Arc::clone(&options.store))?;
-        let (dialer, log_disk) = (Dialer::new(Arc::clone(&options.connector)), options.log.to_string());
+        let dialer = Dialer::new(Arc::clone(&options.connector));
+        let log_disk = options.log.to_string();
         let state = files.state();
         check(&options, state, files.identity())?;
+
         let voters = files.members()?.voters;
         let identity = match files.identity() {
             Some(identity) => Some(identity.clone()),
             None if state.is_created() => {
-                Some(state.meta.cluster.clone()).map(|cluster| Identity { cluster, replica: 0, key: options.key })
+                Some(Identity { cluster: state.meta.cluster.clone(), replica: 0, key: options.key })
             }
             None if options.may_create_cluster => {
                 Some(Identity { cluster: options.create_cluster.cluster.clone(), replica: 0, key: options.key })
@@ -183,12 +185,16 @@ impl Group {
         let creates_cluster = !state.is_created()
             && options.may_create_cluster
             && identity.as_ref().is_some_and(|identity| identity.replica == 0);
+
         let time = Arc::new(ClusterClock::new(&state.meta, files.last_index(), wall));
         let view = Arc::new(StateView::new(Arc::clone(&time), options.watcher));
-        let create_cluster = identity
-            .as_ref()
-            .filter(|_| creates_cluster)
-            .map(|identity| CreateCluster { cluster: identity.cluster.clone(), ..options.create_cluster.clone() });
+        let create_cluster = match &identity {
+            Some(identity) if creates_cluster => {
+                Some(CreateCluster { cluster: identity.cluster.clone(), ..options.create_cluster.clone() })
+            }
+            Some(_) | None => None,
+        };
+
         let unstarted = UnstartedReplica {
             key: options.key,
             files,
@@ -200,6 +206,7 @@ impl Group {
             log_retention: options.log_retention,
             cluster: options.create_cluster.cluster.id,
         };
+
         let inner = Arc::new(Inner {
             key: options.key,
             address: options.address,
@@ -227,19 +234,10 @@ impl Group {
             stopping: CancellationToken::new(),
             stopped: CancellationToken::new(),
         });
+
         let group = Self { inner };
-        runtime::spawn(Box::pin(Inner::watch_leadership(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_answers(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_joint(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_members(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_log(Arc::clone(&group.inner), options.log_retention)));
-        runtime::spawn(Box::pin(Inner::write_checkpoints(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_exclusion(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_disk(Arc::clone(&group.inner), log_disk)));
-        runtime::spawn(Box::pin(Inner::watch_clocks(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_health(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::keep_connections(Arc::clone(&group.inner))));
-        runtime::spawn(Box::pin(Inner::watch_addresses(Arc::clone(&group.inner))));
+        group.spawn_tasks(options.log_retention, log_disk);
+
         if let Some(identity) = identity {
             // A voter that is not the only one has to wait for the others, even if the state does not list them yet.
             let is_only_voter = if voters.is_empty() { creates_cluster } else { voters == [[identity.replica]] };
@@ -250,6 +248,23 @@ impl Group {
             }
         }
         Ok(group)
+    }
+
+    /// Starts the background tasks, which run until the group stops. `log_disk` names the disk in messages.
+    fn spawn_tasks(&self, log_retention: LogRetention, log_disk: String) {
+        let inner = || Arc::clone(&self.inner);
+        runtime::spawn(Box::pin(Inner::watch_leadership(inner())));
+        runtime::spawn(Box::pin(Inner::watch_answers(inner())));
+        runtime::spawn(Box::pin(Inner::watch_joint(inner())));
+        runtime::spawn(Box::pin(Inner::watch_members(inner())));
+        runtime::spawn(Box::pin(Inner::watch_log(inner(), log_retention)));
+        runtime::spawn(Box::pin(Inner::write_checkpoints(inner())));
+        runtime::spawn(Box::pin(Inner::watch_exclusion(inner())));
+        runtime::spawn(Box::pin(Inner::watch_disk(inner(), log_disk)));
+        runtime::spawn(Box::pin(Inner::watch_clocks(inner())));
+        runtime::spawn(Box::pin(Inner::watch_health(inner())));
+        runtime::spawn(Box::pin(Inner::keep_connections(inner())));
+        runtime::spawn(Box::pin(Inner::watch_addresses(inner())));
     }
 
     /// Starts the replica. Creates the cluster if requested. The only voter of a group also waits until it leads.
@@ -269,9 +284,11 @@ impl Group {
                 Err(error) => return Err(core_error(error)),
             }
         }
+
         if !is_only_voter || core.introducer.progress.exclusion().is_some() {
             return Ok(());
         }
+
         // There is no other voter to wait for.
         core.raft.trigger().elect(false).await.map_err(core_error)?;
         let mut leadership = self.leadership();
@@ -323,10 +340,12 @@ impl UnstartedReplica {
         let OpenReplica { log, machine, log_end: end, progress } =
             self.files.start(identity.clone(), self.spool_location, self.blocking, watcher)?;
         self.view.set_machine(machine.clone());
+
         let introducer = Introducer::new(identity, self.address, log.view(), self.dialer.clone(), progress);
         let introducer = Arc::new(introducer);
         let network =
             Network::new(Arc::clone(&introducer), Arc::clone(machine.state_check()), self.dialer, self.blocking);
+
         let config = config(timing, self.log_retention)?;
         let raft =
             Raft::new(identity.replica, config, network.clone(), log, machine.clone()).await.map_err(core_error)?;
@@ -342,6 +361,7 @@ fn config(timing: Timing, log_retention: LogRetention) -> Result<Arc<Config>, St
     // openraft also uses this part as the time limit for a vote. The rest of the lease is the range of the draw. It must
     // be wide, or distant candidates would split the votes again and again.
     let random_part = lease / 2;
+
     let config = Config {
         cluster_name: "pingward".into(),
         heartbeat_interval: ms(timing.heartbeat),

@@ -101,14 +101,15 @@ impl Inner {
     pub(crate) fn fill_in_health(&self, core: &Core, leader: Option<u64>, members: &mut [Member]) {
         let timeout = self.timing.election_max;
         let report = leader.and_then(|leader| core.introducer.leader_health(leader, timeout * REPORT_TIMEOUTS));
+
         for member in members {
             let since_contact = core.introducer.contact(member.replica).last_message.map(|at| at.elapsed());
             if let Some(report) = &report {
                 let Some(health) = report.iter().find(|health| health.replica == member.replica) else { continue };
                 member.diverged |= health.diverged;
-                let since_answer = health.silent_ms.map(Duration::from_millis);
-                (member.lag, member.reachable, member.since_answer) =
-                    (Some(health.lag), Some(health.reachable), since_answer);
+                member.lag = Some(health.lag);
+                member.reachable = Some(health.reachable);
+                member.since_answer = health.silent_ms.map(Duration::from_millis);
             } else if member.replica == core.id {
                 (member.reachable, member.since_answer) = (Some(true), Some(Duration::ZERO));
             } else if leader.is_none() || leader == Some(member.replica) {
@@ -135,14 +136,17 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
     let voters: BTreeSet<u64> = config.voter_ids().collect();
     let leads = metrics.state.is_leader();
     let last = metrics.last_log_index;
+
     let member = |(id, replica): (&u64, &Replica)| {
         let is_self = *id == core.id;
         let matched = metrics.replication.as_ref().and_then(|all| all.get(id)).map(|at| at.as_ref().map(|at| at.index));
         let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));
         let lag = if is_self { Some(0) } else { matched.map(|matched| next(last).saturating_sub(next(matched))) };
+
         let last_answer = metrics.heartbeat.as_ref().and_then(|all| all.get(id).copied().flatten());
         let since_answer = if is_self { Some(Duration::ZERO) } else { last_answer.map(|at| at.elapsed()) };
         let reachable = since_answer.is_some_and(|since_answer| since_answer < election_timeout);
+
         let contact = core.introducer.contact(*id);
         Member {
             replica: *id,

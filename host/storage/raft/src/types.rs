@@ -165,9 +165,11 @@ mod tests {
             let converted = raft_entry(LogEntry::from_bytes(&bytes).unwrap()).unwrap();
             assert_eq!(log_entry(&converted), entry);
         }
+
         for ours in [false, true].map(|committed| Vote { term: 9, replica: 4, committed }) {
             assert_eq!(vote(&raft_vote(ours)), ours);
         }
+
         for (applied, membership) in
             [(None, Membership::default()), (Some(LogPosition { term: 3, index: 8 }), members())]
         {

@@ -27,6 +27,7 @@ impl Inner {
                 if !metrics.state.is_leader() || !inner.leadership.borrow().ready {
                     continue;
                 }
+
                 for member in status::members(&inner, core, &metrics) {
                     let Some(address) = inner.confirmed_new_address(core, &member).await else { continue };
                     let change = MembershipChange::Add { key: member.key, address: address.clone() };
@@ -47,11 +48,14 @@ impl Inner {
     /// Returns a member's new address, if the member answers there and not at the address in the log. A member that
     /// answers at both has not moved.
     async fn confirmed_new_address(&self, core: &Core, member: &Member) -> Option<String> {
-        let address = if member.replica == core.id {
-            Some(self.address.clone()).filter(|address| *address != member.address)
+        let address = if member.replica != core.id {
+            self.calls.dialer().new_address(&member.key, &member.address)?
+        } else if self.address != member.address {
+            self.address.clone()
         } else {
-            self.calls.dialer().new_address(&member.key, &member.address)
-        }?;
+            return None;
+        };
+
         let replica_at = |address: &str| Replica { key: member.key, address: address.to_owned(), name: String::new() };
         let dialer = self.calls.dialer();
         let answers = |to: Replica| async move {

@@ -73,6 +73,7 @@ impl Inner {
         if jump_ms == 0 || !matches!(reply, Some(Ok(Ok(_)))) {
             return;
         }
+
         if jump_ms.unsigned_abs() >= LARGE_JUMP_MS {
             tracing::warn!(jump_ms, "the cluster's time jumped with the supers' clocks; check that they are right");
         } else {
@@ -81,11 +82,13 @@ impl Inner {
     }
 
     async fn read_clocks(&self, core: &Core, answers: Answers) -> Vec<Reading> {
-        let (voters, deadline) = (other_voters(core), Instant::now() + READ_WITHIN);
+        let voters = other_voters(core);
+        let deadline = Instant::now() + READ_WITHIN;
         let mut calls = FuturesUnordered::new();
         for (id, replica) in &voters {
             calls.push(self.calls.read_clock(core.route(*id), replica, deadline));
         }
+
         let needed = if answers == Answers::All { voters.len() } else { voters.len().div_ceil(2) };
         let mut received = Vec::new();
         while received.len() < needed
@@ -93,6 +96,7 @@ impl Inner {
         {
             received.extend(answer.ok().map(|clock_ms| (clock_ms, Instant::now())));
         }
+
         let current = |(clock_ms, at): (Option<u64>, Instant)| {
             let age_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
             clock_ms.map_or(Reading::Unsupported, |clock_ms| Reading::Clock(clock_ms.saturating_add(age_ms)))

@@ -40,14 +40,19 @@ impl Inner {
         let run = async {
             let Some(core) = inner.running().await else { return };
             let stall_timeout = MIN_STALL.max(inner.timing.election_max * STALL_TIMEOUTS);
-            let (mut log, mut state) = (Stall::default(), Stall::default());
+            let mut log = Stall::default();
+            let mut state = Stall::default();
             // When the disk stopped answering, which replica was last asked to lead, and when.
-            let (mut stalled_since, mut last_target, mut transferred_at) = (None, None, None::<Instant>);
+            let mut stalled_since = None;
+            let mut last_target = None;
+            let mut transferred_at = None::<Instant>;
+
             loop {
                 sleep(stall_timeout / 8).await;
                 let stalled_for = log.update(core.machine.log().writes()).max(state.update(core.machine.writes()));
                 let metrics = core.raft.metrics().borrow_watched().clone();
                 inner.is_disk_stalled.store(stalled_for >= stall_timeout, Ordering::Release);
+
                 if stalled_for < stall_timeout {
                     if let Some(since) = stalled_since.take() {
                         let seconds = Instant::now().duration_since(since).as_secs();
@@ -61,6 +66,7 @@ impl Inner {
                     }
                     continue;
                 }
+
                 let seconds = stalled_for.as_secs();
                 let has_other_voters = metrics.membership_config.membership().voter_ids().any(|id| id != core.id);
                 if stalled_since.is_none() {
@@ -72,12 +78,14 @@ impl Inner {
                         "the disk does not answer: nothing can be written; check the disk and its file system"
                     );
                 }
+
                 if !metrics.state.is_leader()
                     || !has_other_voters
                     || transferred_at.is_some_and(|at| at.elapsed() < stall_timeout)
                 {
                     continue;
                 }
+
                 last_target = quorum_loss::voter_with_longest_log(core, &metrics, last_target);
                 transferred_at = Some(Instant::now());
                 let Some(to) = last_target else { continue };
@@ -89,6 +97,7 @@ impl Inner {
                 if core.raft.trigger().transfer_leader(to).await.is_err() {
                     return;
                 }
+
                 // openraft may have to wait for the disk before it can report a new leader. Until then, none is known.
                 let term = inner.leadership.borrow().term;
                 inner.set_leadership(Leadership { term, leader: None, ready: false });
@@ -107,10 +116,12 @@ mod tests {
         let mut stall = Stall::default();
         let second = Duration::from_secs(1);
         assert_eq!(stall.update((0, 0)), Duration::ZERO);
+
         tokio::time::advance(second * 9).await;
         assert_eq!(stall.update((0, 1)), Duration::ZERO, "an idle disk is not stalled");
         tokio::time::advance(second).await;
         assert_eq!(stall.update((0, 3)), second);
+
         tokio::time::advance(second).await;
         assert_eq!(stall.update((1, 2)), Duration::ZERO);
         tokio::time::advance(second).await;

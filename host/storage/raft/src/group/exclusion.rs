@@ -46,6 +46,7 @@ impl Inner {
             let mut excluded = core.introducer.progress.subscribe_exclusion();
             let Ok(why) = excluded.wait_for(Option::is_some).await.map(|why| why.clone()) else { return };
             let Some(why) = why else { return };
+
             tracing::error!(replica = core.id, "{why}");
             if let Err(error) = core.machine.log().store_exclusion(why).await {
                 tracing::error!(%error, "cannot store the exclusion; it must be detected again after a restart");

@@ -20,12 +20,15 @@ impl Inner {
             let timeout = inner.timing.election_max;
             let mut missing = BTreeSet::new();
             // Since when no leader is known, and whether that was logged.
-            let (mut leaderless, mut logged) = (None::<Instant>, false);
+            let mut leaderless = None::<Instant>;
+            let mut logged = false;
+
             loop {
                 sleep(timeout).await;
                 if core.introducer.progress.exclusion().is_some() {
                     return;
                 }
+
                 inner.check_leader(core);
                 let leader = inner.leadership.borrow().leader;
                 let metrics = core.raft.metrics().borrow_watched().clone();
@@ -34,12 +37,14 @@ impl Inner {
                 if members.is_empty() {
                     continue;
                 }
+
                 if metrics.state.is_leader() {
                     core.introducer.set_health(members.iter().map(health).collect());
                 } else {
                     core.introducer.set_health(Vec::new());
                     inner.fill_in_health(core, metrics.current_leader.filter(|_| leader.is_some()), &mut members);
                 }
+
                 if leader.is_some() {
                     if std::mem::take(&mut logged) {
                         tracing::info!("the group has a leader again");
@@ -51,6 +56,7 @@ impl Inner {
                         continue;
                     }
                 }
+
                 log_reachability(core, &members, &mut missing);
                 if leaderless.is_some() && !std::mem::replace(&mut logged, true) {
                     log_leaderless(&members);
@@ -75,7 +81,8 @@ fn health(member: &Member) -> MemberHealth {
 fn log_reachability(core: &Core, members: &[Member], missing: &mut BTreeSet<u64>) {
     missing.retain(|id| members.iter().any(|member| member.replica == *id));
     for member in members.iter().filter(|member| member.replica != core.id) {
-        let (name, address) = (member.display_name(), &member.address);
+        let name = member.display_name();
+        let address = &member.address;
         match member.reachable {
             Some(false) if missing.insert(member.replica) => {
                 tracing::warn!(name, address, voter = member.voter, "a super does not answer");
@@ -92,7 +99,8 @@ fn log_leaderless(members: &[Member]) {
     let voters: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
     let missing: Vec<String> =
         voters.iter().filter(|member| member.reachable != Some(true)).map(|member| member.display_name()).collect();
-    let (answer, all) = (voters.len() - missing.len(), voters.len());
+    let answer = voters.len() - missing.len();
+    let all = voters.len();
     tracing::error!(
         missing = missing.join(", "),
         "the group has no leader: {answer} of {all} voters answer, {} are needed",

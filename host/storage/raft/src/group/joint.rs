@@ -25,6 +25,7 @@ impl Inner {
                     let leads = now.state.is_leader() && now.vote.committed;
                     leads && now.membership_config.membership().get_joint_config().len() > 1
                 };
+
                 // If the lock is held, this replica is between the two steps of its own change.
                 if is_joint && let Ok(_guard) = inner.change_lock.try_lock() {
                     tracing::info!("finishing a membership change that an earlier leader began");
@@ -34,6 +35,7 @@ impl Inner {
                         tracing::debug!(%error, "the membership change failed; retrying");
                     }
                 }
+
                 tokio::select! {
                     biased;
                     changed = metrics.changed() => if changed.is_err() {

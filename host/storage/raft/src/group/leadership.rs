@@ -35,6 +35,7 @@ impl Inner {
                     leader,
                     ready: leads && inner.leadership.borrow().is_ready_in(term),
                 });
+
                 if leads && !inner.leadership.borrow().ready {
                     let mut starting = pin!(inner.start_term(core, term));
                     let started = loop {
@@ -52,6 +53,7 @@ impl Inner {
                             }
                         }
                     };
+
                     match started {
                         Some(Ok(())) => inner.set_leadership(Leadership { term, leader: Some(inner.key), ready: true }),
                         Some(Err(error)) => {
@@ -63,6 +65,7 @@ impl Inner {
                     // Leadership may have changed meanwhile.
                     continue;
                 }
+
                 if leads && let Err(error) = inner.update_supers(core, false).await {
                     tracing::debug!(%error, "the supers in the state are not updated yet");
                 }
@@ -72,6 +75,7 @@ impl Inner {
             }
         };
         inner.until_stopping(run).await;
+
         let now = *inner.leadership.borrow();
         inner.set_leadership(Leadership { ready: false, leader: None, ..now });
     }
@@ -109,6 +113,7 @@ impl Inner {
                     let now = metrics.borrow_and_update();
                     (Arc::clone(&now.membership_config), Arc::clone(&now.committed_membership_config))
                 };
+
                 // A replica's id is the index of an entry before the one that made it a member. An older membership
                 // without this replica therefore does not mean that it was removed.
                 if let Some(at) = committed.log_id().as_ref().map(|at| at.index).filter(|at| *at > core.id)
@@ -116,6 +121,7 @@ impl Inner {
                 {
                     core.introducer.progress.exclude(Exclusion::Removed { at, reason: String::new() });
                 }
+
                 core.network
                     .set_addresses(members.membership().nodes().map(|(id, replica)| (*id, replica.clone())).collect());
                 let voters = members.get_joint_config().last().into_iter().flatten();
@@ -125,6 +131,7 @@ impl Inner {
                     core.introducer.set_membership_index(at.index);
                     core.introducer.progress.retain(|id| members.get_node(&id).is_some());
                 }
+
                 if metrics.changed().await.is_err() {
                     return;
                 }
@@ -146,9 +153,11 @@ impl Inner {
             let create_cluster = CreateCluster { now_ms: self.time.stamp().now_ms, ..create_cluster.clone() };
             self.propose_as_leader(core, Command::CreateCluster(Box::new(create_cluster))).await?;
         }
+
         // Until the log is applied here, this super may know no time but that of its own clock.
         let now_ms = if self.read(State::is_created) { self.time.stamp().now_ms } else { 0 };
         self.propose_as_leader(core, Command::StartTerm(StartTerm { term, leader: self.key, now_ms })).await?;
+
         if !self.time.is_running() {
             self.compare_clocks(core, Answers::Majority).await;
         }
@@ -164,6 +173,7 @@ impl Inner {
         if !force && self.read(|state| state.meta.membership_index) >= changed {
             return Ok(());
         }
+
         let names: BTreeMap<NodeId, String> =
             self.read(|state| state.meta.seats.iter().map(|row| (row.holder.node, row.holder.name.clone())).collect());
         // In a group that an earlier release has changed, a super that lost its disk can have two voting replicas.
@@ -171,11 +181,15 @@ impl Inner {
             .iter()
             .filter_map(|id| members.get_node(id))
             .map(|replica| {
-                let known = Some(replica.name.clone()).filter(|name| !name.is_empty());
-                let name = known.or_else(|| names.get(&replica.key).cloned()).unwrap_or_default();
+                let name = if replica.name.is_empty() {
+                    names.get(&replica.key).cloned().unwrap_or_default()
+                } else {
+                    replica.name.clone()
+                };
                 (replica.key, Super { node: replica.key, name, address: replica.address.clone() })
             })
             .collect();
+
         let now_ms = self.time.stamp().now_ms;
         let ChangeOrigin { reason, author } = self.change_origin.lock().clone();
         let reason = Some(reason).filter(|reason| !reason.is_empty());

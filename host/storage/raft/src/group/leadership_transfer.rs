@@ -58,6 +58,7 @@ impl Inner {
             }
             now.vote
         };
+
         let mut target = None;
         // A new leader has no answers yet. If none arrives within this time, no other voter is reachable.
         let first_answer_by = (Instant::now() + self.timing.election_max).min(deadline);
@@ -76,6 +77,7 @@ impl Inner {
                     target = Some(id);
                     core.raft.trigger().transfer_leader(id).await.map_err(|_| GroupError::Stopped)?;
                 }
+
                 match timeout_at(if has_reachable_voter { deadline } else { first_answer_by }, metrics.changed()).await
                 {
                     Ok(changed) => changed.map_err(|_| GroupError::Stopped)?,
@@ -87,6 +89,7 @@ impl Inner {
                 }
             }
         };
+
         match timeout_at(deadline, transfer).await {
             Ok(result) => result,
             Err(_) => {
@@ -100,6 +103,7 @@ impl Inner {
                         format!("none of {others} other voters answers with an up-to-date log; bring one back first");
                     return refuse(RefusalCode::Unreachable, detail);
                 };
+
                 // openraft accepts no commands after the request to `target`. A new term ends that state.
                 core.raft.trigger().elect(false).await.map_err(|_| GroupError::Stopped)?;
                 refuse(
@@ -129,6 +133,7 @@ impl Inner {
                 ),
             };
         }
+
         // A voter refuses to lead while it lacks entries. If it lacks only a few, it can still receive them before the
         // deadline.
         let candidates = voters.iter().filter(|member| member.reachable == Some(true));

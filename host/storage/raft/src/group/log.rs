@@ -17,6 +17,7 @@ impl Inner {
     pub(crate) async fn watch_log(inner: Arc<Self>, retention: LogRetention) {
         let run = async {
             let Some(core) = inner.running().await else { return };
+
             // openraft takes a snapshot only after a number of entries since the last one, and each start takes one.
             // A super that restarts often would never reach that number.
             let applied = core.machine.last_applied().applied;
@@ -25,9 +26,11 @@ impl Inner {
             {
                 return;
             }
+
             let mut metrics = core.raft.data_metrics();
             // The last requests to openraft, which carries them out when it can.
-            let (mut snapshot_requested, mut purge_requested) = (None, None);
+            let mut snapshot_requested = None;
+            let mut purge_requested = None;
             loop {
                 let (applied, snapshot, last) = {
                     let now = metrics.borrow_and_update();

@@ -23,7 +23,9 @@ impl Inner {
         let run = async {
             let Some(core) = inner.running().await else { return };
             let election_timeout = inner.timing.election_max;
-            let (mut answered_at, mut last_target) = (None, None);
+            let mut answered_at = None;
+            let mut last_target = None;
+
             loop {
                 sleep(election_timeout).await;
                 let metrics = core.raft.metrics().borrow_watched().clone();
@@ -31,12 +33,14 @@ impl Inner {
                     answered_at = None;
                     continue;
                 }
+
                 // A majority answered this leader when it was elected, so the time counts from there or from its last lease.
                 let (vote, since) = *answered_at.get_or_insert_with(|| (metrics.vote, Instant::now()));
                 if vote != metrics.vote {
                     answered_at = Some((metrics.vote, Instant::now()));
                     continue;
                 }
+
                 let answer_timeout = election_timeout * ELECTION_TIMEOUTS;
                 if metrics.last_quorum_acked.is_some_and(|acked| acked.elapsed() < inner.timing.lease()) {
                     answered_at = Some((vote, Instant::now()));
@@ -45,6 +49,7 @@ impl Inner {
                 if since.elapsed() < answer_timeout {
                     continue;
                 }
+
                 last_target = voter_with_longest_log(core, &metrics, last_target);
                 let Some(to) = last_target else { continue };
                 tracing::warn!(
@@ -54,6 +59,7 @@ impl Inner {
                 if core.raft.trigger().transfer_leader(to).await.is_err() {
                     return;
                 }
+
                 answered_at = None;
                 sleep(answer_timeout).await;
             }

@@ -22,8 +22,10 @@ impl Inner {
             let Some(core) = inner.running().await else { return };
             let interval = inner.timing.election_max * CALL_TIMEOUTS;
             while core.introducer.progress.exclusion().is_none() {
-                let (members, deadline) = (core.members(), Instant::now() + interval);
+                let members = core.members();
+                let deadline = Instant::now() + interval;
                 let leader = inner.leadership.borrow().leader;
+
                 // A leader's connections are in use, and an election needs none to the dead leader.
                 let others = members.voter_ids().filter(|id| *id != core.id && leader != Some(inner.key));
                 let others = others.filter_map(|id| Some((id, members.get_node(&id)?)));
@@ -32,6 +34,7 @@ impl Inner {
                     async move { tokio::join!(core.network.keep_open(id, replica, deadline), other_calls) }
                 });
                 let measurements = members.nodes().map(|(_, replica)| inner.measure_if_distant(replica, deadline));
+
                 tokio::join!(join_all(calls), join_all(measurements));
                 sleep(interval).await;
             }

@@ -29,6 +29,7 @@ impl Group {
                     ),
                 }
             }
+
             Inner::shut_down(inner, true).await;
         })
     }
@@ -58,6 +59,7 @@ impl Group {
                     if let Err(error) = state {
                         return error_chain(&error);
                     }
+
                     let changed = tokio::select! {
                         biased;
                         why = inner.disk_failure.wait() => return why.clone(),
@@ -71,6 +73,7 @@ impl Group {
                     }
                 }
             }
+
             std::future::pending().await
         })
     }
@@ -98,16 +101,20 @@ impl Inner {
         drop(inner.unstarted.lock().take());
         // This waits for a start that is under way.
         let _never_started = inner.core.get_or_try_init(|| async { Err(()) }).await;
+
         if let Some(core) = inner.core.get()
             && let Err(error) = core.raft.shutdown().await
         {
             tracing::error!(%error, "the Raft core did not stop cleanly");
         }
-        if let Some(core) = inner.core.get().filter(|_| writes_checkpoint)
+
+        if writes_checkpoint
+            && let Some(core) = inner.core.get()
             && let Err(error) = core.machine.checkpoint().await
         {
             tracing::warn!(%error, "cannot store the state; the next start restores it from the log");
         }
+
         let end = inner.log_end.lock().take();
         if let Some(end) = end {
             end.wait().await;

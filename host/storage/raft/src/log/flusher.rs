@@ -68,7 +68,9 @@ impl Flusher {
 
     /// Writes changes in order, in one transaction, and notifies their senders.
     pub(super) fn write(&mut self, jobs: impl IntoIterator<Item = Job>) {
-        let (mut changes, mut waiters, mut count) = (Vec::new(), Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut waiters = Vec::new();
+        let mut count = 0;
         for job in jobs {
             count += 1;
             match job {
@@ -87,13 +89,16 @@ impl Flusher {
                 }
             }
         }
+
         if let Some(progress) = self.shared.progress.take_changes() {
             changes.push(LogChange::Progress(progress));
         }
+
         // The last committed entry may not be in the file yet. A replica cannot start from a file that names a missing
         // entry as committed, so the position is written only if the file's last entry is that one or a later one.
         let committed = self.shared.tail().committed.filter(|committed| Some(*committed) <= self.last);
-        let new_committed = committed.filter(|_| committed > self.committed);
+        let new_committed = if committed > self.committed { committed } else { None };
+
         let result = match &self.failed {
             Some(why) => Err(why.clone()),
             None => self.shared.file.write(&changes, new_committed, self.last).map_err(|error| error_chain(&error)),
@@ -117,6 +122,7 @@ impl Flusher {
                 self.shared.failed.store(true, Ordering::Release);
             }
         }
+
         self.shared.finished_changes.send_modify(|finished| *finished += count);
         for waiter in waiters {
             let result = result.clone().map_err(io::Error::other);

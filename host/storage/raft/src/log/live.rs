@@ -48,11 +48,13 @@ mod tests {
     fn entries_of_the_current_leader_are_live() {
         let mut live = LiveEntries::default();
         assert!(!live.contains(at(3, 9)), "no leader is known");
+
         live.observe_leader(3, Some(at(3, 8)));
         assert!(!live.contains(at(3, 8)) && live.contains(at(3, 9)), "entries committed before are old");
         live.observe_leader(3, Some(at(3, 20)));
         live.observe_leader(2, None);
         assert!(live.contains(at(3, 9)) && !live.contains(at(2, 9)), "messages of an older leader are ignored");
+
         live.observe_leader(4, Some(at(3, 12)));
         assert!(!live.contains(at(3, 13)) && live.contains(at(4, 14)), "entries of an earlier leader are old");
         live.start_term(5);

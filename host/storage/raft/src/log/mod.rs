@@ -114,9 +114,12 @@ impl Log {
         progress: Arc<ProgressTable>,
     ) -> io::Result<(Self, LogEnd)> {
         let (open, end) = mpsc::channel(1);
-        let (failed, requested, finished_changes) = (AtomicBool::new(false), AtomicU64::new(0), watch::Sender::new(0));
+        let failed = AtomicBool::new(false);
+        let requested = AtomicU64::new(0);
+        let finished_changes = watch::Sender::new(0);
         let tail = Mutex::new(Tail::new(head));
-        let (live_entries, own_id) = (Mutex::default(), head.identity.as_ref().map(|identity| identity.replica));
+        let live_entries = Mutex::default();
+        let own_id = head.identity.as_ref().map(|identity| identity.replica);
         let applied_end = AtomicU64::new(0);
         let shared = Arc::new(Shared {
             file,
@@ -132,6 +135,7 @@ impl Log {
             finished_changes,
             _open: open,
         });
+
         let flusher = Flusher::new(Arc::clone(&shared));
         let jobs = match blocking {
             BlockingMode::Inline => Jobs::Inline(Arc::new(Mutex::new(flusher))),
@@ -171,11 +175,13 @@ impl Shared {
             if from >= to {
                 return Ok(found.in_memory);
             }
+
             let stored = self.file.read(from, to, max_bytes).map_err(|error| io::Error::other(error_chain(&error)))?;
             if self.tail().removals != found.removals {
                 // Entries were removed while the file was read, so `stored` may be outdated.
                 continue;
             }
+
             let rows = stored.into_iter().map(|entry| raft_entry(entry).map_err(io::Error::other));
             let mut entries: Vec<_> = rows.collect::<Result<_, _>>()?;
             let next = entries.last().map(|entry: &RaftEntry| entry.log_id.index.saturating_add(1));
@@ -184,6 +190,7 @@ impl Shared {
             if next.is_none() || !in_order || (!is_complete && max_bytes == usize::MAX) {
                 return Err(io::Error::other(format!("entries between {from} and {to} are missing from the log")));
             }
+
             if is_complete && max_bytes == usize::MAX {
                 entries.extend(found.in_memory);
             }
@@ -435,12 +442,14 @@ impl RaftLogStorage<Types> for Log {
         {
             let mut tail = self.shared.tail();
             for entry in entries {
-                let (at, bytes) = (place(&entry.log_id), log_entry(&entry).to_bytes().map_err(io::Error::other)?);
+                let at = place(&entry.log_id);
+                let bytes = log_entry(&entry).to_bytes().map_err(io::Error::other)?;
                 tail.push(entry, bytes.len())?;
                 rows.push((at.index, bytes));
                 last = Some(at);
             }
         }
+
         match last {
             Some(last) => self.send(Job::Append(rows, last, callback)).await,
             None => {
@@ -462,6 +471,7 @@ impl RaftLogStorage<Types> for Log {
             self.shared.progress.exclude(why);
             return Err(error);
         }
+
         let last = {
             let mut tail = self.shared.tail();
             tail.truncate(after);
@@ -477,6 +487,7 @@ impl RaftLogStorage<Types> for Log {
             let checkpoint = move || shared.store.checkpoint().map_err(|error| io::Error::other(error_chain(&error)));
             self.shared.blocking.run(checkpoint).await?;
         }
+
         let last = {
             let mut tail = self.shared.tail();
             tail.purge(to);

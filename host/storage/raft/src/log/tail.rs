@@ -111,12 +111,14 @@ impl Tail {
             let message = format!("entry {} would leave a gap in the log, which ends at {:?}", at.index, self.last);
             return Err(io::Error::other(message));
         }
+
         if self.last.is_none() {
             (self.first, self.first_cached, self.flushed_end) = (at.index, at.index, at.index);
         }
         self.last = Some(at);
         self.entries.push_back((entry, bytes));
         self.bytes += bytes;
+
         let size = u32::try_from(bytes).unwrap_or(u32::MAX);
         self.sizes.push_back(size);
         self.total_bytes += u64::from(size);
@@ -173,6 +175,7 @@ impl Tail {
         if end >= next_index(self.last) {
             return;
         }
+
         while self.entries.len() as u64 > end.saturating_sub(self.first_cached) {
             if let Some((_, bytes)) = self.entries.pop_back() {
                 self.bytes -= bytes;
@@ -181,6 +184,7 @@ impl Tail {
         while self.sizes.len() as u64 > end.saturating_sub(self.first) {
             self.total_bytes -= u64::from(self.sizes.pop_back().unwrap_or(0));
         }
+
         self.first_cached = self.first_cached.min(end);
         self.flushed_end = self.flushed_end.min(end);
         self.last = last.or(self.purged);
@@ -198,6 +202,7 @@ impl Tail {
             self.total_bytes -= u64::from(size);
             self.first += 1;
         }
+
         self.first_cached = self.first_cached.max(end);
         self.flushed_end = self.flushed_end.max(end);
         self.first = end;
@@ -214,6 +219,7 @@ impl Tail {
         let end = end.min(next_index(self.last));
         let first = first.max(self.first).min(end);
         let middle = self.first_cached.clamp(first, end);
+
         let mut bytes = 0;
         let skip = usize::try_from(middle.saturating_sub(self.first_cached)).unwrap_or(usize::MAX);
         let wanted = usize::try_from(end.saturating_sub(middle)).unwrap_or(usize::MAX);
@@ -256,12 +262,14 @@ mod tests {
         for (bytes, last) in [(60, None), (59, Some(5)), (50, Some(5)), (49, Some(6)), (30, Some(6)), (0, Some(7))] {
             assert_eq!(tail.last_to_purge(bytes), last, "{bytes}");
         }
+
         tail.push(entry(8), 40).unwrap();
         assert_eq!(tail.total_bytes(), 100);
         tail.purge(at(5));
         assert_eq!((tail.total_bytes(), tail.last_to_purge(70)), (90, Some(6)));
         tail.truncate(Some(at(6)));
         assert_eq!((tail.total_bytes(), tail.last_to_purge(0)), (20, Some(6)));
+
         // An installed snapshot can end far after the last entry of the log.
         tail.purge(at(90));
         assert_eq!((tail.total_bytes(), tail.last_to_purge(0)), (0, None));

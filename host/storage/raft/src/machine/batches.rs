@@ -91,7 +91,8 @@ impl Shared {
 
     /// Adds later entries that are already committed to a batch.
     pub(super) fn complete_batch(&self, batch: VecDeque<EntryResponder<Types>>) -> EntryBatch {
-        let (requested, mut entries) = (batch.len(), Vec::from(batch));
+        let requested = batch.len();
+        let mut entries = Vec::from(batch);
         let index = |entry: Option<&EntryResponder<Types>>| entry.map_or(0, |(entry, _)| entry.log_id.index);
         let more = self.log.committed_after(index(entries.last()), MAX_BATCH.saturating_sub(requested));
         for entry in more {
@@ -154,17 +155,21 @@ impl Shared {
         let mut last_applied = self.last_applied();
         let EntryBatch { entries: batch, requested, bytes, needs_checkpoint } = batch;
         let is_keyframe_due = needs_keyframe(&batch);
+
         let mut commands: Vec<(LogIndex, Arc<Command>)> = Vec::new();
         let mut waiting: VecDeque<PendingReply> = VecDeque::with_capacity(batch.len());
         let mut writes: Vec<RowWrite> = Vec::new();
-        let (mut events, mut shared) = (Vec::new(), SharedRows::default());
+        let mut events = Vec::new();
+        let mut shared = SharedRows::default();
+
         for (entry, responder) in batch {
             let at = place(&entry.log_id);
             last_applied.applied = Some(at);
             let reply = match entry.payload {
                 EntryPayload::Blank => Ok(Reply::Done),
                 EntryPayload::Membership(members) => {
-                    (last_applied.membership, last_applied.membership_at) = (membership(&members), Some(at));
+                    last_applied.membership = membership(&members);
+                    last_applied.membership_at = Some(at);
                     Ok(Reply::Done)
                 }
                 EntryPayload::Normal(Proposal(command)) => {
@@ -178,6 +183,7 @@ impl Shared {
                     if raises_level {
                         update.state().write_shared(mem::take(&mut shared), &mut writes);
                     }
+
                     if !outcome.events.is_empty() && self.log.is_live(at) {
                         events.extend(outcome.events);
                     }
@@ -187,21 +193,25 @@ impl Shared {
             };
             waiting.push_back((at.index, responder, reply));
         }
+
         let count = commands.len();
         if count > 0 {
             update.state().write_shared(shared, &mut writes);
         }
+
         // The state is still locked, so a reader that sees these entries also finds them in history.
         let applied = update.finish(|state| {
             let queued = self.store.queue(commands, writes, &last_applied, bytes);
             queued.map(|()| self.applied_batch(state, last_applied, count, began, false))
         });
         let applied = applied.map_err(|error| io::Error::other(error_chain(&error)))?;
+
         if needs_checkpoint {
             self.checkpoint()?;
         } else if self.store.backlog() >= self.awaited_backlog.load(Ordering::SeqCst) {
             self.backlog_reached.notify_one();
         }
+
         self.publish(&applied);
         // Events are published before the answers, so that a proposer that has its answer also finds the events.
         if !events.is_empty() {
@@ -210,6 +220,7 @@ impl Shared {
         if is_keyframe_due {
             self.keyframes.start(&self.store, &self.log, self.blocking);
         }
+
         // openraft has not passed these entries yet. Their results wait until it does.
         let early = waiting.split_off(requested).into_iter().map(|(index, _, reply)| (index, reply));
         self.early_replies().extend(early);

@@ -16,7 +16,8 @@ impl Machine {
     /// Checks that a received snapshot is complete, belongs to this cluster, and ends at the entry that `meta` names.
     /// Reads the whole snapshot. Call this before installing it: an invalid snapshot stops the replica.
     pub async fn check_snapshot(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
-        let (shared, spool) = (Arc::clone(&self.shared), spool.clone());
+        let shared = Arc::clone(&self.shared);
+        let spool = spool.clone();
         let last = meta.last_log_id.as_ref().map(place);
         let check = move || {
             let checked = shared.store.check_snapshot(&spool, &shared.identity.cluster, last);
@@ -39,6 +40,7 @@ impl Shared {
         *update.state() = self.store.load().map_err(failed)?;
         *self.state_check.lock() = StateCheck::new(update.state());
         self.early_replies().clear();
+
         let applied = update.finish(|state| self.applied_batch(state, last_applied, 0, began, true));
         self.publish(&applied);
         tracing::info!(seconds = began.elapsed().as_secs(), "installed the leader's snapshot");
@@ -54,12 +56,14 @@ impl Shared {
 
     /// A snapshot of the state. It is made durable here, so that the purge that follows does not delay the Raft core.
     pub(super) async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
-        let (shared, open) = (Arc::clone(self), self.log.keep_open());
+        let shared = Arc::clone(self);
+        let open = self.log.keep_open();
         let take = move || {
             let taken = shared.count_write(|| shared.store.snapshot(&shared.spool_location));
             drop((shared, open));
             taken.map_err(|error| io::Error::other(error_chain(&error)))
         };
+
         let (last_applied, snapshot) = self.blocking.run(take).await?;
         let (last_log_id, last_membership) = raft_last_applied(last_applied).map_err(io::Error::other)?;
         Ok(Snapshot { meta: SnapshotMeta { last_log_id, last_membership }, snapshot })

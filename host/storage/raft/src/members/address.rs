@@ -29,7 +29,8 @@ pub(super) enum ConfirmError {
 impl Editor<'_> {
     /// Asks a replica whether it runs at an address.
     pub(super) async fn confirm_address(&self, member: &Member, address: &str) -> Result<AcceptedOffer, ConfirmError> {
-        let (inner, core) = (self.inner, self.core);
+        let inner = self.inner;
+        let core = self.core;
         if member.replica == core.id {
             // A replica does not connect to itself.
             return if address == inner.address {
@@ -38,6 +39,7 @@ impl Editor<'_> {
                 Err(ConfirmError::OtherAddress(inner.address.clone()))
             };
         }
+
         let replica = Replica { key: member.key, address: address.to_owned(), name: String::new() };
         let offer = ReplicaOffer {
             cluster: core.machine.identity().cluster.clone(),
@@ -55,7 +57,9 @@ impl Editor<'_> {
         address: String,
         confirmed: AcceptedOffer,
     ) -> Result<u64, ChangeError> {
-        let (id, key, before) = (member.replica, member.key, &member.address);
+        let id = member.replica;
+        let key = member.key;
+        let before = &member.address;
         if id != self.core.id
             && let Ok(other) = self.confirm_address(member, before).await
             && other.run != confirmed.run
@@ -66,12 +70,14 @@ impl Editor<'_> {
             );
             return refuse(RefusalCode::DuplicateReplica, detail);
         }
+
         // The moved replica is reachable at its new address.
         let after_move =
             |of: &Member| Member { reachable: if of.replica == id { Some(true) } else { of.reachable }, ..of.clone() };
         let voters: Vec<Member> = members.iter().filter(|member| member.voter).map(after_move).collect();
         let voters: Vec<&Member> = voters.iter().collect();
         check_majority(&voters, &voters)?;
+
         let replica = Replica { key, address, name: confirmed.name };
         self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, replica)]))).await?;
         Ok(id)

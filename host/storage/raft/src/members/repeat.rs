@@ -39,6 +39,7 @@ impl Editor<'_> {
             let now = metrics.borrow_watched();
             (Arc::clone(&now.membership_config), Arc::clone(&now.committed_membership_config))
         };
+
         if changed_replica(committed.membership(), change, target).is_none()
             && changed_replica(latest.membership(), change, target).is_some()
         {

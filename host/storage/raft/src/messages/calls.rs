@@ -132,6 +132,7 @@ pub(crate) fn read_change(from: pb::ChangeRequest) -> Result<(Route, ChangeReque
         let digest = from.operator_digest.try_into().map_err(|_| Malformed("an invalid digest of a token"))?;
         Some((read_text(from.operator, NAME_BYTES)?, Digest(digest)))
     };
+
     let reason = read_text(from.reason, REASON_BYTES)?;
     let request = ChangeRequest { change, expected_index: from.only_at, reason, target: from.target, operator };
     Ok((read_route(from.route)?, request))

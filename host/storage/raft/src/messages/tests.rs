@@ -83,16 +83,19 @@ proptest! {
         for ours in [Ok(at), Err(AppendError::Conflict { log_id: place, hint: None }), Err(AppendError::HigherVote(vote))] {
             prop_assert_eq!(read_append_answer(round_trip(&write_append_answer(ours.clone()))), Ok(ours));
         }
+
         let ours = VoteRequest::new(vote, at);
         prop_assert_eq!(read_vote_request(&round_trip(&write_vote_request(ROUTE, &ours))), Ok((ROUTE, ours)));
         let ours = VoteResponse::new(vote, at, flag);
         prop_assert_eq!(read_vote_answer(&round_trip(&write_vote_answer(&ours))), Ok(ours));
+
         let ours = TransferLeaderRequest::new(vote, number, at);
         prop_assert_eq!(read_transfer(round_trip(&write_transfer(ROUTE, &ours))), Ok((ROUTE, ours)));
         let changed = TransferLeaderError::VoteChanged { expected: vote, actual: other_vote };
         for ours in [Ok(()), Err(changed), Err(TransferLeaderError::LogNotFlushed { expected: at, actual: other })] {
             prop_assert_eq!(read_transfer_answer(round_trip(&write_transfer_answer(ours.clone()))), Ok(ours));
         }
+
         for ours in [LeaderAnswer::Answer(at), LeaderAnswer::NotLeader(Some(number)), LeaderAnswer::NotLeader(None)] {
             prop_assert_eq!(read_index_answer(round_trip(&write_index_answer(ours.clone()))), Ok(ours));
         }
@@ -105,18 +108,22 @@ proptest! {
     fn membership_changes_round_trip(number in any::<u64>(), text in "[ -~]{0,200}") {
         let add = MembershipChange::Add { key: key(), address: text.clone() };
         for change in [add, MembershipChange::Promote(key()), MembershipChange::Remove(key())] {
-            let (reason, operator) = ("why".into(), Some(("ops".into(), Digest::of(b"token"))));
+            let reason = "why".into();
+            let operator = Some(("ops".into(), Digest::of(b"token")));
             let full = ChangeRequest { change, expected_index: Some(number), reason, target: Some(3), operator };
             for ours in [full.change.clone().into(), full] {
                 prop_assert_eq!(read_change(round_trip(&write_change(ROUTE, ours.clone()))), Ok((ROUTE, ours)));
             }
         }
+
         let refused = ChangeResult::Refused { code: RefusalCode::Quorum, detail: text.clone() };
         for ours in [ChangeResult::Done(number), refused, ChangeResult::Unknown].map(LeaderAnswer::Answer) {
             prop_assert_eq!(read_change_answer(round_trip(&write_change_answer(ours.clone()))), Ok(ours));
         }
+
         let removal = pb::RemovedRequest { route: Some(ROUTE), at: number, reason: text.clone() };
         prop_assert_eq!(read_removal(removal), Ok((ROUTE, Exclusion::Removed { at: number, reason: text.clone() })));
+
         for check_only in [false, true] {
             let cluster = "lab#000102030405060708090a0b0c0d0e0f".parse().unwrap();
             let ours = ReplicaOffer { cluster, replica: number, check_only };
@@ -139,21 +146,27 @@ fn fuzz<P: Message + Default + Clone + Debug + PartialEq>(samples: &[P], convert
 
 #[test]
 fn fuzz_raft_messages() {
-    let (route, vote, last) = (Some(ROUTE), Some(VOTE), Some(PLACE));
+    let route = Some(ROUTE);
+    let vote = Some(VOTE);
+    let last = Some(PLACE);
     let entries = vec![entry(501, Payload::Blank), entry(502, Payload::Command(Arc::new(command())))];
     fuzz(&[pb::Append { previous: last, committed: last, ..append(entries) }], |append| {
         write_append(append.route?, &read_append(&append).ok()?).ok()
     });
-    let (at, higher) = (read_place(PLACE), read_vote(vote).unwrap());
+    let at = read_place(PLACE);
+    let higher = read_vote(vote).unwrap();
     let answers =
         [Ok(Some(at)), Err(AppendError::Conflict { log_id: at, hint: None }), Err(AppendError::HigherVote(higher))];
     fuzz(&answers.map(write_append_answer), |answer| read_append_answer(answer).ok().map(write_append_answer));
+
     fuzz(&[pb::VoteRequest { route, vote, last, hand_over: true, introduction: None }], |request| {
         let (route, read) = read_vote_request(&request).ok()?;
         Some(pb::VoteRequest { hand_over: request.hand_over, ..write_vote_request(route, &read) })
     });
+
     fuzz(&[head(vec![5])], |part| read_snapshot_head(part).ok().map(|read| head(read.mark)));
     fuzz(&[piece(vec![6])], |part| read_snapshot_piece(part).ok().map(piece));
+
     fuzz(&[pb::ForwardRequest { route, commands: vec![command().to_cbor(); 2] }], |forward| {
         let commands = read_forward(&forward).ok()?.iter().map(Command::to_cbor).collect();
         Some(pb::ForwardRequest { commands, ..forward })
@@ -161,6 +174,7 @@ fn fuzz_raft_messages() {
     fuzz(&[results(), LeaderAnswer::NotLeader(Some(2))].map(write_forward_answer), |answer| {
         read_forward_answer(answer, 3).ok().map(write_forward_answer)
     });
+
     let add = MembershipChange::Add { key: key(), address: "192.0.2.1:7001".into() };
     let change = ChangeRequest { operator: Some(("ada".into(), Digest::of(b"token"))), ..add.into() };
     fuzz(&[write_change(ROUTE, change)], |change| {
@@ -174,6 +188,7 @@ fn an_introduction_is_read_within_its_limits() {
     let row = Progress { replica: 4, starts: 2, run: u64::MAX, at_start: at(5), last: at(9) };
     let valid = pb::Introduction { progress: vec![write_progress(row)], ..Default::default() };
     assert_eq!(check_introduction(&round_trip(&valid)), Ok(vec![row]));
+
     for invalid in [
         pb::Introduction { progress: vec![write_progress(row); REPLICAS + 1], ..valid.clone() },
         pb::Introduction { progress: vec![pb::Progress::default()], ..valid.clone() },
@@ -188,12 +203,15 @@ fn an_introduction_is_read_within_its_limits() {
 fn values_beyond_their_limits_are_malformed() {
     let entries = |count: usize| append((0..count as u64).map(|index| entry(index, Payload::Blank)).collect());
     assert!(read_append(&entries(APPEND_ENTRIES)).is_ok() && read_append(&entries(APPEND_ENTRIES + 1)).is_err());
+
     let commands = |count| pb::ForwardRequest { route: None, commands: vec![command().to_cbor(); count] };
     assert!(
         read_forward(&commands(FORWARD_COMMANDS)).is_ok() && read_forward(&commands(FORWARD_COMMANDS + 1)).is_err()
     );
+
     assert!(read_snapshot_piece(piece(vec![0; PIECE_BYTES + 1])).is_err());
     assert!(read_snapshot_head(head(vec![0; LAST_APPLIED_BYTES + 1])).is_err());
+
     let add = MembershipChange::Add { key: key(), address: "a".repeat(ADDRESS_BYTES + 1) };
     assert!(read_change(write_change(ROUTE, add.into())).is_err());
     let unusable_key = MembershipChange::Promote(NodeId([0; 32]));

@@ -98,9 +98,12 @@ impl Peer {
         // replica would be dialled without a pause.
         let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty())) };
         self.check_not_excluded()?;
+
         let flow = Arc::new(Flow::default());
-        let (term, introduction) = (first.vote.leader_id.term, Some(self.introducer.build_introduction(None)));
+        let term = first.vote.leader_id.term;
+        let introduction = Some(self.introducer.build_introduction(None));
         let requests = Requests { first: Some(first), introduction, input, route: self.route, flow: Arc::clone(&flow) };
+
         let mut client = self.client.clone();
         // The other side answers the call itself at once, before the first append.
         let opened = timeout(ANSWER_WITHIN, client.append(requests)).await;
@@ -109,6 +112,7 @@ impl Peer {
             Ok(Err(status)) => return Err(self.call_error(&status)),
             Err(_) => return Err(self.timeout_error(RPCTypes::AppendEntries, ANSWER_WITHIN)),
         };
+
         let state = Some(Answers { answers, flow, peer: self, term, is_first: true });
         Ok(Box::pin(stream::unfold(state, |state| async move {
             let mut state = state?;
@@ -232,6 +236,7 @@ impl Stream for Requests {
             Some(first) => Some(first),
             None => std::task::ready!(this.input.as_mut().poll_next(cx)),
         };
+
         let introduction = this.introduction.take();
         let written = request.map(|request| messages::write_append(this.route, &request));
         let written = written.map(|append| append.map(|append| pb::Append { introduction, ..append }));
@@ -279,6 +284,7 @@ impl Answers<'_> {
                 () = self.flow.sent_notify.notified() => {}
             }
         };
+
         match message {
             Ok(Some(answer)) => {
                 self.flow.unanswered.lock().pop_front();
@@ -293,11 +299,13 @@ impl Answers<'_> {
     }
 
     fn read(&mut self, mut answer: pb::Appended) -> Result<AppendResult<Types>, RPCError<Types>> {
-        let (to, introducer): (u64, &Introducer) = (self.peer.route.to, &self.peer.introducer);
+        let to = self.peer.route.to;
+        let introducer: &Introducer = &self.peer.introducer;
         if std::mem::take(&mut self.is_first) {
             let introduced = introducer.handle_introduction(to, self.peer.key, answer.introduction.take());
             introduced.map_err(|why| exchange_error(&why))?;
         }
+
         let answer = messages::read_append_answer(answer).map_err(|error| malformed(&error))?;
         if let Ok(Some(at)) = &answer {
             introducer.progress.record_acknowledged(to, store::LogPosition { term: self.term, index: at.index });

@@ -221,6 +221,7 @@ impl Calls {
         if let Some(status) = status.as_ref().filter(|status| status.source().is_none()) {
             return CallError::Refused { address, why: status.message().to_owned() };
         }
+
         self.inner.channels.lock().remove(&key);
         match status {
             Some(status) if was_not_sent(&status) => {
@@ -238,7 +239,9 @@ impl Calls {
         if let Some(channel) = known(&self.inner.channels.lock()) {
             return Ok(channel);
         }
-        let (dialer, replica) = (self.inner.dialer.clone(), to.clone());
+
+        let dialer = self.inner.dialer.clone();
+        let replica = to.clone();
         let mut first: Option<Connecting> = Some(Box::pin(async move {
             match key.only_listed_address {
                 true => dialer.dial_exact(&replica, Lane::Calls).await,
@@ -251,6 +254,7 @@ impl Calls {
             .connect_with_connector(tonic_connector(Box::new(dial_once)))
             .await
             .map_err(|source| CallError::NotSent { address: to.address.clone(), source })?;
+
         let mut channels = self.inner.channels.lock();
         if channels.len() >= CHANNELS {
             channels.clear();

@@ -27,12 +27,14 @@ impl Inner {
             self.calls.disconnect(route, leader);
             (leader.address.clone(), "another super has become the leader".to_owned())
         };
+
         // Nothing is sent before the connection is open, so the caller can still retry.
         tokio::select! {
             biased;
             connected = Box::pin(self.calls.connect(route, leader)) => connected?,
             (address, why) = replaced_for(Duration::ZERO) => return Err(CallError::Refused { address, why }),
         }
+
         tokio::select! {
             biased;
             answer = call => answer,

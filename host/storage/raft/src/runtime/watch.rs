@@ -194,7 +194,8 @@ mod tests {
         let order = Arc::new(Mutex::new(Vec::new()));
         let waiting: Vec<_> = (0..100)
             .map(|number| {
-                let (mut receiver, order) = (receiver.clone(), Arc::clone(&order));
+                let mut receiver = receiver.clone();
+                let order = Arc::clone(&order);
                 tokio::spawn(async move {
                     receiver.changed().await.unwrap();
                     order.lock().push(number);
@@ -205,6 +206,7 @@ mod tests {
         for _ in 0..8 {
             tokio::task::yield_now().await;
         }
+
         sender.send(1).unwrap();
         for task in waiting {
             task.await.unwrap();
@@ -220,6 +222,7 @@ mod tests {
         drop(sender);
         other.send(2).unwrap();
         drop(other);
+
         assert_eq!(receiver.changed().await, Ok(()));
         assert_eq!(*receiver.borrow_watched(), 2);
         assert!(receiver.changed().await.is_err());

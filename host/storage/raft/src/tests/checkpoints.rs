@@ -34,12 +34,16 @@ async fn after_a_power_cut_at_any_write_the_log_restores_the_state() {
     let mut undisturbed = Disks::memory().start(BlockingMode::Inline);
     apply(&mut undisturbed, 0..LAST + 1).await.unwrap();
     let expected: State = undisturbed.machine.read(Clone::clone);
+
     for cut in (1..).step_by(seeds(11, 1, 1)) {
-        let (power, mut random) = (Arc::new(Power::default()), Random::new(cut));
-        let (log, state) = (LossyDisk::new(&power), LossyDisk::new(&power));
+        let power = Arc::new(Power::default());
+        let mut random = Random::new(cut);
+        let log = LossyDisk::new(&power);
+        let state = LossyDisk::new(&power);
         let disks = Disks { log: Disk::lossy(&log), state: Disk::lossy(&state) };
         let mut opened = disks.start(BlockingMode::Inline);
         append(&mut opened, 0..LAST + 1).await;
+
         power.fail_at(cut, Failure::PowerCut);
         let is_complete = work(&mut opened).await.is_ok() && !power.has_failed();
         power.fail_at(1, Failure::PowerCut);
@@ -60,12 +64,15 @@ async fn after_a_power_cut_at_any_write_the_log_restores_the_state() {
 
 #[tokio::test]
 async fn a_snapshot_replaces_results_that_were_not_stored_yet() {
-    let (mut from, disks) = (Disks::memory().start(BlockingMode::Inline), Disks::memory());
+    let mut from = Disks::memory().start(BlockingMode::Inline);
+    let disks = Disks::memory();
     apply(&mut from, 0..20).await.unwrap();
     let snapshot = from.machine.get_current_snapshot().await.unwrap().unwrap();
+
     let mut opened = disks.start(BlockingMode::Inline);
     apply(&mut opened, 0..2).await.unwrap();
     apply(&mut opened, 2..5).await.unwrap();
+
     opened.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
     opened.log.purge(entry(19).log_id).await.unwrap();
     opened.machine.checkpoint().await.unwrap();
@@ -74,7 +81,8 @@ async fn a_snapshot_replaces_results_that_were_not_stored_yet() {
 
 #[tokio::test]
 async fn the_backlog_is_limited_without_checkpoints_in_the_background() {
-    let (mut opened, mut highest) = (Disks::memory().start(BlockingMode::Inline), 0);
+    let mut opened = Disks::memory().start(BlockingMode::Inline);
+    let mut highest = 0;
     for first in (0..40_000).step_by(500) {
         apply(&mut opened, first..first + 500).await.unwrap();
         highest = opened.machine.store().backlog().max(highest);

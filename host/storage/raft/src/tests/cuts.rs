@@ -112,12 +112,15 @@ impl Driver {
                 batch.push(entry.clone());
                 self.entries.push(entry);
             }
-            let (first, last) = (batch[0].log_id.index, self.entries.len());
+
+            let first = batch[0].log_id.index;
+            let last = self.entries.len();
             opened.log.append(batch.clone(), IOFlushed::signal(flushed)).await?;
             let read = opened.log.get_log_reader().await.try_get_log_entries(first..).await?;
             assert_eq!(read, batch, "entries can be read at once");
             waiting.push((done, last));
         }
+
         for (done, last) in waiting {
             done.await.unwrap()?;
             self.flushed = last;
@@ -154,6 +157,7 @@ impl Driver {
         self.committed += self.random.below((self.flushed - self.committed) as u64 + 1) as usize;
         let committed = self.entries[..self.committed].last().map(|entry| entry.log_id);
         opened.log.save_committed(committed).await?;
+
         if self.applied < self.committed {
             let read = opened.log.get_log_reader().await;
             let range = self.applied as u64..self.committed as u64;
@@ -184,22 +188,26 @@ impl Driver {
         let applied = applied.map_or(0, |place| place.index as usize + 1);
         ensure(applied >= self.checkpointed, "a checkpoint is lost")?;
         ensure(applied <= self.committed, "more is applied than was committed")?;
+
         let read =
             opened.log.get_log_reader().await.try_get_log_entries(0..).await.map_err(|error| error.to_string())?;
         let stored_vote = { opened.log.get_log_reader().await }.read_vote().await.unwrap().as_ref().map(vote);
         ensure(stored_vote == self.vote || stored_vote == self.pending_vote, "the vote is wrong")?;
+
         let purged = opened.log.get_log_state().await.unwrap().last_purged_log_id.map_or(0, |p| p.index as usize + 1);
         ensure(purged <= applied, "more is purged than applied")?;
         let first = read.first().map_or(purged, |entry| entry.log_id.index as usize);
         ensure(first == purged, "the log does not begin after the purged entries")?;
         let end = purged + read.len();
         ensure(end >= self.flushed, "acknowledged entries are missing")?;
+
         let matches = |entries: &[RaftEntry]| end <= entries.len() && read == entries[purged..end];
         let mut candidates = std::mem::take(&mut self.before_truncation);
         candidates.push(self.entries.clone());
         let matching = candidates.into_iter().rev().find(|entries| matches(entries));
         self.entries = matching.unwrap_or_default();
         ensure(matches(&self.entries), "the entries differ from those that were appended")?;
+
         // The leader reports again what is committed. The replica's own disks must then be enough.
         let last_applied = self.entries.get(..self.applied).ok_or("applied entries are missing")?.last();
         let committed = opened.log.read_committed().await.unwrap().max(last_applied.map(|entry| entry.log_id));
@@ -210,11 +218,13 @@ impl Driver {
             .get_initial_state()
             .await
             .map_err(|e| e.to_string())?;
+
         let (applied, _) = machine.applied_state().await.unwrap();
         let applied = applied.map_or(0, |place| place.index as usize + 1);
         ensure(applied <= self.committed, "more is applied than was committed")?;
         ensure(applied >= self.applied, "an entry that was applied before the power cut is lost")?;
         ensure(machine.read(|state| *state == self.replay(applied)), "the state does not match the log")?;
+
         self.entries.truncate(end);
         (self.flushed, self.applied) = (end, applied);
         (self.vote, self.pending_vote, self.purged) = (stored_vote, None, read_purged(opened).await);
@@ -237,10 +247,12 @@ fn open(disks: &Disks, blocking: BlockingMode) -> Result<OpenReplica, String> {
 /// Starts, runs and loses power repeatedly. Returns the number of power cuts, or the check that failed.
 async fn crash_repeatedly(seed: u64, blocking: BlockingMode, failure: Failure, count: u64) -> Result<u64, String> {
     let power = Arc::new(Power::default());
-    let (log, state) = (LossyDisk::new(&power), LossyDisk::new(&power));
+    let log = LossyDisk::new(&power);
+    let state = LossyDisk::new(&power);
     let disks = Disks { log: Disk::lossy(&log), state: Disk::lossy(&state) };
     let mut driver = Driver::new(seed);
     let mut cuts = 0;
+
     for run in 0..count {
         if driver.random.below(3) == 0 {
             // The power can fail during the start too.
@@ -253,11 +265,14 @@ async fn crash_repeatedly(seed: u64, blocking: BlockingMode, failure: Failure, c
             let draw = &mut driver.random;
             power.restart(&[&log, &state], &mut |end| draw.below(end));
         }
+
         let mut opened = open(&disks, blocking)?;
         driver.check(&mut opened).await.map_err(|message| format!("seed {seed}, run {run}: {message}"))?;
+
         power.fail_at(1 + driver.random.below(90), failure);
         let _ = driver.run(&mut opened, 40).await;
         cuts += u64::from(power.has_failed());
+
         drop((opened.log, opened.machine));
         opened.log_end.wait().await;
         let draw = &mut driver.random;
@@ -292,7 +307,8 @@ async fn a_disk_that_rejects_writes_loses_nothing() {
 
 #[tokio::test]
 async fn a_disk_with_false_syncs_is_detected() {
-    let (mut detected, disks) = (0, seeds(1, 10, 10));
+    let mut detected = 0;
+    let disks = seeds(1, 10, 10);
     for seed in 300..300 + disks {
         detected += u64::from(crash_repeatedly(seed, BlockingMode::Inline, Failure::LyingSync, 8).await.is_err());
     }

@@ -38,6 +38,7 @@ async fn a_state_without_a_log_is_continued() {
     let disks = Disks::memory();
     let state = state_without_log(&disks.state);
     assert!(disks.files().is_without_log());
+
     for start_number in 0..2 {
         let mut opened = start(&disks, identity(0)).unwrap();
         assert!(!opened.machine.store().is_without_log().unwrap());
@@ -45,6 +46,7 @@ async fn a_state_without_a_log_is_continued() {
         let initial =
             StorageHelper::new(&mut opened.log, &mut opened.machine).with_id(0).get_initial_state().await.unwrap();
         assert!(initial.membership_state.effective().voter_ids().eq([0]), "start {start_number}");
+
         let (applied, _) = opened.machine.applied_state().await.unwrap();
         assert_eq!(applied.as_ref().map(place).map(|place| (place.term, place.index)), Some((3, 6)));
         let voted = { opened.log.get_log_reader().await }.read_vote().await.unwrap().as_ref().map(vote);
@@ -71,6 +73,7 @@ fn a_log_of_another_cluster_or_replica_is_refused() {
     let disks = Disks::memory();
     close(start(&disks, identity(0)).unwrap());
     assert_eq!(disks.files().identity(), Some(&identity(0)));
+
     let other = cluster_with_genesis(9);
     let error = start(&disks, Identity { cluster: other, ..identity(0) }).unwrap_err();
     assert!(matches!(error, OpenError::OtherLog { .. }), "{error}");
@@ -100,16 +103,19 @@ async fn a_state_whose_log_is_missing_is_rejected() {
     close(start(&disks, identity(0)).unwrap());
     let error = start(&Disks { log: Disk::memory(), state: disks.state.clone() }, identity(0)).unwrap_err();
     assert!(matches!(error, OpenError::LogLost), "{error}");
+
     // The reverse case: an older release changed the state, while the log has entries.
     let mut opened = start(&disks, identity(0)).unwrap();
     let initial = StorageHelper::new(&mut opened.log, &mut opened.machine).with_id(0).get_initial_state().await;
     initial.unwrap();
     close(opened);
+
     let store = Store::open(&disks.state, PLENTY).unwrap();
     let mut state = store.load().unwrap();
     let outcome = state.apply(LogIndex(7), &join(8));
     store.commit(&[Entry { index: LogIndex(7), command: join(8) }], &outcome.writes).unwrap();
     drop(store);
+
     let error = start(&disks, identity(0)).unwrap_err();
     assert!(matches!(error, OpenError::LogBehind), "{error}");
 }
@@ -122,6 +128,7 @@ async fn a_log_whose_state_is_missing_is_rejected() {
     // The log is purged up to the state.
     StorageHelper::new(&mut opened.log, &mut opened.machine).with_id(0).get_initial_state().await.unwrap();
     close(opened);
+
     let error = start(&Disks { log: disks.log.clone(), state: Disk::memory() }, identity(0)).unwrap_err();
     assert!(matches!(error, OpenError::StateLost), "{error}");
     close(start(&disks, identity(0)).unwrap());
@@ -134,6 +141,7 @@ async fn the_latest_offer_sets_the_identity_of_an_empty_replica() {
         disks.files().accept_offer(identity(replica)).unwrap();
         assert_eq!(disks.files().identity(), Some(&identity(replica)));
     }
+
     let mut opened = start(&disks, identity(9)).unwrap();
     opened
         .log
@@ -142,6 +150,7 @@ async fn the_latest_offer_sets_the_identity_of_an_empty_replica() {
         .unwrap();
     close(opened);
     assert!(matches!(disks.files().accept_offer(identity(11)), Err(OpenError::NotEmpty)));
+
     let old = Disks::memory();
     state_without_log(&old.state);
     assert!(matches!(old.files().accept_offer(identity(11)), Err(OpenError::NotEmpty)));
@@ -154,11 +163,13 @@ fn the_state_is_read_once() {
     let store = Arc::new(Store::open(&disks.state, PLENTY).unwrap());
     let files = ReplicaFiles::open(&disks.log, Arc::clone(&store)).unwrap();
     assert_eq!(*files.state(), before);
+
     // Change the store: if the state were loaded again, it would have this change.
     let mut after = before.clone();
     let command = join(6);
     let writes = after.apply(LogIndex(7), &command).writes;
     store.commit(&[Entry { index: LogIndex(7), command }], &writes).unwrap();
+
     let opened = files.start(identity(0), SpoolLocation::memory(), BlockingMode::Inline, Arc::new(())).unwrap();
     assert!(store.load().unwrap() == after && after != before);
     assert!(opened.machine.read(|state| *state == before));

@@ -53,19 +53,23 @@ pub(super) fn index(opened: &OpenReplica) -> Option<u64> {
 
 #[tokio::test]
 async fn all_committed_entries_are_applied_together() {
-    let (disks, recorder) = (Disks::memory(), Arc::new(Recorder::default()));
+    let disks = Disks::memory();
+    let recorder = Arc::new(Recorder::default());
     let files = disks.files();
     let mut opened =
         files.start(identity(0), SpoolLocation::memory(), BlockingMode::Inline, Arc::clone(&recorder) as _).unwrap();
+
     append(&mut opened, 0..30).await;
     commit(&mut opened, 19).await;
     apply(&mut opened, 0..2).await.unwrap();
     assert_eq!(index(&opened), Some(19), "entries after 19 are not committed and may still be truncated");
+
     let state = opened.machine.read(Clone::clone);
     apply(&mut opened, 2..10).await.unwrap();
     apply(&mut opened, 10..20).await.unwrap();
     assert_eq!(opened.machine.read(Clone::clone), state);
     assert_eq!(recorder.0.lock().unwrap().len(), 1, "all 20 entries in one transaction");
+
     commit(&mut opened, 25).await;
     apply(&mut opened, 20..22).await.unwrap();
     commit(&mut opened, 29).await;
@@ -87,6 +91,7 @@ async fn the_committed_position_is_stored_after_its_entries() {
         None,
         "a start would look for entries that are not there"
     );
+
     let mut opened = disks.start(BlockingMode::Inline);
     commit(&mut opened, 5).await;
     append(&mut opened, 4..8).await;
@@ -102,6 +107,7 @@ async fn a_state_is_never_ahead_of_its_own_log() {
     append(&mut opened, 0..4).await;
     commit(&mut opened, 3).await;
     apply(&mut opened, 0..4).await.unwrap();
+
     power.fail_at(1, Failure::PowerCut);
     // A majority has these entries, but this replica's own disk does not.
     append(&mut opened, 4..8).await;
@@ -117,6 +123,7 @@ async fn a_snapshot_waits_for_earlier_changes_of_the_log() {
     append(&mut from, 0..20).await;
     commit(&mut from, 19).await;
     apply(&mut from, 0..20).await.unwrap();
+
     let power = Arc::new(Power::default());
     let disks = Disks { log: Disk::lossy(&LossyDisk::new(&power)), state: Disk::lossy(&LossyDisk::new(&power)) };
     for fails in [false, true] {
@@ -130,11 +137,13 @@ async fn a_snapshot_waits_for_earlier_changes_of_the_log() {
         } else {
             append(&mut opened, 0..4).await;
         }
+
         opened.log.truncate_after(Some(entry(1).log_id)).await.unwrap();
         let before = index(&opened);
         let installed = opened.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await;
         assert_eq!(installed.is_err(), fails);
         assert_eq!(index(&opened), if fails { before } else { Some(19) });
+
         drop((opened.log, opened.machine));
         opened.log_end.wait().await;
     }
@@ -145,7 +154,9 @@ fn settle(round: u64) -> Command {
     fn no_decision<T>() -> SlotDecision<T> {
         SlotDecision { policy: None, input: None, answer: Answer::NotCalled, fuel: 0 }
     }
-    let (round, term) = (RoundId(round), Term(0));
+
+    let round = RoundId(round);
+    let term = Term(0);
     let report = Report { round, term, ..Report::default() };
     Command::Settle(Box::new(Settle {
         round,
@@ -170,6 +181,7 @@ async fn the_daily_sums_do_not_depend_on_which_entries_are_applied_together() {
         RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
     });
     let entries: Vec<_> = entries.collect();
+
     for together in 1..=entries.len() {
         let mut opened = Disks::memory().start(BlockingMode::Inline);
         for batch in entries.chunks(together) {
@@ -187,6 +199,7 @@ async fn a_replica_that_catches_up_stores_a_keyframe_for_every_256_rounds() {
     for (blocking, rounds) in [(BlockingMode::OnThreads, 1..900), (BlockingMode::Inline, 900..1_300)] {
         let mut opened = disks.start(blocking);
         let store = Arc::clone(opened.machine.store());
+
         let mut commands = vec![(0, None), (1, Some(create_cluster())), (2, Some(newest_level()))];
         commands.retain(|_| rounds.start == 1);
         commands.extend(rounds.map(|round| (round + 2, Some(settle(round)))));
@@ -194,11 +207,13 @@ async fn a_replica_that_catches_up_stores_a_keyframe_for_every_256_rounds() {
             let payload = command.map_or(EntryPayload::Blank, |command| EntryPayload::Normal(command.into()));
             RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
         });
+
         opened.machine.apply(tokio_stream::iter(entries.map(|entry| Ok((entry, None))))).await.unwrap();
         assert_eq!(
             opened.machine.read(|state| state.meta.settled.0) + 2,
             opened.machine.read(|state| state.meta.applied.0)
         );
+
         drop((opened.log, opened.machine));
         opened.log_end.wait().await;
         assert_eq!(Arc::strong_count(&store), 1, "the store is no longer in use");
@@ -225,21 +240,25 @@ async fn the_last_entry_is_known_after_truncating_and_purging() {
     let disks = Disks::memory();
     let last = |index| Some(LogPosition { term: 1, index });
     let at = |index| entry(index).log_id;
+
     let mut opened = disks.start(BlockingMode::Inline);
     append(&mut opened, 0..10).await;
     opened.log.truncate_after(Some(at(20))).await.unwrap();
     drop(opened);
     assert_eq!(LogFile::open(&disks.log).unwrap().1.last, last(9), "there is nothing to truncate");
+
     let mut opened = disks.start(BlockingMode::Inline);
     apply(&mut opened, 0..6).await.unwrap();
     opened.log.purge(at(5)).await.unwrap();
     opened.log.truncate_after(Some(at(7))).await.unwrap();
     drop(opened);
     assert_eq!(LogFile::open(&disks.log).unwrap().1.last, last(7));
+
     let mut opened = disks.start(BlockingMode::Inline);
     opened.log.truncate_after(Some(at(5))).await.unwrap();
     drop(opened);
     assert_eq!(LogFile::open(&disks.log).unwrap().1.last, last(5), "the last purged entry");
+
     let mut opened = disks.start(BlockingMode::Inline);
     opened.log.truncate_after(None).await.unwrap();
     opened.log.purge(at(9)).await.unwrap();

@@ -81,6 +81,7 @@ async fn start(disks: &Disks, recorder: Arc<Recorder>) -> (SingleRaft, Machine, 
     let files = disks.files();
     let new = files.identity().is_none();
     let opened = files.start(identity(0), SpoolLocation::memory(), BlockingMode::OnThreads, recorder).unwrap();
+
     let config = Config {
         heartbeat_interval: 20,
         election_timeout_min: 50,
@@ -91,6 +92,7 @@ async fn start(disks: &Disks, recorder: Arc<Recorder>) -> (SingleRaft, Machine, 
         ..Config::default()
     };
     let config = Arc::new(config.validate().unwrap());
+
     let raft = SingleRaft::new(0, config, NoNetwork, opened.log, opened.machine.clone()).await.unwrap();
     if new {
         raft.initialize([(0, replica(0))].into_iter().collect::<std::collections::BTreeMap<_, _>>()).await.unwrap();
@@ -109,10 +111,12 @@ async fn concurrent_commands_share_flushes() {
     let disks = Disks { log: Disk::lossy(&LossyDisk::new(&power)), state: Disk::lossy(&LossyDisk::new(&power)) };
     let recorder = Arc::new(Recorder::default());
     let (raft, machine, end) = start(&disks, Arc::clone(&recorder)).await;
+
     write(&raft, create_cluster()).await.unwrap();
     write(&raft, newest_level()).await.unwrap();
     write(&raft, start_term(1)).await.unwrap();
     assert_eq!(write(&raft, create_cluster()).await, Err(Rejection::AlreadyFounded));
+
     let before = recorder.applied.lock().unwrap().len();
     let tasks: Vec<_> = (0..1_000)
         .map(|number| {
@@ -123,6 +127,7 @@ async fn concurrent_commands_share_flushes() {
     for task in tasks {
         task.await.unwrap();
     }
+
     let all_batches = recorder.applied.lock().unwrap().clone();
     let batches = all_batches.len() - before;
     assert!(batches < 120, "1000 commands took {batches} transactions");
@@ -130,6 +135,7 @@ async fn concurrent_commands_share_flushes() {
     assert_eq!(last.last_applied, machine.last_applied());
     assert_eq!(machine.read(|state| (state.meta.applied, state.members.len())).0, last.index);
     assert!(recorder.events.load(Ordering::Relaxed) > 0);
+
     raft.shutdown().await.unwrap();
     drop((raft, machine));
     end.wait().await;
@@ -141,6 +147,7 @@ async fn a_start_continues_from_the_files_and_the_log_stays_short() {
     let file = |name| Disk::file(folder.path().join(name));
     let disks = Disks { log: file("raft.redb"), state: file("state.redb") };
     let mut states = Vec::new();
+
     for run in 0..3 {
         let (raft, machine, end) = start(&disks, Arc::default()).await;
         if let Some(before) = states.last() {
@@ -151,12 +158,14 @@ async fn a_start_continues_from_the_files_and_the_log_stays_short() {
             write(&raft, create_cluster()).await.unwrap();
             write(&raft, newest_level()).await.unwrap();
         }
+
         for number in 0..300 {
             let _ = write(&raft, join(run * 1_000 + number)).await;
         }
         states.push(machine.read(Clone::clone));
         let purged = |metrics: &openraft::RaftMetrics<Types>| metrics.purged.is_some_and(|place| place.index > 100);
         raft.wait(Some(Duration::from_secs(20))).metrics(purged, "the log is purged").await.unwrap();
+
         raft.shutdown().await.unwrap();
         let store = Arc::clone(machine.store());
         drop((raft, machine));
@@ -176,6 +185,7 @@ async fn a_disk_failure_stops_the_group() {
     write(&raft, create_cluster()).await.unwrap();
     write(&raft, newest_level()).await.unwrap();
     let before = machine.read(Clone::clone);
+
     power.fail_at(1, Failure::Refusal);
     assert!(raft.client_write(join(1).into()).await.is_err());
     let ended = |metrics: &openraft::RaftMetrics<Types>| metrics.running_state.is_err();

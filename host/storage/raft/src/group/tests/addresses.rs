@@ -23,10 +23,12 @@ async fn a_super_that_moved_with_its_disk_is_the_same_replica() {
     setup.host = "elsewhere:7001".into();
     let moved = Node::start(&network, &setup, false).await;
     assert!(find_member(&nodes[0], nodes[0].key()).leader);
+
     // Any super accepts the operator's request.
     let id = in_time(nodes[1].group.add(key(2), setup.address())).await.unwrap();
     assert_eq!(id, before.replica);
     moved.wait_for_members(1).await;
+
     let after = find_member(&nodes[0], key(2));
     assert_eq!((after.replica, after.voter, after.seat), (before.replica, true, before.seat));
     assert_eq!(after.address, "elsewhere:7001");
@@ -35,6 +37,7 @@ async fn a_super_that_moved_with_its_disk_is_the_same_replica() {
         let seat = node.group.read(|state| state.meta.seats[2].holder.clone());
         assert_eq!((seat.address.as_str(), seat.name.as_str()), ("elsewhere:7001", "super-2"));
     }
+
     // Its vote counts at its new address.
     nodes.remove(0).kill().await;
     in_time(nodes[0].group.propose(join(1))).await.unwrap().unwrap();
@@ -55,6 +58,7 @@ async fn wait_until_addresses_are_known(nodes: &[Node]) {
             known.sort_unstable();
             known
         };
+
         in_time(async {
             while known() != expected {
                 applied.changed().await.unwrap();
@@ -72,12 +76,14 @@ async fn a_group_elects_a_leader_after_all_its_supers_moved() {
     for node in nodes {
         setups.push(node.kill().await);
     }
+
     let mut nodes = Vec::new();
     for mut setup in setups {
         setup.host = format!("elsewhere-{}:7001", setup.n);
         network.configured.lock().unwrap().insert(setup.key(), setup.address());
         nodes.push(Node::start(&network, &setup, false).await);
     }
+
     let at = leader(&nodes).await;
     in_time(nodes[at].group.propose(join(1))).await.unwrap().unwrap();
     wait_until_addresses_are_known(&nodes).await;
@@ -102,9 +108,11 @@ async fn the_only_super_of_a_group_can_move() {
     let mut setup = Node::start(&network, &SuperSetup::new(0), true).await.stop().await;
     setup.host = "elsewhere:7001".into();
     let node = Node::start(&network, &setup, false).await;
+
     let (code, detail) = refused(in_time(node.group.add(key(0), "nowhere:7001".into())).await.unwrap_err());
     assert_eq!(code, RefusalCode::AlreadyMember, "{detail}");
     assert!(detail.contains("reached at elsewhere:7001"), "{detail}");
+
     assert_eq!(in_time(node.group.add(key(0), setup.address())).await, Ok(0));
     assert_eq!(find_member(&node, key(0)).address, "elsewhere:7001");
     assert_eq!(node.group.read(|state| state.meta.seats[0].holder.address.clone()), "elsewhere:7001");
@@ -116,10 +124,12 @@ async fn only_the_replica_itself_can_confirm_a_new_address() {
     let id = nodes[2].group.replica().unwrap();
     let empty = SuperSetup { host: "elsewhere:7001".into(), ..SuperSetup::new(2) };
     let other = Node::start(&network, &empty, false).await;
+
     let (code, detail) = refused(in_time(nodes[0].group.add(key(2), empty.address())).await.unwrap_err());
     assert_eq!(code, RefusalCode::AlreadyMember, "{detail}");
     assert!(detail.contains("elsewhere:7001: this super belongs to no group yet"), "{detail}");
     assert_eq!(other.group.replica(), None, "it stays empty");
+
     // This offer gives the other process the same replica id, as a copy of the disk would.
     let cluster = rig::cluster();
     let offer = crate::offer::ReplicaOffer { cluster, replica: id, check_only: false };
@@ -128,6 +138,7 @@ async fn only_the_replica_itself_can_confirm_a_new_address() {
     assert_eq!(code, RefusalCode::DuplicateReplica, "{detail}");
     assert!(detail.contains(&format!("replica {id}, at super-2:7001 and at elsewhere:7001")), "{detail}");
     assert_eq!(find_member(&nodes[0], key(2)).address, "super-2:7001");
+
     // A super that lost its disk and moved is another replica.
     other.kill().await;
     nodes.pop().unwrap().kill().await;
@@ -143,6 +154,7 @@ async fn an_address_change_needs_a_reachable_majority() {
     nodes.pop().unwrap().kill().await;
     nodes.pop().unwrap().kill().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     setup.host = "elsewhere:7001".into();
     let _moved = Node::start(&network, &setup, false).await;
     let (code, detail) = refused(in_time(nodes[0].group.add(key(3), setup.address())).await.unwrap_err());

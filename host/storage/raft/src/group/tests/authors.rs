@@ -33,15 +33,18 @@ async fn next_author(events: &mut Receiver<Arc<ClusterEvent>>) -> (Option<String
 async fn no_super_can_name_another_as_the_origin_of_a_command() {
     let (_network, nodes) = group(3).await;
     let at = leader(&nodes).await;
-    let (leader, other) = (&nodes[at].group, &nodes[(at + 1) % 3].group);
+    let leader = &nodes[at].group;
+    let other = &nodes[(at + 1) % 3].group;
     let mut events = leader.events();
     in_time(leader.propose(add_operator("a", OperatorRole::Auditor))).await.unwrap().unwrap();
     assert_eq!(next_author(&mut events).await, (None, Some(leader.inner.key)));
 
     // A dishonest super sends its batch as it is.
-    let (core, to) = (other.inner.core().unwrap(), leader.replica().unwrap());
+    let core = other.inner.core().unwrap();
+    let to = leader.replica().unwrap();
     let batch = ["b", "c"].map(|name| add_operator(name, OperatorRole::Auditor).to_cbor());
-    let (replica, deadline) = (core.replica(to).unwrap(), Instant::now() + Duration::from_secs(10));
+    let replica = core.replica(to).unwrap();
+    let deadline = Instant::now() + Duration::from_secs(10);
     other.inner.calls.forward(core.route(to), &replica, batch.into(), deadline).await.unwrap();
     for _ in 0..2 {
         assert_eq!(next_author(&mut events).await, (None, Some(other.inner.key)));
@@ -56,6 +59,7 @@ async fn a_change_of_the_group_needs_an_admin_and_names_its_author() {
     for (name, role) in [("ada", OperatorRole::Admin), ("bob", OperatorRole::Operator)] {
         in_time(leader.propose(add_operator(name, role))).await.unwrap().unwrap();
     }
+
     let removal = |name: &str| ChangeRequest {
         operator: Some((name.into(), token(name))),
         ..MembershipChange::Remove(removed.inner.key).into()
@@ -63,6 +67,7 @@ async fn a_change_of_the_group_needs_an_admin_and_names_its_author() {
     for name in ["bob", "revoked"] {
         assert!(matches!(in_time(asking.change(removal(name))).await, Err(ChangeError::Refused { .. })), "{name}");
     }
+
     let mut events = leader.events();
     in_time(asking.change(removal("ada"))).await.unwrap();
     assert_eq!(next_author(&mut events).await, (Some("ada".into()), Some(asking.inner.key)));

@@ -18,24 +18,26 @@ fn refused(error: ChangeError) -> (RefusalCode, String) {
 #[tokio::test(start_paused = true)]
 async fn a_super_is_added_promoted_and_removed() {
     let network = Arc::new(TestNetwork::default());
-    let (first, second) = (
-        Node::start(&network, &SuperSetup::new(0), true).await,
-        Node::start(&network, &SuperSetup::new(1), false).await,
-    );
+    let first = Node::start(&network, &SuperSetup::new(0), true).await;
+    let second = Node::start(&network, &SuperSetup::new(1), false).await;
     in_time(first.group.propose(join(0))).await.unwrap().unwrap();
+
     let (code, detail) = refused(in_time(first.group.promote(key(1))).await.unwrap_err());
     assert_eq!(code, RefusalCode::UnknownMember, "{detail}");
+
     let id = in_time(first.group.add(key(1), second.setup.address())).await.unwrap();
     second.wait_for_members(1).await;
     assert_eq!(second.group.replica(), Some(id));
     let (code, _) = refused(in_time(first.group.add(key(1), second.setup.address())).await.unwrap_err());
     assert_eq!(code, RefusalCode::AlreadyMember);
+
     promote(&first, key(1)).await;
     let members = first.group.members().unwrap();
     let seats: Vec<_> =
         members.iter().map(|member| (member.replica, member.voter, member.seat.map(|seat| seat.0))).collect();
     assert_eq!(seats, [(0, true, Some(0)), (id, true, Some(1))]);
     assert_eq!(members.iter().filter(|member| member.leader).count(), 1);
+
     // The second super sent its name when it accepted the offer.
     for node in [&first, &second] {
         node.group.linearizable().await.unwrap();
@@ -43,6 +45,7 @@ async fn a_super_is_added_promoted_and_removed() {
             node.group.read(|state| state.meta.seats.iter().map(|row| row.holder.name.clone()).collect());
         assert_eq!(names, ["super-0", "super-1"]);
     }
+
     // Any super accepts the operator's request.
     in_time(second.group.propose(join(1))).await.unwrap().unwrap();
     assert_eq!(in_time(second.group.remove(key(1))).await.unwrap(), id);
@@ -63,9 +66,11 @@ async fn a_super_can_be_promoted_before_its_first_answer() {
 async fn a_super_with_an_offer_starts_even_if_the_first_message_is_cancelled() {
     let (network, nodes) = group(1).await;
     let second = Node::start(&network, &SuperSetup::new(1), false).await;
-    let (inner, caller) = (&second.group.inner, crate::Caller(key(0)));
+    let inner = &second.group.inner;
+    let caller = crate::Caller(key(0));
     let cluster = nodes[0].group.read(|state| state.meta.cluster.clone());
     inner.handle_offer(caller, &ReplicaOffer { cluster, replica: 9, check_only: false }).await.unwrap();
+
     tokio::select! {
         biased;
         _ = inner.core_for(caller, 9) => panic!("the start has ended before it could be cancelled"),
@@ -80,12 +85,14 @@ async fn a_change_that_would_lose_the_quorum_is_refused_with_the_numbers() {
     nodes.pop().unwrap().kill().await;
     // Wait until the others notice that it does not answer.
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     let at = leader(&nodes).await;
     let (code, detail) = refused(in_time(nodes[at].group.remove(key(1))).await.unwrap_err());
     assert_eq!(
         (code, detail.as_str()),
         (RefusalCode::Quorum, "1 of 2 voters would remain reachable, 2 are needed; bring one back first")
     );
+
     // A voter that does not answer can be removed.
     in_time(nodes[at].group.remove(key(2))).await.unwrap();
     assert_eq!(nodes[at].group.members().unwrap().len(), 2);
@@ -98,13 +105,16 @@ async fn a_super_that_lost_its_disk_returns_as_another_replica() {
     let old = nodes[2].group.replica().unwrap();
     nodes.pop().unwrap().kill().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     let empty = Node::start(&network, &SuperSetup::new(2), false).await;
     // The empty super does not accept messages for the replica that it was before.
     assert!(tokio::time::timeout(Duration::from_secs(5), empty.group.wait_until_joined()).await.is_err());
+
     // It loses its disk once more, as a learner.
     in_time(nodes[0].group.add(key(2), empty.setup.address())).await.unwrap();
     empty.kill().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     let empty = Node::start(&network, &SuperSetup::new(2), false).await;
     add_voter(&nodes[0], &empty).await;
     let new = empty.group.replica().unwrap();
@@ -112,6 +122,7 @@ async fn a_super_that_lost_its_disk_returns_as_another_replica() {
     let members = nodes[0].group.members().unwrap();
     let replicas: Vec<_> = members.iter().map(|member| (member.replica, member.voter)).collect();
     assert_eq!(replicas, [(0, true), (nodes[1].group.replica().unwrap(), true), (new, true)]);
+
     nodes.pop().unwrap().kill().await;
     in_time(empty.group.propose(join(1))).await.unwrap().unwrap();
 }
@@ -122,6 +133,7 @@ async fn a_super_of_another_cluster_declines_an_offer() {
     let first = Node::start(&network, &SuperSetup::new(0), true).await;
     let (code, detail) = refused(in_time(first.group.add(key(5), "super-5:7001".into())).await.unwrap_err());
     assert_eq!(code, RefusalCode::Unreachable, "{detail}");
+
     let other = Node::start_with(&network, &SuperSetup::new(1), false, |options| {
         options.create_cluster.cluster.id = "field".into()
     })
@@ -129,12 +141,14 @@ async fn a_super_of_another_cluster_declines_an_offer() {
     let (code, detail) = refused(in_time(first.group.add(key(1), other.setup.address())).await.unwrap_err());
     assert_eq!(code, RefusalCode::OfferDeclined, "{detail}");
     assert!(detail.contains("field") && detail.contains("lab#"), "{detail}");
+
     let strange = Node::start_with(&network, &SuperSetup::new(2), false, |options| {
         options.roster = Arc::new(rig::KnownSupers::default())
     })
     .await;
     let (code, detail) = refused(in_time(first.group.add(key(2), strange.setup.address())).await.unwrap_err());
     assert_eq!(code, RefusalCode::OfferDeclined, "{detail}");
+
     let founder = Node::start(&network, &SuperSetup::new(3), true).await;
     let (code, detail) = refused(in_time(first.group.add(key(3), founder.setup.address())).await.unwrap_err());
     assert_eq!(code, RefusalCode::OfferDeclined, "{detail}");
@@ -151,10 +165,9 @@ async fn request_vote(network: &Arc<TestNetwork>, by: u8, of: &Node, from: u64, 
         async move { io.map(hyper_util::rt::TokioIo::new).ok_or(std::io::Error::other("once")) }
     });
     let channel = tonic::transport::Endpoint::from_static("http://x").connect_with_connector(connect).await.unwrap();
-    let (route, vote) = (
-        wire::pb::Route { from, to, incarnation: 0 },
-        wire::pb::LeaderVote { term: 99, replica: from, committed: false },
-    );
+
+    let route = wire::pb::Route { from, to, incarnation: 0 };
+    let vote = wire::pb::LeaderVote { term: 99, replica: from, committed: false };
     let request = wire::pb::VoteRequest { route: Some(route), vote: Some(vote), hand_over: true, ..Default::default() };
     let answer = wire::pb::raft_client::RaftClient::new(channel).vote(request).await;
     answer.map(|answer| answer.into_inner().granted).map_err(|status| status.code())
@@ -180,8 +193,10 @@ async fn callers_that_are_not_replicas_of_the_group_are_rejected() {
         Err(tonic::Code::FailedPrecondition),
         "for another replica"
     );
+
     let term = nodes[0].group.leadership().borrow().term;
     assert!(term.0 < 99 || !nodes[0].group.leadership().borrow().ready);
+
     let empty = Node::start(&network, &SuperSetup::new(3), false).await;
     assert_eq!(
         request_vote(&network, 1, &empty, second, 5).await,
@@ -196,11 +211,13 @@ async fn a_removed_super_gets_the_reason_and_stores_it() {
     let (network, mut nodes) = group(3).await;
     let request = ChangeRequest { reason: "old hardware".into(), ..MembershipChange::Remove(key(2)).into() };
     in_time(nodes[1].group.change(request)).await.unwrap();
+
     let removed = nodes.pop().unwrap();
     let why = in_time(removed.group.wait_until_excluded()).await;
     assert!(why.to_string().contains("reason: old hardware"), "{why}");
     let setup = removed.kill().await;
     assert_eq!(Node::start(&network, &setup, false).await.group.exclusion(), Some(why));
+
     // It joins again with an empty disk.
     let empty = Node::start(&network, &SuperSetup::new(2), false).await;
     add_voter(&nodes[0], &empty).await;
@@ -233,6 +250,7 @@ async fn assert_left_group(removed: &Node, rest: &[Node]) {
     let mut leadership = removed.group.leadership();
     in_time(leadership.wait_for(|now| !now.ready)).await.unwrap();
     let at = leader(rest).await;
+
     // The list of supers in the state changes after the membership itself.
     let mut applied = rest[at].group.applied();
     in_time(async {
@@ -241,10 +259,13 @@ async fn assert_left_group(removed: &Node, rest: &[Node]) {
         }
     })
     .await;
+
     in_time(rest[at].group.propose(join(40))).await.unwrap().unwrap();
-    let (term, index) = (rest[at].group.leadership().borrow().term, rest[at].group.applied().borrow().index);
+    let term = rest[at].group.leadership().borrow().term;
+    let index = rest[at].group.applied().borrow().index;
     // This is long enough for the removed super to propose commands or to start an election, if it wrongly still did.
     tokio::time::sleep(Duration::from_secs(test_support::seeds(5, 30, 30))).await;
+
     for node in rest {
         in_time(node.group.linearizable()).await.unwrap();
         let meta = node.group.read(|state| state.meta.clone());
@@ -252,6 +273,7 @@ async fn assert_left_group(removed: &Node, rest: &[Node]) {
         assert_eq!(node.group.leadership().borrow().term, term);
         assert!(node.group.members().unwrap().iter().all(|member| member.key != removed.key()));
     }
+
     assert!(
         matches!(in_time(removed.group.wait_until_excluded()).await, crate::Exclusion::Removed { .. }),
         "it knows the reason"
@@ -290,10 +312,12 @@ async fn a_leader_that_left_the_group_stops_proposing() {
     let own_id = nodes[0].group.replica().unwrap();
     let core = nodes[0].group.inner.core().unwrap();
     let removal = openraft::ChangeMembers::RemoveVoters(std::collections::BTreeSet::from([own_id]));
+
     // The lock prevents this super's own tasks from finishing the change.
     let guard = nodes[0].group.inner.change_lock.lock().await;
     in_time(core.raft.change_membership(removal, false)).await.unwrap();
     drop(guard);
+
     // The others write the current list of supers into the state.
     assert_left_group(&nodes.remove(0), &nodes).await;
 }
@@ -304,9 +328,11 @@ async fn the_next_leader_finishes_an_unfinished_change() {
     let (network, mut nodes) = group(5).await;
     nodes.pop().unwrap().kill().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     let empty = Node::start(&network, &SuperSetup::new(4), false).await;
     in_time(nodes[0].group.add(key(4), empty.setup.address())).await.unwrap();
     in_time(empty.group.wait_until_joined()).await.unwrap();
+
     let steps = |node: &Node| {
         let core = node.group.inner.core().unwrap();
         let members = Arc::clone(&core.raft.server_metrics().borrow_watched().membership_config);
@@ -319,10 +345,12 @@ async fn the_next_leader_finishes_an_unfinished_change() {
             metrics.changed().await.unwrap();
         }
     };
+
     tokio::select! {
         () = promote(&nodes[0], key(4)) => panic!("the state between the steps was not seen"),
         () = in_time(between) => nodes[0].isolate(),
     }
+
     nodes.push(empty);
     let old_leader = nodes.remove(0);
     let at = leader(&nodes).await;
@@ -334,6 +362,7 @@ async fn the_next_leader_finishes_an_unfinished_change() {
     })
     .await;
     assert_eq!(nodes[at].group.inner.core().unwrap().members().nodes().count(), 5, "the lost replica has left");
+
     let changed = kernel::LogIndex(nodes[at].group.inner.core().unwrap().members().log_id().as_ref().unwrap().index);
     let mut applied = nodes[at].group.applied();
     in_time(async {

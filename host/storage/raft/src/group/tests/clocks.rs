@@ -27,9 +27,11 @@ fn hours(node: &Node) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn the_time_follows_the_majority_and_not_the_leader() {
-    let (network, began) = (Arc::new(TestNetwork::default()), Instant::now());
+    let network = Arc::new(TestNetwork::default());
+    let began = Instant::now();
     let clocks = [(); 3].map(|()| Arc::new(TestClock { began, hours_ahead: AtomicU64::new(0) }));
     let set = |hours: [u64; 3]| clocks.iter().zip(hours).for_each(|(it, h)| it.hours_ahead.store(h, Ordering::Relaxed));
+
     let mut nodes: Vec<Node> = Vec::new();
     for (n, clock) in (0..).zip(&clocks) {
         let node = Node::start_with_clock(&network, &SuperSetup::new(n), n == 0, |_| {}, clock.clone()).await;
@@ -38,6 +40,7 @@ async fn the_time_follows_the_majority_and_not_the_leader() {
         }
         nodes.push(node);
     }
+
     for (ahead, expected) in [([9, 0, 0], 0), ([9, 2, 2], 2), ([9, 1, 1], 1)] {
         set(ahead);
         // The clock is paused, so this passes at once.
@@ -52,6 +55,7 @@ async fn the_time_follows_the_majority_and_not_the_leader() {
         for node in nodes.drain(..) {
             setups.push(node.kill().await);
         }
+
         set(ahead);
         for (setup, clock) in setups.iter().zip(&clocks) {
             nodes.push(Node::start_with_clock(&network, setup, false, |_| {}, clock.clone()).await);

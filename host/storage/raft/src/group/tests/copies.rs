@@ -49,6 +49,7 @@ async fn a_super_with_an_older_copy_of_its_disk_is_excluded_and_reports_the_reas
         in_time(nodes[0].group.propose(join(n))).await.unwrap().unwrap();
     }
     nodes[2].wait_for_members(5).await;
+
     nodes.pop().unwrap().kill().await;
     let restored = Node::start(&network, &copy.setup(2), false).await;
     let why = in_time(restored.group.wait_until_excluded()).await;
@@ -56,6 +57,7 @@ async fn a_super_with_an_older_copy_of_its_disk_is_excluded_and_reports_the_reas
     assert!(acknowledged > last, "{acknowledged} {last}");
     assert_eq!(in_time(restored.group.propose(join(9))).await, Err(GroupError::Excluded));
     assert_eq!(restored.members(), 1, "its state is still the restored one");
+
     // The others keep working, and report why the restored super is excluded.
     in_time(nodes[0].group.propose(join(5))).await.unwrap().unwrap();
     let at = leader(&nodes).await;
@@ -70,6 +72,7 @@ async fn a_super_with_an_older_copy_of_its_disk_is_excluded_and_reports_the_reas
         problem.contains(&format!("acknowledged entry {acknowledged} of the log and has only {last}")),
         "{problem}"
     );
+
     // The exclusion survives a restart.
     restored.kill().await;
     let again = Node::start(&network, &copy.setup(2), false).await;
@@ -80,6 +83,7 @@ async fn a_super_with_an_older_copy_of_its_disk_is_excluded_and_reports_the_reas
 async fn an_older_copy_cannot_elect_a_leader_that_lacks_acknowledged_commands() {
     let (network, mut nodes, disks) = group_with_copyable_disks().await;
     let copy = disks.copy();
+
     // The first super has slightly more than the copy, and is down when the next command is acknowledged.
     in_time(nodes[0].group.propose(join(1))).await.unwrap().unwrap();
     in_time(nodes[0].group.propose(join(2))).await.unwrap().unwrap();
@@ -87,13 +91,15 @@ async fn an_older_copy_cannot_elect_a_leader_that_lacks_acknowledged_commands() 
     let first = nodes.remove(0).stop().await;
     in_time(nodes[0].group.propose(join(3))).await.unwrap().unwrap();
     nodes[1].wait_for_members(4).await;
+
     let second = nodes.remove(0).kill().await;
     nodes.remove(0).kill().await;
-    let (first, restored) =
-        (Node::start(&network, &first, false).await, Node::start(&network, &copy.setup(2), false).await);
+    let first = Node::start(&network, &first, false).await;
+    let restored = Node::start(&network, &copy.setup(2), false).await;
     in_time(restored.group.wait_until_excluded()).await;
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert_eq!(first.group.leadership().borrow().leader, None, "one of three has no majority");
+
     let second = Node::start(&network, &second, false).await;
     for node in [&first, &second] {
         node.wait_for_members(4).await;
@@ -111,6 +117,7 @@ async fn a_crash_is_not_mistaken_for_an_older_copy() {
             in_time(nodes[at].group.propose(join(members))).await.unwrap().unwrap();
             members += 1;
         }
+
         // This is sometimes the leader, whose last entries the others may truncate.
         let setup = nodes.remove((at + attempt) % 3).kill().await;
         if attempt % 4 == 3 {
@@ -120,6 +127,7 @@ async fn a_crash_is_not_mistaken_for_an_older_copy() {
             }
         }
         nodes.push(Node::start(&network, &setup, false).await);
+
         for node in &nodes {
             node.wait_for_members(usize::from(members)).await;
             assert_eq!(node.group.exclusion(), None, "attempt {attempt}");

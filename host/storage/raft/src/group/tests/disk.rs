@@ -16,6 +16,7 @@ async fn a_leader_whose_disk_does_not_answer_steps_down() {
         state: Disk::lossy(&LossyDisk::new(&power)),
         ..SuperSetup::new(0)
     };
+
     let on_threads = |options: &mut crate::GroupOptions| options.blocking = BlockingMode::OnThreads;
     let first = Node::start_with(&network, &setup, true, on_threads).await;
     let mut others = Vec::new();
@@ -24,6 +25,7 @@ async fn a_leader_whose_disk_does_not_answer_steps_down() {
         add_voter(&first, &node).await;
         others.push(node);
     }
+
     let mut leadership = first.group.leadership();
     in_time(leadership.wait_for(|now| now.ready)).await.unwrap();
     power.freeze();
@@ -31,9 +33,11 @@ async fn a_leader_whose_disk_does_not_answer_steps_down() {
         let group = first.group.clone();
         async move { group.propose(join(0)).await }
     });
+
     let at = leader(&others).await;
     in_time(others[at].group.propose(join(1))).await.unwrap().unwrap();
     in_time(leadership.wait_for(|now| now.leader.is_none())).await.unwrap();
+
     power.thaw();
     in_time(leadership.wait_for(|now| now.leader == Some(others[at].key()))).await.unwrap();
     let _unknown = proposing.await.unwrap();
@@ -44,15 +48,18 @@ async fn a_leader_whose_disk_does_not_answer_steps_down() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk() {
-    let (network, power) = (Arc::new(TestNetwork::default()), Arc::new(Power::default()));
+    let network = Arc::new(TestNetwork::default());
+    let power = Arc::new(Power::default());
     let setup = SuperSetup { state: Disk::lossy(&LossyDisk::new(&power)), ..SuperSetup::new(0) };
     let options = |options: &mut crate::GroupOptions| {
         options.blocking = BlockingMode::OnThreads;
         options.timing = crate::Timing::from_heartbeat(Duration::from_millis(200));
     };
+
     let first = Node::start_with(&network, &setup, true, options).await;
     let second = Node::start_with(&network, &SuperSetup::new(1), false, options).await;
     add_voter(&first, &second).await;
+
     power.freeze();
     in_time(first.group.propose(join(0))).await.unwrap().unwrap();
     let machine = &first.group.inner.core().unwrap().machine;
@@ -60,12 +67,15 @@ async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk(
         let machine = machine.clone();
         async move { machine.checkpoint().await }
     });
+
     // A linearizable read needs a heartbeat that both supers take part in.
     while machine.writes().1 == 0 {
         in_time(second.group.linearizable()).await.unwrap();
     }
-    let (answer, read) = (first.group.propose(join(1)).await, second.group.linearizable().await);
+    let answer = first.group.propose(join(1)).await;
+    let read = second.group.linearizable().await;
     power.thaw();
+
     assert!(matches!((&answer, &read), (Ok(Ok(_)), Ok(_))), "{answer:?}, {read:?}");
     second.wait_for_members(2).await;
     in_time(checkpoint).await.unwrap().unwrap();
@@ -92,6 +102,7 @@ async fn a_super_that_cannot_store_a_snapshot_fails() {
     for n in 0..300 {
         in_time(first.group.propose(join(n))).await.unwrap().unwrap();
     }
+
     let folder = tempfile::tempdir().unwrap();
     let missing = store::SpoolLocation::folder(folder.path().join("missing"));
     let late = Node::start_with(&network, &SuperSetup::new(1), false, |options| options.spool_location = missing).await;

@@ -59,12 +59,14 @@ async fn each_super_reports_each_event_once_and_no_old_ones() {
     let (network, mut nodes) = group(3).await;
     add_member(&nodes[0]).await;
     wait_until_caught_up(&nodes).await;
+
     let mut all: Vec<_> = nodes.iter().map(|node| node.group.events()).collect();
     set_classes(&nodes[0], 1..20).await;
     wait_until_caught_up(&nodes).await;
     for events in &mut all {
         assert_eq!(received_classes(events), range(1..20));
     }
+
     // One super misses some events, and returns within the same term.
     let setup = nodes.pop().unwrap().kill().await;
     set_classes(&nodes[0], 20..40).await;
@@ -73,11 +75,13 @@ async fn each_super_reports_each_event_once_and_no_old_ones() {
     nodes.push(back);
     wait_until_caught_up(&nodes).await;
     assert_eq!(received_classes(&mut all[2]), [0; 0], "these events are from before its start");
+
     set_classes(&nodes[0], 40..60).await;
     wait_until_caught_up(&nodes).await;
     assert_eq!(received_classes(&mut all[0]), range(20..60));
     assert_eq!(received_classes(&mut all[1]), range(20..60));
     assert_eq!(received_classes(&mut all[2]), range(40..60));
+
     // Events are also reported once under another leader.
     in_time(nodes[0].group.transfer_leadership(Some(key(1)))).await.unwrap();
     wait_until_leader(&nodes[1]).await;
@@ -94,12 +98,14 @@ async fn after_a_cut_a_super_reports_only_missed_events_of_the_current_term() {
     add_member(&nodes[0]).await;
     wait_until_caught_up(&nodes).await;
     let mut events = nodes[2].group.events();
+
     // Cut off within a term.
     nodes[2].isolate();
     set_classes(&nodes[0], 1..10).await;
     network.heal();
     wait_until_caught_up(&nodes).await;
     assert_eq!(received_classes(&mut events), range(1..10));
+
     // Cut off during a change of leader.
     nodes[2].isolate();
     set_classes(&nodes[0], 10..20).await;
@@ -120,6 +126,7 @@ async fn a_group_of_one_reports_no_events_from_before_its_start() {
     let mut events = node.group.events();
     set_classes(&node, 1..5).await;
     assert_eq!(received_classes(&mut events), range(1..5));
+
     let setup = node.kill().await;
     let node = Node::start(&network, &setup, false).await;
     let mut events = node.group.events();

@@ -8,11 +8,13 @@ async fn commands_on_any_super_reach_all() {
     for (n, node) in (0..).zip(&nodes) {
         assert_eq!(in_time(node.group.propose(join(n))).await.unwrap(), Ok(Reply::Joined { new: true }));
     }
+
     let answers = in_time(nodes[2].group.propose_many((0..50).map(join).collect())).await;
     assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok(Reply::Joined { .. })))), "{answers:?}");
     for node in &nodes {
         node.wait_for_members(50).await;
     }
+
     // The timestamp is the leader's, not that of the super that forwarded the command.
     let stamp = nodes[0].group.read(|state| state.meta.stamp_ms);
     assert!(stamp > 1_000_000_000_000, "{stamp}");
@@ -36,11 +38,13 @@ async fn killing_the_leader_loses_no_acknowledged_command() {
     for n in 0..20 {
         in_time(nodes[0].group.propose(join(n))).await.unwrap().unwrap();
     }
+
     let before = *nodes[0].group.leadership().borrow();
     let setup = nodes.remove(0).kill().await;
     // A command that is proposed meanwhile waits until there is a leader.
     let during = in_time(nodes[0].group.propose(join(20))).await;
     assert!(matches!(during, Ok(Ok(_)) | Err(GroupError::Unknown)), "{during:?}");
+
     let at = leader(&nodes).await;
     let now = *nodes[at].group.leadership().borrow();
     assert!(now.term > before.term, "{before:?} {now:?}");
@@ -49,6 +53,7 @@ async fn killing_the_leader_loses_no_acknowledged_command() {
     for node in &nodes {
         node.wait_for_members(22).await;
     }
+
     // The killed leader returns as a follower, and receives the entries that it missed.
     let back = Node::start(&network, &setup, false).await;
     back.wait_for_members(22).await;
@@ -61,6 +66,7 @@ async fn killing_the_leader_loses_no_acknowledged_command() {
 async fn a_leader_that_is_cut_off_commits_nothing_and_answers_no_linearizable_read() {
     let (network, nodes) = group(3).await;
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
+
     nodes[0].isolate();
     let lost = tokio::spawn({
         let group = nodes[0].group.clone();
@@ -69,15 +75,18 @@ async fn a_leader_that_is_cut_off_commits_nothing_and_answers_no_linearizable_re
     assert_eq!(in_time(nodes[0].group.linearizable()).await, Err(GroupError::NoLeader));
     // Local reads work, and return old data.
     assert_eq!(nodes[0].members(), 1);
+
     let rest = &nodes[1..];
     let at = leader(rest).await;
     in_time(rest[at].group.propose(join(2))).await.unwrap().unwrap();
     let unknown = in_time(lost).await.unwrap();
     assert!(matches!(unknown, Err(GroupError::Unknown | GroupError::NoLeader)), "{unknown:?}");
+
     network.heal();
     nodes[0].wait_for_members(2).await;
     let mut leadership = nodes[0].group.leadership();
     in_time(leadership.wait_for(|now| !now.ready && now.leader.is_some())).await.unwrap();
+
     // A linearizable read on a follower sees what the leader acknowledged before it.
     in_time(rest[at].group.propose(join(3))).await.unwrap().unwrap();
     in_time(nodes[0].group.linearizable()).await.unwrap();
@@ -92,6 +101,7 @@ async fn a_read_neither_joins_an_earlier_one_nor_waits_for_its_failed_leader() {
         let group = slow.group.clone();
         tokio::spawn(async move { group.linearizable().await })
     };
+
     network.set_delay(slow.key(), Duration::from_millis(10));
     for ms in 0..25 {
         let earlier = start_read();
@@ -101,6 +111,7 @@ async fn a_read_neither_joins_an_earlier_one_nor_waits_for_its_failed_leader() {
         assert_eq!(slow.members(), usize::from(ms) + 1);
         earlier.await.unwrap().unwrap();
     }
+
     nodes[0].isolate();
     let _at_the_failed_leader = start_read();
     let at = leader(&nodes[1..]).await;
@@ -114,6 +125,7 @@ async fn requests_wait_for_a_silent_leader_only_until_the_election() {
     let (network, nodes) = group(3).await;
     let group = &nodes[1].group;
     in_time(group.propose(join(0))).await.unwrap().unwrap();
+
     network.set_delay(nodes[0].key(), Duration::from_secs(60));
     let elected = async {
         leader(&nodes[1..]).await;
@@ -121,6 +133,7 @@ async fn requests_wait_for_a_silent_leader_only_until_the_election() {
     };
     let (read, written, elected) =
         tokio::join!(in_time(group.linearizable()), in_time(group.propose(join(1))), elected);
+
     assert!(elected.elapsed() < Duration::from_millis(500), "{:?}", elected.elapsed());
     read.unwrap();
     assert_eq!(written, Err(GroupError::Unknown), "the silent leader may have the command");
@@ -130,11 +143,13 @@ async fn requests_wait_for_a_silent_leader_only_until_the_election() {
 async fn a_leader_that_stops_transfers_leadership() {
     let (network, mut nodes) = group(3).await;
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
+
     let began = tokio::time::Instant::now();
     let setup = nodes.remove(0).stop().await;
     let at = leader(&nodes).await;
     let took = began.elapsed();
     assert!(took < Duration::from_millis(100), "no election timeout was needed: {took:?}");
+
     in_time(nodes[at].group.propose(join(1))).await.unwrap().unwrap();
     let back = Node::start(&network, &setup, false).await;
     back.wait_for_members(2).await;
@@ -153,10 +168,12 @@ async fn a_super_that_was_away_for_long_gets_a_snapshot() {
     }
     add_voter(&nodes[0], &nodes[1]).await;
     add_voter(&nodes[0], &nodes[2]).await;
+
     let setup = nodes.pop().unwrap().kill().await;
     for n in 0..100 {
         in_time(nodes[0].group.propose(join(n))).await.unwrap().unwrap();
     }
+
     let back = Node::start_with(&network, &setup, false, |options| options.log_retention = short_log).await;
     back.wait_for_members(100).await;
     assert!(network.count(key(2), Lane::Snapshots) > 0, "it got a snapshot");

@@ -11,13 +11,16 @@ use crate::messages::{write_place, write_vote};
 async fn an_append_with_a_gap_is_refused_and_the_replica_continues() {
     let (network, nodes) = group(2).await;
     in_time(nodes[1].group.linearizable()).await.unwrap();
-    let (sender, receiver) = (nodes[0].group.inner.core().unwrap(), nodes[1].group.inner.core().unwrap());
+    let sender = nodes[0].group.inner.core().unwrap();
+    let receiver = nodes[1].group.inner.core().unwrap();
+
     let metrics = receiver.raft.metrics().borrow_watched().clone();
     let previous = write_place(metrics.last_applied.unwrap());
     let entry = |after: &u64| {
         let place = LogPosition { term: previous.term, index: previous.index + after };
         LogEntry { place, payload: Payload::Blank }.to_bytes().unwrap()
     };
+
     let to = sender.replica(receiver.id).unwrap();
     let mut client = RaftClient::new(crate::connect(rig::connector(&network, &nodes[0].setup), &to, Lane::Appends));
     for offsets in [&[2][..], &[1, 3], &[1, 1]] {
@@ -32,6 +35,7 @@ async fn an_append_with_a_gap_is_refused_and_the_replica_continues() {
         let refusal = in_time(answers.message()).await.unwrap_err();
         assert!(refusal.message().contains("in the place of entry"), "{offsets:?}: {refusal}");
     }
+
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
     nodes[1].wait_for_members(1).await;
 }

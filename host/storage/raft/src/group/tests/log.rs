@@ -29,6 +29,7 @@ async fn a_few_large_entries_do_not_fill_the_disk() {
     const MAX_BYTES: u64 = 256 << 10;
     let network = Arc::new(TestNetwork::default());
     let retention = LogRetention { max_bytes: MAX_BYTES, ..LogRetention::default() };
+
     let mut nodes = Vec::new();
     for n in 0..3 {
         nodes.push(
@@ -37,22 +38,26 @@ async fn a_few_large_entries_do_not_fill_the_disk() {
     }
     add_voter(&nodes[0], &nodes[1]).await;
     add_voter(&nodes[0], &nodes[2]).await;
+
     let setup = nodes.pop().unwrap().kill().await;
     for n in 0..200 {
         assert!(in_time(nodes[0].group.propose(large(n))).await.unwrap().is_err());
     }
     in_time(nodes[1].group.linearizable()).await.unwrap();
+
     for node in &nodes {
         wait_until_small(node, MAX_BYTES).await;
         let log = node.group.inner.core().unwrap().machine.log().clone();
         assert!(log.bytes() > MAX_BYTES / 4, "{}: purging removed more than needed", log.bytes());
     }
+
     // A replica that needs purged entries gets a snapshot.
     let back = Node::start_with(&network, &setup, false, |options| options.log_retention = retention).await;
     in_time(nodes[0].group.propose(join(500))).await.unwrap().unwrap();
     back.wait_for_members(1).await;
     assert!(network.count(key(2), Lane::Snapshots) > 0, "it got a snapshot");
     nodes.push(back);
+
     for n in 200..260 {
         let _refused = in_time(nodes[0].group.propose(large(n))).await.unwrap();
     }
@@ -60,6 +65,7 @@ async fn a_few_large_entries_do_not_fill_the_disk() {
         wait_until_small(&nodes[0], MAX_BYTES).await;
         nodes[0].group.inner.core().unwrap().machine.log().bytes()
     };
+
     let setup = nodes.remove(0).kill().await;
     // The sizes that are read from the file at the next start have the same sum.
     let (_, head) = store::LogFile::open(&setup.log).unwrap();
@@ -68,7 +74,8 @@ async fn a_few_large_entries_do_not_fill_the_disk() {
 
 #[tokio::test(start_paused = true)]
 async fn a_super_that_restarts_more_often_than_it_takes_snapshots_cleans_up() {
-    let (network, setup) = (Arc::new(TestNetwork::default()), SuperSetup::new(0));
+    let network = Arc::new(TestNetwork::default());
+    let setup = SuperSetup::new(0);
     let retention = LogRetention { snapshot_entries: 100, kept_entries: 20, ..LogRetention::default() };
     for run in 0..10 {
         let node = Node::start_with(&network, &setup, true, |options| options.log_retention = retention).await;
@@ -77,6 +84,7 @@ async fn a_super_that_restarts_more_often_than_it_takes_snapshots_cleans_up() {
         }
         node.kill().await;
     }
+
     let entries = store::LogFile::open(&setup.log).unwrap().1.sizes.len();
     assert!((20..60).contains(&entries), "the log has {entries} entries");
     let stored = store::Store::open(&setup.state, 64 << 20).unwrap().load().unwrap().members.len();

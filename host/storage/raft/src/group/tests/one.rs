@@ -13,6 +13,7 @@ async fn a_founder_leads_at_once_and_again_in_a_later_term_after_a_restart() {
     assert_eq!(node.group.read(|state| state.meta.leader), Some(key(0)));
     assert_eq!(in_time(node.group.propose(join(1))).await.unwrap(), Ok(Reply::Joined { new: true }));
     assert_eq!(node.members(), 1);
+
     let setup = node.kill().await;
     let node = Node::start(&network, &setup, false).await;
     let again = *node.group.leadership().borrow();
@@ -27,10 +28,12 @@ async fn many_commands_are_answered_in_their_order() {
     let node = Node::start(&network, &SuperSetup::new(0), true).await;
     let mut commands: Vec<_> = (0..100).map(join).collect();
     commands.push(join(0));
+
     let answers = in_time(node.group.propose_many(commands)).await;
     let new = answers.iter().filter(|answer| **answer == Ok(Ok(Reply::Joined { new: true }))).count();
     assert_eq!((new, answers.len()), (100, 101));
     assert_eq!(answers.last(), Some(&Ok(Ok(Reply::Joined { new: false }))));
+
     let index = in_time(node.group.linearizable()).await.unwrap();
     assert!(index >= node.group.read(|state| state.meta.applied));
 }
@@ -52,9 +55,11 @@ async fn files_of_another_cluster_or_key_are_refused() {
     let network = Arc::new(TestNetwork::default());
     let setup = Node::start(&network, &SuperSetup::new(0), true).await.stop().await;
     let connector = || Arc::new(rig::TestConnector { me: key(0), network: Arc::clone(&network) });
+
     let mut other = group_options(&setup, connector(), true);
     other.create_cluster.cluster.id = "field".into();
     assert!(matches!(Group::open(other).await, Err(StartError::Identity(store::IdentityError::OtherCluster { .. }))));
+
     let mut other = group_options(&setup, connector(), true);
     other.key = key(1);
     let error = Group::open(other).await.unwrap_err();
@@ -86,10 +91,12 @@ async fn commands_that_wait_when_the_core_stops_are_all_answered() {
             tokio::task::yield_now().await;
         }
         node.kill().await;
+
         let answers = in_time(proposing).await.expect("no panic");
         assert_eq!(answers.len(), 50);
         stopped += answers.iter().filter(|answer| answer.is_err()).count();
     }
+
     assert!(stopped > 0, "no command was waiting when the core stopped");
 }
 
@@ -107,12 +114,14 @@ async fn a_state_of_a_release_without_a_log_is_continued() {
             store.commit(&[Entry { index: LogIndex(index), command }], &outcome.writes).unwrap();
         }
     }
+
     let network = Arc::new(TestNetwork::default());
     let node = Node::start(&network, &setup, false).await;
     let leadership = *node.group.leadership().borrow();
     assert!(leadership.ready && leadership.term > Term(7), "{leadership:?}");
     assert_eq!((node.members(), node.group.replica()), (2, Some(0)));
     in_time(node.group.propose(join(2))).await.unwrap().unwrap();
+
     // The group can grow like any other.
     let second = Node::start(&network, &SuperSetup::new(1), false).await;
     add_voter(&node, &second).await;
@@ -137,6 +146,7 @@ async fn a_founder_waits_for_voters_that_only_its_log_names() {
         let network = Arc::new(TestNetwork::default());
         let setup = Node::start(&network, &SuperSetup::new(0), true).await.kill().await;
         append_membership(&setup, voters, &[1, 2]);
+
         let began = tokio::time::Instant::now();
         let node = Node::start(&network, &setup, true).await;
         assert!(
@@ -144,6 +154,7 @@ async fn a_founder_waits_for_voters_that_only_its_log_names() {
             "opening the group waited for the others: {:?}",
             began.elapsed()
         );
+
         let mut leadership = node.group.leadership();
         let leads = tokio::time::timeout(Duration::from_secs(60), leadership.wait_for(|now| now.ready));
         assert!(leads.await.is_err(), "the other voters do not run");
@@ -159,6 +170,7 @@ async fn the_only_voter_leads_at_once_whether_learners_answer_or_not() {
     let node = Node::start(&network, &setup, false).await;
     assert!(node.group.leadership().borrow().ready, "a learner is not waited for");
     in_time(node.group.propose(join(0))).await.unwrap().unwrap();
+
     let setup = node.kill().await;
     let node = Node::start(&network, &setup, false).await;
     assert!(node.group.leadership().borrow().ready, "a learner that is in the state is not waited for");
@@ -173,11 +185,13 @@ async fn the_cluster_time_is_current_after_a_crash_and_a_long_downtime() {
             self.0
         }
     }
+
     let setup = SuperSetup::new(0);
     for (day, now_ms) in [(0, 1_700_000_000_000), (1, 1_700_086_400_000)] {
         let options = group_options(&setup, rig::connector(&Arc::default(), &setup), true);
         let group = rig::open_group(options, Arc::new(StoppedClock(now_ms))).await;
         assert_eq!(group.now_ms(), now_ms);
+
         // These commands are in the log, but in no checkpoint.
         for number in 0..3 {
             group.propose(join(3 * day + number)).await.unwrap().unwrap();
@@ -191,11 +205,13 @@ async fn a_few_commands_wait_for_their_checkpoint_until_its_delay_has_passed() {
     let node = Node::start(&Arc::default(), &SuperSetup::new(0), true).await;
     let store = node.group.inner.core().unwrap().machine.store();
     tokio::time::sleep(2 * crate::CHECKPOINT_DELAY).await;
+
     for number in 0..3 {
         node.group.propose(join(number)).await.unwrap().unwrap();
         tokio::time::sleep(crate::CHECKPOINT_DELAY / 4).await;
         assert!(store.needs_checkpoint(u64::MAX), "after command {number}");
     }
+
     tokio::time::sleep(crate::CHECKPOINT_DELAY / 2).await;
     assert!(!store.needs_checkpoint(u64::MAX));
 }

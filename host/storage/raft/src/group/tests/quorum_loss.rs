@@ -7,6 +7,7 @@ async fn a_leader_that_is_answered_too_late_transfers_leadership() {
     let (network, nodes) = group(3).await;
     let slow = leader(&nodes).await;
     let term = nodes[slow].group.leadership().borrow().term;
+
     // The round trip is longer than the lease and shorter than any election timeout. Without a transfer, the
     // others would follow this leader for ever.
     network.set_delay(nodes[slow].key(), Duration::from_millis(170));
@@ -15,9 +16,11 @@ async fn a_leader_that_is_answered_too_late_transfers_leadership() {
     let next = in_time(leadership.wait_for(|now| now.term > term && now.leader.is_some())).await.unwrap().leader;
     assert_ne!(next, Some(nodes[slow].key()));
     in_time(nodes[other].group.propose(join(7))).await.unwrap().unwrap();
+
     // The slow super follows, and the commands that it forwards are applied.
     in_time(nodes[slow].wait_for_members(1)).await;
     in_time(nodes[slow].group.propose(join(8))).await.unwrap().unwrap();
+
     let stable_term = nodes[other].group.leadership().borrow().term;
     tokio::time::sleep(Duration::from_secs(test_support::seeds(10, 60, 60))).await;
     assert_eq!(
@@ -31,14 +34,17 @@ async fn a_leader_that_is_answered_too_late_transfers_leadership() {
 async fn supers_on_different_continents_elect_a_leader_and_keep_it() {
     let round_trip = Duration::from_millis(400);
     assert_eq!(crate::Timing::default().heartbeat_needed_for(round_trip), None);
+
     let (network, mut nodes) = rig::group_with_default_timing(3).await;
     let first = nodes.remove(leader(&nodes).await);
     network.set_delay(nodes[0].key(), round_trip / 2);
+
     let first_term = first.group.leadership().borrow().term;
     first.group.kill().await;
     let mut leadership = nodes[0].group.leadership();
     in_time(leadership.wait_for(|now| now.term > first_term && now.leader.is_some())).await.unwrap();
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
+
     let term = leadership.borrow().term;
     for number in 1..20 {
         tokio::time::sleep(Duration::from_secs(1)).await;

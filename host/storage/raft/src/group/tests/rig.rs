@@ -112,6 +112,7 @@ async fn copy_bytes(
 ) {
     let _ends = closed.clone().drop_guard();
     let (sender, mut pieces) = mpsc::channel::<(Instant, Vec<u8>)>(1_024);
+
     let read = async {
         let mut buffer = vec![0; 16 << 10];
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
@@ -122,6 +123,7 @@ async fn copy_bytes(
         }
         drop(sender);
     };
+
     let write = async {
         while let Some((due, piece)) = pieces.recv().await {
             sleep_until(due).await;
@@ -130,6 +132,7 @@ async fn copy_bytes(
             }
         }
     };
+
     tokio::select! {
         () = closed.cancelled() => {}
         ((), ()) = async { tokio::join!(read, write) } => {}
@@ -145,7 +148,9 @@ pub(crate) struct TestConnector {
 
 impl Connector for TestConnector {
     fn connect(&self, to: &Replica, lane: Lane) -> Connecting {
-        let (me, network, to) = (self.me, Arc::clone(&self.network), to.clone());
+        let me = self.me;
+        let network = Arc::clone(&self.network);
+        let to = to.clone();
         Box::pin(async move {
             if network.cut.lock().unwrap().contains(&(me, to.key)) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
@@ -154,15 +159,20 @@ impl Connector for TestConnector {
             let Some((_, sender)) = listener.filter(|(key, _)| *key == to.key) else {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             };
+
             network.round_trips.lock().unwrap().remove(&(me, to.key));
-            let ((ours, a), (b, theirs)) = (duplex(64 << 10), duplex(64 << 10));
+            let (ours, a) = duplex(64 << 10);
+            let (b, theirs) = duplex(64 << 10);
             let closed = CancellationToken::new();
             network.connections.lock().unwrap().push((me, to.key, lane, closed.clone()));
-            let ((from_a, to_a), (from_b, to_b)) = (tokio::io::split(a), tokio::io::split(b));
+
+            let (from_a, to_a) = tokio::io::split(a);
+            let (from_b, to_b) = tokio::io::split(b);
             for (from, into) in [(from_a, to_b), (from_b, to_a)] {
                 let copying = copy_bytes(from, into, Arc::clone(&network), (me, to.key, lane), closed.clone());
                 tokio::spawn(copying);
             }
+
             let connection = TestConnection { caller: Caller(me), io: Box::new(theirs) };
             sender.send(connection).await.map_err(|_| io::Error::from(io::ErrorKind::ConnectionRefused))?;
             Ok(Box::new(ours) as Box<dyn Io>)
@@ -319,6 +329,7 @@ impl Node {
         options.timing = network.timing.unwrap_or(options.timing);
         change(&mut options);
         let group = open_group(options, clock).await;
+
         let (listener, pipes) = mpsc::channel(64);
         network.listeners.lock().unwrap().insert(setup.address(), (setup.key(), listener));
         let incoming = ReceiverStream::new(pipes);
@@ -327,6 +338,7 @@ impl Node {
         let serving = tokio::spawn(async move {
             let _ended = server.await;
         });
+
         Self { setup: setup.clone(), group, network: Arc::clone(network), serving }
     }
 

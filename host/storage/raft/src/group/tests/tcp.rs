@@ -23,7 +23,8 @@ struct TcpConnector(NodeId);
 
 impl Connector for TcpConnector {
     fn connect(&self, to: &Replica, _: Lane) -> Connecting {
-        let (me, address) = (self.0, to.address.clone());
+        let me = self.0;
+        let address = to.address.clone();
         Box::pin(async move {
             let mut socket = TcpStream::connect(address).await?;
             socket.set_nodelay(true)?;
@@ -52,19 +53,23 @@ async fn wait_until_closed(state: &Disk) {
 
 async fn start(folder: &Path, n: u8, may_create_cluster: bool, listener: TcpListener) -> RunningSuper {
     let address = listener.local_addr().unwrap().to_string();
-    let (log, state) = (Disk::file(folder.join("log.redb")), Disk::file(folder.join("state.redb")));
+    let log = Disk::file(folder.join("log.redb"));
+    let state = Disk::file(folder.join("state.redb"));
     let setup = SuperSetup { host: address.clone(), log, state, ..SuperSetup::new(n) };
     wait_until_closed(&setup.state).await;
+
     let mut options = group_options(&setup, Arc::new(TcpConnector(setup.key())), may_create_cluster);
     options.blocking = BlockingMode::OnThreads;
     options.spool_location = SpoolLocation::folder(folder);
     let group = rig::open_group(options, Arc::new(crate::time::SystemClock)).await;
+
     let cut = CancellationToken::new();
     let cutting = cut.clone();
     let (pipe_sender, pipes) = mpsc::channel(64);
     let server = Server::builder().add_service(group.server());
     let server =
         server.serve_with_incoming(tokio_stream::StreamExt::map(ReceiverStream::new(pipes), Ok::<_, io::Error>));
+
     let serving = tokio::spawn(async move {
         let accepting = async {
             while let Ok((mut socket, _)) = listener.accept().await {
@@ -88,6 +93,7 @@ async fn start(folder: &Path, n: u8, may_create_cluster: bool, listener: TcpList
             _ended = server => {}
         }
     });
+
     RunningSuper { group, address, serving, cut }
 }
 
@@ -121,6 +127,7 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
     for (n, folder) in (0..).zip(&folders) {
         supers.push(start(folder.path(), n, n == 0, listen().await).await);
     }
+
     for n in 1..3 {
         let other = &supers[usize::from(n)];
         in_time(supers[0].group.add(key(n), other.address.clone())).await.unwrap();
@@ -133,8 +140,10 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
         })
         .await;
     }
+
     let answers = in_time(supers[1].group.propose_many((0..200).map(join).collect())).await;
     assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok(_)))), "{answers:?}");
+
     supers.remove(0).kill().await;
     let mut answered = 0;
     for n in 200..260 {
@@ -150,10 +159,12 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
         }
     }
     assert!(answered > 0);
+
     for node in &supers {
         in_time(node.group.linearizable()).await.unwrap();
         assert_eq!(node.group.read(|state| state.members.len()), 260);
     }
+
     // The killed super has every acknowledged command on its own disk, also those after its last checkpoint.
     let log =
         store::LogFile::open(&Disk::file(folders[0].path().join("log.redb"))).unwrap().0.read(0, u64::MAX, usize::MAX);
@@ -164,14 +175,17 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
         }
     }
     assert!(state.members.len() >= 200);
+
     // It restarts at a new address, which it reports to the others.
     let restarted = start(folders[0].path(), 0, false, listen().await).await;
     assert_eq!(restarted.group.replica(), Some(0));
     wait_for_members(&restarted.group, 260).await;
+
     for node in supers {
         node.kill().await;
     }
     restarted.kill().await;
+
     // All files are closed.
     for folder in &folders {
         assert!(store::LogFile::open(&Disk::file(folder.path().join("log.redb"))).is_ok());
