@@ -92,6 +92,7 @@ impl RewardQuery<'_> {
         let rewards = self.rewards(reader, seek)?;
         let mut items = [others, rewards.lines].concat();
         items.sort_by_key(key);
+
         // Beyond the last round that was read, rewards are missing. Leave out the other lines from there too, so that
         // the page has no gaps.
         let stopped_at = rewards.read_up_to.map(|last| match direction {
@@ -104,6 +105,7 @@ impl RewardQuery<'_> {
                 LineKey { index: last, part: 0 }
             }
         });
+
         let has_others = has_others || rewards.has_others;
         Ok(Page::new(items, self.limit, direction, has_others, key).stopped_at(direction, stopped_at, has_others))
     }
@@ -111,6 +113,7 @@ impl RewardQuery<'_> {
     fn rewards(self, reader: &ReadTransaction, seek: Option<Seek<LineKey>>) -> Result<RewardLines, StoreError> {
         let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
         let days = reader.open_table(DAYS).map_err(disk_error)?;
+
         let (day_rows, round_rows, has_others) = match seek {
             None => (days.range::<u64>(..), rounds.range::<u64>(..), false),
             Some(Seek::After(after)) => {
@@ -124,6 +127,7 @@ impl RewardQuery<'_> {
                 (days.range(..=before.index.0), rounds.range(..end.0), has_rows(rounds.range(end.0..))?)
             }
         };
+
         let day_rows = day_rows.map_err(disk_error)?.map(Source::Day);
         let mut sources = day_rows.chain(round_rows.map_err(disk_error)?.map(Source::Round));
         let lines = match direction_of(seek.as_ref()) {
@@ -146,13 +150,16 @@ impl RewardQuery<'_> {
             Some(Seek::After(after)) => LineKey::of_line(&item.line) > after,
             Some(Seek::Before(before)) => LineKey::of_line(&item.line) < before,
         };
+
         let mut rewards = RewardLines { lines: Vec::new(), read_up_to: None, has_others: false };
-        let (mut entries, mut last) = (0, None);
+        let mut entries = 0;
+        let mut last = None;
         for (rows, source) in sources.enumerate() {
             if rows >= ROUNDS_READ || entries >= ENTRIES || rewards.lines.len() > self.limit {
                 rewards.read_up_to = last;
                 break;
             }
+
             match source {
                 Source::Round(row) => {
                     let (key, row) = row.map_err(disk_error)?;
@@ -167,12 +174,14 @@ impl RewardQuery<'_> {
                 Source::Day(row) => {
                     let (key, row) = row.map_err(disk_error)?;
                     let day = day::decode_row(key.value(), row.value())?;
-                    let (mut earned, mut lost) = (0_i64, 0_i64);
+                    let mut earned = 0_i64;
+                    let mut lost = 0_i64;
                     for number in self.numbers {
                         let points = day.points(&day_points, *number)?;
-                        (earned, lost) =
-                            (earned.saturating_add_unsigned(points.0), lost.saturating_sub_unsigned(points.1));
+                        earned = earned.saturating_add_unsigned(points.0);
+                        lost = lost.saturating_sub_unsigned(points.1);
                     }
+
                     last = Some(day.last.index);
                     let lines = [self.line(&day, earned, EARNED_PART), self.line(&day, lost, LOST_PART)];
                     let sum = |line| AccountLine { line, code: 0, first_round: Some(day.first.round) };
@@ -199,7 +208,8 @@ impl RewardQuery<'_> {
             ..0 => (LineKind::Deduction, earned, Account::Treasury),
         };
         let Settled { round, index, now_ms } = rounds.last;
-        let (points, policy) = (Points(points.saturating_abs()), rounds.policy);
+        let points = Points(points.saturating_abs());
+        let policy = rounds.policy;
         Some(LedgerLine { index, part, round, kind, from, to, points, policy, reason: String::new(), now_ms })
     }
 }
@@ -220,9 +230,11 @@ impl Store {
         member: Option<MemberNumber>,
         time_ms: u64,
     ) -> Result<Option<(RoundId, RoundId)>, StoreError> {
-        let (reader, mut across) = (self.reader()?, None);
+        let reader = self.reader()?;
+        let mut across = None;
         let meta = meta::read(&reader)?.unwrap_or_default();
         let time_of = |settled: &Settled| meta.ordered_ms(settled.index, settled.now_ms);
+
         each_u64_row(&reader, DAYS, |key, row| {
             let day = day::decode_row(key, row)?;
             if time_of(&day.first) < time_ms && time_ms <= time_of(&day.last) {
@@ -231,6 +243,7 @@ impl Store {
             Ok(())
         })?;
         let Some(day) = across else { return Ok(None) };
+
         let points = reader.open_table(DAY_POINTS).map_err(disk_error)?;
         for number in past_member::numbers(&reader, &node)?.into_iter().chain(member) {
             if day.points(&points, number)? != (0, 0) {
@@ -258,6 +271,7 @@ impl Store {
     ) -> Result<Option<Page<AccountLine, LineKey>>, StoreError> {
         let days = || self.reader()?.open_table(DAYS).map_err(disk_error);
         let summed_until = day_at(&days()?, LogIndex(u64::MAX))?.map(|day| day.last.index);
+
         let unmark =
             |key: LineKey| if key.part < EARNED_PART { LineKey { part: key.part & !UNSUMMED, ..key } } else { key };
         let page = read(seek.map(|seek| seek.map(unmark)))?;
@@ -268,6 +282,7 @@ impl Store {
         {
             return Ok(None);
         }
+
         let mark = |key: LineKey| {
             if Some(key.index) > summed_until { LineKey { part: key.part | UNSUMMED, ..key } } else { key }
         };
@@ -286,12 +301,17 @@ pub(crate) fn line_keys_between(
         let row = rounds.get(round).map_err(disk_error)?;
         row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
     };
+
     let meta = meta::read(reader)?.unwrap_or_default();
     let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
     let end = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
-    let start = first.0.checked_sub(1).map(key_of).transpose()?.flatten();
+    let start = match first.0.checked_sub(1) {
+        Some(previous) => key_of(previous)?,
+        None => None,
+    };
     let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
     let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
+
     each_u64_row(reader, DAYS, |key, row| {
         let last = day::decode_row(key, row)?.last;
         let key = LineKey { index: last.index, part: u32::MAX };
@@ -333,7 +353,9 @@ pub(crate) fn first_round(
     else {
         return Ok(RoundId(0));
     };
-    let (mut low, mut high) = (first.value(), last.value() + 1);
+
+    let mut low = first.value();
+    let mut high = last.value() + 1;
     while low < high {
         let middle = low + (high - low) / 2;
         let row = table.get(middle).map_err(disk_error)?;

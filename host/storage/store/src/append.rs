@@ -19,6 +19,7 @@ pub(crate) fn append<'k, K: Key + 'static>(
     if rows.len() < MIN_CURSOR_ROWS {
         return insert_each(table, rows);
     }
+
     let mut end = table.upper_bound_mut(Bound::<K::SelfType<'k>>::Unbounded).map_err(disk_error)?;
     let mut unordered = Vec::new();
     for row in rows {
@@ -30,6 +31,7 @@ pub(crate) fn append<'k, K: Key + 'static>(
         }
     }
     end.close().map_err(disk_error)?;
+
     insert_each(table, unordered.into_iter().map(Ok))
 }
 
@@ -58,7 +60,9 @@ mod tests {
     #[test]
     fn rows_in_any_order_are_stored_as_by_single_inserts() {
         let database = Disk::memory().open(crate::FileKind::State, 1 << 20, Ok).unwrap();
-        let (mut draw, mut expected, mut key) = (Draw::new(1), BTreeMap::new(), 10);
+        let mut draw = Draw::new(1);
+        let mut expected = BTreeMap::new();
+        let mut key = 10;
         for _ in 0..40 {
             let mut rows = Vec::new();
             for _ in 0..draw.below(60) {
@@ -66,10 +70,12 @@ mod tests {
                 let most = draw.one_of(&[300, 300, 300, 9_000]);
                 rows.push((key, vec![draw.next() as u8; draw.below(most) as usize]));
             }
+
             let transaction = database.begin_write().unwrap();
             let mut table = transaction.open_table(ENTRIES).unwrap();
             append(&mut table, rows.iter().cloned().map(Ok)).unwrap();
             expected.extend(rows);
+
             let stored =
                 table.iter().unwrap().map(Result::unwrap).map(|(key, row)| (key.value(), row.value().to_vec()));
             assert!(stored.eq(expected.clone()));

@@ -43,7 +43,10 @@ impl Store {
     /// The log indexes of all states from which history can be replayed, ascending. 0 stands for the empty state.
     pub fn replay_starts(&self) -> Result<Vec<LogIndex>, StoreError> {
         let reader = self.reader()?;
-        let mut starts = Vec::from_iter(begins_with_creation(&reader)?.then_some(LogIndex(0)));
+        let mut starts = Vec::new();
+        if begins_with_creation(&reader)? {
+            starts.push(LogIndex(0));
+        }
         for row in reader.open_table(KEYFRAMES).map_err(disk_error)?.iter().map_err(disk_error)? {
             starts.push(LogIndex(row.map_err(disk_error)?.0.value()));
         }
@@ -76,6 +79,7 @@ impl Store {
         if !reaches_back {
             return Ok(None);
         }
+
         let mut packed = PackedRound { is_complete: true, ..PackedRound::default() };
         if let Some(head) = get(ROUNDS, round.0)? {
             let index = round::decode_head(round.0, head.value())?.index;
@@ -83,6 +87,7 @@ impl Store {
             let row = get(ENTRIES, index.0)?.ok_or_else(missing)?;
             packed.settlement = Some((index, entry::whole_row(&reader, row.value())?));
         }
+
         let first = after.0.saturating_add(1);
         let end = packed.settlement.as_ref().map_or(u64::MAX, |(index, _)| index.0).max(first);
         let mut bytes = 0;
@@ -125,6 +130,7 @@ impl Store {
         let mut lines = Cursor::open(&reader, LINES, line::decode_row, |row| row.index)?;
         let mut moves = Cursor::open(&reader, MOVES, moved::decode_row, |row| row.index)?;
         let mut changes = Cursor::open(&reader, CHANGES, change::decode_row, |row| row.index)?;
+
         // Moves and changes are deleted together, the oldest row first.
         let oldest = moves.next_index().into_iter().chain(changes.next_index()).min();
         lines.up_to(after).try_for_each(|row| row.map(drop))?;

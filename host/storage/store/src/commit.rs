@@ -84,17 +84,21 @@ impl Store {
         if let Some((last_applied, without_log)) = last_applied {
             last_applied::write(&transaction, last_applied, without_log)?;
         }
+
         let mut bytes = file_format::history_size(&transaction)?;
         let packer = &mut *self.packer.lock();
-        let (meta, replacements) = (metas(writes).next(), replaced_key::among(writes));
+        let meta = metas(writes).next();
+        let replacements = replaced_key::among(writes);
         if let Some(meta) = meta.filter(|meta| meta.level.has(Feature::DeletedRowsInHistory)) {
             bytes.statements.get_or_insert(0);
             deleted::move_to_history(&transaction, writes, &replacements, meta.applied, &mut bytes)?;
         }
+
         let level = meta.map(|meta| meta.level).unwrap_or_default();
         if level.has(Feature::CompactHistory) && bytes.full_from.is_none() {
             bytes.full_from = entries.first().map(|(index, _)| *index);
         }
+
         let mut rows = BTreeMap::new();
         let mut audit_rows = 0;
         for (at, write) in writes.iter().enumerate() {
@@ -110,6 +114,7 @@ impl Store {
                 None => audit_rows += write_history_row(&transaction, packer, level, write, &mut bytes)?,
             }
         }
+
         if let Some(meta) = meta.filter(|meta| meta.level.has(Feature::EarningsHistory)) {
             restore::write_if_among(&transaction, entries, meta)?;
             past_owner::write_start_if_among(&transaction, entries, metas(writes))?;
@@ -117,16 +122,19 @@ impl Store {
         }
         presence::add_rounds(&transaction, packer, writes)?;
         outage::write_all(&transaction, writes)?;
+
         profile::write_all(&transaction, packer, level, writes)?;
         for write in rows.into_values() {
             write_state_row(&transaction, level, write)?;
         }
+
         let changes =
             writes.iter().filter_map(|write| if let RowWrite::Change(row) = write { Some(row) } else { None });
         bytes.audit += change::write_all(&transaction, changes)?;
         let lines = writes.iter().filter_map(|write| if let RowWrite::Line(row) = write { Some(row) } else { None });
         bytes.span += line::write_all(&transaction, &lines.collect::<Vec<_>>())?;
         bytes.span += entry::write_all(&transaction, packer, level, &bytes, entries)?;
+
         history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
             self.statement_limits.trim(
@@ -136,6 +144,7 @@ impl Store {
                 history::max_deletions(writes.len()),
             )?;
         }
+
         file_format::set_history(&transaction, bytes)?;
         transaction.commit().map_err(disk_error)
     }
@@ -182,6 +191,7 @@ fn check(entries: &[(LogIndex, &Command)], writes: &[RowWrite], applied: LogInde
         }
         last = *index;
     }
+
     let rows = metas(writes).map(|meta| meta.applied).next().unwrap_or(applied);
     if rows == last { Ok(()) } else { Err(StoreError::Mismatch { entries: last, rows }) }
 }

@@ -25,14 +25,18 @@ pub(crate) fn move_to_history(
         let table = transaction.open_table(table).map_err(disk_error)?;
         Ok(table.get(key).map_err(disk_error)?.map(|row| row.value().to_vec()))
     };
+
     // A replica that catches up may create and delete a row in one commit. Such a row is never in its table.
-    let (mut numbers, mut policies, mut components) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut numbers = BTreeMap::new();
+    let mut policies = BTreeMap::new();
+    let mut components = BTreeMap::new();
     for (at, write) in writes.iter().enumerate() {
         if let RowWrite::Profile(node, row) = write {
             if let Some(row) = row {
                 numbers.insert(node, row.number);
                 continue;
             }
+
             let old: Option<Profile> =
                 stored(PROFILES, &node.0)?.map(|row| decode("profiles", node, &row)).transpose()?;
             if let Some(number) = numbers.get(node).copied().or(old.map(|row| row.number)) {
@@ -46,6 +50,7 @@ pub(crate) fn move_to_history(
                 policies.insert(digest, &**row);
                 continue;
             }
+
             let old = stored(POLICIES, &digest.0)?.map(|row| decode("policies", digest, &row)).transpose()?;
             if let Some(row) = policies.get(digest).copied().or(old.as_ref()) {
                 past_policy::write_policy(transaction, index, digest, row)?;
@@ -55,6 +60,7 @@ pub(crate) fn move_to_history(
                 components.insert(digest, &**row);
                 continue;
             }
+
             let old = stored(COMPONENTS, &digest.0)?;
             if let Some(row) = components.get(digest).copied().or(old.as_deref()) {
                 bytes.span += past_policy::write_component(transaction, index, digest, row)?;

@@ -157,6 +157,7 @@ impl Disk {
         if !self.is_quick() {
             return Ok(None);
         }
+
         let reader = database.begin_read().map_err(disk_error)?;
         let verify = move || {
             for table in reader.list_tables().map_err(disk_error)? {
@@ -203,11 +204,13 @@ impl Disk {
             *self.status.lock() = Some(Arc::clone(&status));
             (self.open_database(path, &status, cache_bytes), status)
         };
+
         let (database, status) = match attempt() {
             // The damage may be in the list of free pages, which the engine's check builds again.
             (Err(StoreError::DamagedFile(_)), status) if status.quick.get().is_some() => attempt(),
             opened => opened,
         };
+
         database.and_then(load).map_err(|error| {
             if let StoreError::Damaged { table, key, what } = &error {
                 return status.report(format!("row {key} of table `{table}` cannot be read: {what}")).into();
@@ -266,12 +269,14 @@ fn reset_unfinished(backend: &dyn StorageBackend) -> io::Result<()> {
     if len == 0 || len > UNFINISHED_MAX {
         return Ok(());
     }
+
     let len = usize::try_from(len).unwrap_or(usize::MAX);
     let mut magic = vec![0; len.min(MAGIC_BYTES)];
     backend.read(0, &mut magic)?;
     if magic.iter().any(|byte| *byte != 0) {
         return Ok(());
     }
+
     let mut rest = vec![0; len.saturating_sub(HEADER_BYTES)];
     if !rest.is_empty() {
         backend.read(HEADER_BYTES as u64, &mut rest)?;
@@ -292,6 +297,7 @@ fn open_or_create(path: &Path) -> io::Result<File> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         opened => return opened,
     }
+
     options.create(true).truncate(false);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);

@@ -115,7 +115,8 @@ fn tally(
     cost: &mut usize,
 ) -> Result<Earnings, StoreError> {
     let periods = edges_ms.len().saturating_sub(1);
-    let (from_ms, to_ms) = (edges_ms.first().copied().unwrap_or(0), edges_ms.last().copied().unwrap_or(0));
+    let from_ms = edges_ms.first().copied().unwrap_or(0);
+    let to_ms = edges_ms.last().copied().unwrap_or(0);
     let mut tally = Tally {
         reader,
         meta: meta::read(reader)?.unwrap_or_default(),
@@ -127,17 +128,20 @@ fn tally(
             caveats: vec![BTreeSet::new(); periods],
         },
     };
+
     let mut members = BTreeSet::new();
     for (at, earner) in earners.iter().enumerate() {
         let numbers = past_member::numbers(reader, &earner.node)?;
         members.extend(numbers.into_iter().chain(earner.member).map(|number| (number, at)));
         tally.add_lines(at, earner.node)?;
     }
+
     let oldest = since::oldest_summed(reader)?;
     if let Some(oldest) = oldest {
         rewards::add(&mut tally, &members, oldest.round)?;
     }
     tally.add_caveats(oldest)?;
+
     *cost = tally.cost;
     Ok(tally.earnings)
 }
@@ -174,7 +178,8 @@ impl Tally<'_> {
 
     /// Gives a caveat to the periods that have a time from `first_ms` to `last_ms`.
     fn warn(&mut self, first_ms: u64, last_ms: u64, caveat: Caveat) {
-        let (first, last) = (self.place(first_ms), self.place(last_ms));
+        let first = self.place(first_ms);
+        let last = self.place(last_ms);
         for caveats in self.earnings.caveats.iter_mut().take(last).skip(first.saturating_sub(1)) {
             caveats.insert(caveat);
         }
@@ -185,6 +190,7 @@ impl Tally<'_> {
         let lines = self.reader.open_table(LINES).map_err(disk_error)?;
         let former = replaced_key::leading_to(self.reader, &node)?;
         let holders: Vec<NodeId> = former.iter().map(|row| row.old).chain([node]).collect();
+
         // A line between two of the keys is in the index twice.
         let mut keys = BTreeSet::new();
         for holder in &holders {
@@ -198,6 +204,7 @@ impl Tally<'_> {
                 keys.extend(row.map_err(disk_error)?.0.value().last_chunk::<{ line::KEY_BYTES }>().copied());
             }
         }
+
         let is_own = |account| {
             account == Account::Wallet(node) || matches!(account, Account::Earned(key) if holders.contains(&key))
         };
@@ -206,6 +213,7 @@ impl Tally<'_> {
             let line = line::decode_row(&key, row.value())?;
             let place = self.place(self.meta.ordered_ms(line.index, line.now_ms));
             let Some(income) = self.income(earner, place) else { continue };
+
             let sum = if line.kind == LineKind::Penalty {
                 &mut income.penalties
             } else if line.kind == LineKind::Compensation {
@@ -221,13 +229,16 @@ impl Tally<'_> {
     /// Adds the caveats that do not depend on the nodes. `oldest` is the first round whose points are stored.
     fn add_caveats(&mut self, oldest: Option<Settled>) -> Result<(), StoreError> {
         self.warn(self.meta.stamp_ms, u64::MAX, Caveat::Open);
+
         let deleted_until_ms = match oldest {
-            Some(oldest) => (oldest.round > RoundId(1)).then(|| self.time_ms(&oldest)),
-            None => (self.meta.settled > RoundId(0)).then_some(self.meta.stamp_ms),
+            Some(oldest) if oldest.round > RoundId(1) => Some(self.time_ms(&oldest)),
+            None if self.meta.settled > RoundId(0) => Some(self.meta.stamp_ms),
+            Some(_) | None => None,
         };
         if let Some(until_ms) = deleted_until_ms {
             self.warn(0, until_ms, Caveat::Deleted { until_ms });
         }
+
         for restore::LostTime { from_ms, to_ms } in restore::read_all(self.reader)? {
             self.warn(from_ms, to_ms, Caveat::Restored { from_ms, to_ms });
         }

@@ -110,10 +110,12 @@ impl Store {
         let head = |number: u64| {
             rounds.get(number).map_err(disk_error)?.map(|row| round::decode_head(number, row.value())).transpose()
         };
+
         let Some(meta) = meta::read(&reader)? else { return Ok(None) };
         let time_of = |record: &RoundRecord| meta.ordered_ms(record.index, record.now_ms);
         let end = first_round(&rounds, |record| filter.is_too_late(record.round.0, time_of(record)))?;
         let Some(last) = head(end.0.saturating_sub(1))? else { return Ok(None) };
+
         let oldest_state = if begins_with_creation(&reader)? {
             0
         } else {
@@ -125,6 +127,7 @@ impl Store {
         let Some(first) = head(first.max(FIRST_ROUND).0)?.filter(|first| first.round <= last.round) else {
             return Ok(None);
         };
+
         let keyframe =
             keyframes.range(..first.index.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)?;
         // Without an end, the excerpt also has the records that were sealed after the last round.
@@ -157,8 +160,10 @@ impl Store {
         if !(is_keyframe || entry::is_stored(&reader, after)? || begins_with_creation(&reader)?) {
             return Ok(None);
         }
+
         let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         for row in entries.range(after.0.saturating_add(1)..).map_err(disk_error)? {
             let (index, row) = row.map_err(disk_error)?;
             let row = entry::whole_row(&reader, row.value())?;

@@ -48,13 +48,16 @@ impl Quota<'_> {
         self,
         mut oldest_first: impl Iterator<Item = Result<(K, u64), StorageError>>,
     ) -> Result<Option<(K, u64)>, StoreError> {
-        let (mut last, mut space) = (None, 0);
+        let mut last = None;
+        let mut space = 0;
         while space < self.excess
             && *self.rows > 0
             && let Some(row) = oldest_first.next()
         {
             let (key, size) = row.map_err(disk_error)?;
-            (last, space, *self.rows) = (Some(key), space + size, *self.rows - 1);
+            last = Some(key);
+            space += size;
+            *self.rows -= 1;
         }
         Ok(last.map(|last| (last, space)))
     }
@@ -141,7 +144,8 @@ pub(crate) fn trim(
     added: usize,
 ) -> Result<(), StoreError> {
     let audit_max = max_bytes / AUDIT_DIVISOR;
-    let (mut sums, mut rows) = (day::DeletedRounds::default(), max_deletions(added));
+    let mut sums = day::DeletedRounds::default();
+    let mut rows = max_deletions(added);
     while let excess @ 1.. = bytes.span.saturating_sub(max_bytes - audit_max) {
         // One step ends at the next round, because its columns may free all the space that is needed.
         let up_to = round::oldest_index(transaction)?.unwrap_or(NO_END);
@@ -149,6 +153,7 @@ pub(crate) fn trim(
         else {
             break;
         };
+
         let index = *indexes.end();
         let lines = match &mut bytes.statements {
             Some(statements) => {
@@ -162,6 +167,7 @@ pub(crate) fn trim(
             }
             None => line::drop_up_to(transaction, index)?,
         };
+
         let freed = freed
             + round::drop_up_to(transaction, bytes, index)?
             + dictionary::drop_unused(transaction)?
@@ -170,10 +176,21 @@ pub(crate) fn trim(
             + keyframe::drop_below(transaction, index)?;
         bytes.span = bytes.span.saturating_sub(freed);
     }
+
     if let Some(statements) = &mut bytes.statements {
         sums.write(transaction, packer, statements)?;
     }
-    let mut rows = max_deletions(added);
+
+    trim_audit(transaction, bytes, audit_max, max_deletions(added))
+}
+
+/// Deletes the oldest moves and changes until they fit into `audit_max` bytes, but no more than `rows` of them.
+fn trim_audit(
+    transaction: &WriteTransaction,
+    bytes: &mut HistoryBytes,
+    audit_max: u64,
+    mut rows: usize,
+) -> Result<(), StoreError> {
     while rows > 0
         && let excess @ 1.. = bytes.audit.saturating_sub(audit_max)
     {

@@ -45,7 +45,8 @@ fn read(disk: &Disk, kind: FileKind) -> Result<Inspection, StoreError> {
         FileKind::State => {
             let store = Store::open(disk, u64::MAX)?;
             let applied = store.last_applied()?.applied.map(|position| position.index);
-            let (state, usage) = (store.load()?, store.history_usage()?);
+            let state = store.load()?;
+            let usage = store.history_usage()?;
             let history = state.is_created().then(|| (usage, HistoryDemand::of(&state)));
             Ok(Inspection::State { applied, needs_log: applied.is_some() && !store.is_without_log()?, history })
         }

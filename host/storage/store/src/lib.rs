@@ -126,6 +126,7 @@ impl Store {
             pending: pending::Pending::default(),
             payout_indexes: rows::payout::Indexes::default(),
         };
+
         match store.read_format()? {
             Some(format) => {
                 format.check()?;
@@ -178,6 +179,7 @@ impl Store {
         if tables::all_exist(&reader)? && !format.is_old() {
             return Ok(());
         }
+
         let transaction = commit::begin(&self.database)?;
         tables::create_all(&transaction)?;
         if format.is_old() {

@@ -113,6 +113,7 @@ impl LogFile {
         if !reader.list_tables().map_err(disk_error)?.any(|table| table.name() == LOG.name()) {
             return Err(StoreError::damaged(TABLE, "-", "this file has no log"));
         }
+
         file_format::read(&reader)?.check_log()?;
         let head = read_head(&reader)?;
         Ok((log, head))
@@ -199,6 +200,7 @@ impl LogFile {
                     LogChange::Progress(progress) => write_meta(&mut meta, PROGRESS, progress)?,
                 }
             }
+
             if let Some(committed) = committed {
                 write_meta(&mut meta, COMMITTED, &committed)?;
             }
@@ -226,10 +228,12 @@ impl LogFile {
     pub fn read(&self, first: u64, end: u64, max_bytes: usize) -> Result<Vec<LogEntry>, StoreError> {
         let reader = self.database.begin_read().map_err(disk_error)?;
         let table = reader.open_table(LOG).map_err(disk_error)?;
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         if first >= end {
             return Ok(entries);
         }
+
         for row in table.range(first..end).map_err(disk_error)? {
             let (key, row) = row.map_err(disk_error)?;
             let row = row.value();
@@ -258,6 +262,7 @@ fn read_head(reader: &ReadTransaction) -> Result<LogHead, StoreError> {
         progress: read_meta(&meta, PROGRESS)?.unwrap_or_default(),
         exclusion: read_meta(&meta, EXCLUSION)?,
     };
+
     let mut previous: Option<u64> = None;
     for row in reader.open_table(LOG).map_err(disk_error)?.iter().map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;
@@ -265,10 +270,12 @@ fn read_head(reader: &ReadTransaction) -> Result<LogHead, StoreError> {
         if previous.is_some_and(|previous| previous.checked_add(1) != Some(key)) {
             return Err(StoreError::damaged(TABLE, key, "the entry before it is missing"));
         }
-        (head.first, previous) = (head.first.or(Some(key)), Some(key));
+        head.first = head.first.or(Some(key));
+        previous = Some(key);
         let bytes = verify_checksum(key, row.value())?;
         head.sizes.push(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
     }
+
     if let Some((key, row)) = reader.open_table(LOG).map_err(disk_error)?.last().map_err(disk_error)? {
         head.last = Some(decode_row(key.value(), row.value())?.place);
     }

@@ -140,6 +140,7 @@ impl Power {
             Some((_, Failure::LyingSync)) => disks.iter().for_each(|disk| disk.discard_unsynced(true, draw)),
             Some((_, Failure::Refusal)) | None => {}
         }
+
         supply.starts += 1;
         supply.planned_failure = None;
         supply.failed = false;
@@ -152,6 +153,7 @@ impl Power {
         if supply.starts != start {
             return Err(io::Error::other("the machine was restarted"));
         }
+
         supply.operations += 1;
         if supply.planned_failure.is_some_and(|(at, _)| supply.operations >= at) {
             supply.failed = true;
@@ -170,7 +172,9 @@ impl LossyDisk {
     /// Another disk with the current data of this one, as if its file were copied while it is in use.
     pub fn copy(&self) -> Arc<Self> {
         let original = self.inner();
-        let (bytes, blocks, files) = (original.current.clone(), original.blocks.clone(), original.files.copy());
+        let bytes = original.current.clone();
+        let blocks = original.blocks.clone();
+        let files = original.files.copy();
         let inner = Inner { synced: bytes.clone(), current: bytes, pending: Vec::new(), blocks, files };
         Arc::new(Self { power: Arc::clone(&self.power), inner: Mutex::new(inner) })
     }
@@ -205,6 +209,7 @@ impl LossyDisk {
                 apply_partially(&mut survived, pending, draw);
             }
         }
+
         inner.current.clone_from(&survived);
         inner.synced = survived;
         inner.files.discard_unsynced(lying, draw);
@@ -302,6 +307,7 @@ impl StorageBackend for Mount {
                 }
                 inner.blocks.insert(block);
             }
+
             let fitting = data.get(..(end - offset) as usize).unwrap_or_default();
             put(&mut inner.current, offset as usize, fitting);
             inner.pending.push(Pending::Bytes(offset, fitting.to_vec()));

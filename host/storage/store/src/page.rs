@@ -94,8 +94,9 @@ impl<T, K> Page<T, K> {
                 (has_others, continues)
             }
         };
-        let next = items.last().filter(|_| has_next).map(&key);
-        let previous = items.first().filter(|_| has_previous).map(&key);
+
+        let next = if has_next { items.last().map(&key) } else { None };
+        let previous = if has_previous { items.first().map(&key) } else { None };
         Self { items, next, previous }
     }
 
@@ -131,6 +132,7 @@ mod tests {
             Some(Seek::After(key)) => *item > key,
             Some(Seek::Before(key)) => *item < key,
         };
+
         let direction = seek.map_or(Direction::Backward, |seek| seek.direction());
         let items = direction.take((1..=10).filter(wanted), limit + 1);
         let has_others = (1..=10).any(|item| !wanted(&item));
@@ -157,11 +159,13 @@ mod tests {
             let page = empty().stopped_at(direction, key, has_others);
             (page.previous, page.next)
         };
+
         assert_eq!(links(Direction::Forward, Some(4), false), (None, Some(4)));
         assert_eq!(links(Direction::Backward, Some(4), false), (Some(4), None));
         assert_eq!(links(Direction::Forward, Some(4), true), (Some(4), Some(4)), "an empty page also leads back");
         assert_eq!(links(Direction::Backward, Some(4), true), (Some(4), Some(4)));
         assert_eq!(links(Direction::Forward, None, true), (None, None), "the end of the list");
+
         let full = read(Some(Seek::After(3)), 3).stopped_at(Direction::Forward, Some(9), true);
         assert_eq!((full.previous, full.next), (Some(4), Some(6)), "the keys of the items come first");
     }

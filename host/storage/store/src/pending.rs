@@ -56,11 +56,13 @@ impl Results {
             self.positions.remove(&row);
             return self.writes.push(write);
         }
+
         // The daily sums need to know between which rounds the feature level changed.
         let earlier = self.positions.get(&row).and_then(|position| self.writes.get(*position));
         if matches!((earlier, &write), (Some(RowWrite::Meta(old)), RowWrite::Meta(new)) if old.level != new.level) {
             self.positions.remove(&row);
         }
+
         let position = *self.positions.entry(row).or_insert(self.writes.len());
         match self.writes.get_mut(position) {
             Some(earlier) => *earlier = write,
@@ -133,6 +135,7 @@ impl Store {
         if is_done(&self.pending.lock()) {
             return Ok(());
         }
+
         let _writer = self.pending.writer.lock();
         let (results, last, cost) = {
             let mut queue = self.pending.lock_unless_failed()?;
@@ -142,13 +145,19 @@ impl Store {
             }
             (mem::take(&mut queue.results), queue.queued, queue.backlog)
         };
+
         // A panic would lose these results, and later ones must not be stored after the gap.
         let written =
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.write_results(results, is_durable)));
         let written = written.unwrap_or_else(|_| Err(StoreError::damaged("(pages)", "-", "the engine panicked")));
+
         let mut queue = self.pending.lock();
         match &written {
-            Ok(()) if is_durable => (queue.readable, queue.durable, queue.backlog) = (last, last, queue.backlog - cost),
+            Ok(()) if is_durable => {
+                queue.readable = last;
+                queue.durable = last;
+                queue.backlog -= cost;
+            }
             Ok(()) => queue.readable = last,
             Err(StoreError::MustReopen { source }) => queue.failure = Some(source.to_string()),
             Err(error) => queue.failure = Some(error.to_string()),

@@ -72,6 +72,7 @@ impl Store {
             Some(Seek::Before(round)) => (table.range(..round.0), Some(table.range(round.0..))),
         };
         let has_others = others.transpose().map_err(disk_error)?.is_some_and(|mut others| others.next().is_some());
+
         let decode = |row: RoundRow<'_>| {
             let (key, row) = row.map_err(disk_error)?;
             round::decode_head(key.value(), row.value())
@@ -99,6 +100,7 @@ impl Store {
         let Some(row) = reader.open_table(ROUNDS).map_err(disk_error)?.get(round.0).map_err(disk_error)? else {
             return Ok(None);
         };
+
         let index = round::decode_head(round.0, row.value())?.index;
         Ok(match entry::read(&reader, index)? {
             Some(Command::Settle(settle)) => Some(*settle),
@@ -125,12 +127,14 @@ impl Store {
             let rows = scan(&moves, seek.map(|seek| seek.map(MoveKey::to_bytes)), limit)?;
             return rows.page(limit, |(key, row)| moved::decode_row(key, row), MoveKey::of);
         };
+
         let by_node = reader.open_table(MOVES_BY_NODE).map_err(disk_error)?;
         let row_key = |node, key| MoveKey { node, ..key }.to_bytes_by_node().to_vec();
         let end = |row: &Replacement| MoveKey { round: row.round, index: LogIndex(row.index.0 + 1), node };
         let former = replaced_key::leading_to(&reader, &node)?;
         let keys = former.iter().map(|row| (row.old, Some(end(row)))).chain([(node, None)]);
         let mut rows = scan_keys(&by_node, keys, row_key, seek, limit)?;
+
         let mut moves_of_node = Vec::new();
         for (key, _) in std::mem::take(&mut rows.rows) {
             let Some(key) = MoveKey::from_bytes_by_node(&key).map(|key| key.to_bytes()) else { continue };
@@ -181,12 +185,14 @@ impl Store {
     ) -> Result<Page<AccountLine, LineKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
         let reader = self.reader()?;
+
         let by_key = reader.open_table(LINES_BY_KEY).map_err(disk_error)?;
         let row_key = |node: NodeId, key: LineKey| [node.0.as_slice(), &key.to_bytes()].concat();
         let end = |row: &Replacement| LineKey { index: LogIndex(row.index.0 + 1), part: 0 };
         let former = replaced_key::leading_to(&reader, &node)?;
         let keys = former.iter().map(|row| (row.old, Some(end(row)))).chain([(node, None)]);
         let Rows { rows, direction, has_others } = scan_keys(&by_key, keys, row_key, seek, limit)?;
+
         let continued = |account: Account| {
             if former.iter().any(|row| account == Account::Earned(row.old)) { Account::Earned(node) } else { account }
         };
@@ -199,6 +205,7 @@ impl Store {
                 items.push(LedgerLine { from: continued(line.from), to: continued(line.to), ..line }.into());
             }
         }
+
         let mut numbers = past_member::numbers(&reader, &node)?;
         // The member may have been removed since the caller read its number.
         numbers.extend(member.filter(|member| !numbers.contains(member)));
@@ -255,7 +262,8 @@ fn open_range<K: AsRef<[u8]>>(
     (first, end): (&[u8], &[u8]),
     seek: Option<&Seek<K>>,
 ) -> Result<(BytesRange, bool), StoreError> {
-    let (first, last) = (Bound::Included(first), Bound::Excluded(end));
+    let first = Bound::Included(first);
+    let last = Bound::Excluded(end);
     let (range, others) = match seek {
         None => ((first, last), None),
         Some(Seek::Before(key)) if key.as_ref() >= end => ((first, last), None),
@@ -265,6 +273,7 @@ fn open_range<K: AsRef<[u8]>>(
             ((first, Bound::Excluded(key.as_ref())), Some((Bound::Included(key.as_ref()), last)))
         }
     };
+
     let has_others = match others {
         Some(others) => table.range::<&[u8]>(others).map_err(disk_error)?.next().is_some(),
         None => false,
@@ -305,7 +314,9 @@ fn scan_keys<K: Copy>(
     seek: Option<Seek<K>>,
     limit: usize,
 ) -> Result<Rows, StoreError> {
-    let (direction, mut by_time, mut has_others) = (direction_of(seek.as_ref()), BTreeMap::new(), false);
+    let direction = direction_of(seek.as_ref());
+    let mut by_time = BTreeMap::new();
+    let mut has_others = false;
     for (node, end) in nodes {
         let end = end.map_or_else(|| [node.0.as_slice(), END].concat(), |end| row_key(node, end));
         let part = scan_between(index, (&node.0, &end), seek.map(|seek| seek.map(|key| row_key(node, key))), limit)?;
@@ -341,20 +352,27 @@ fn filtered_page<T, K: Copy>(
 ) -> Result<Page<T, K>, StoreError> {
     let direction = direction_of(seek.as_ref());
     let (range, has_others) = open_range(table, (&[], END), seek.as_ref())?;
-    let (mut items, mut last, mut stopped_at) = (Vec::new(), None, None);
+
+    let mut items = Vec::new();
+    let mut last = None;
+    let mut stopped_at = None;
     for (read, row) in direction.order(range).enumerate() {
         if read == ROWS_READ {
             stopped_at = last;
             break;
         }
+
         let (key, row) = row.map_err(disk_error)?;
         let row = decode(key.value(), row.value())?;
         last = Some(key_of(&row));
-        items.extend(Some(row).filter(&wanted));
+        if wanted(&row) {
+            items.push(row);
+        }
         if items.len() > limit {
             break;
         }
     }
+
     if direction == Direction::Backward {
         items.reverse();
     }

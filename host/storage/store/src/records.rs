@@ -131,7 +131,8 @@ impl Records {
     /// Verifies what opening a [large file](Disk::large_file) has not read. Call this after [`Records::shrink`].
     pub fn verify_in_background(&self) -> Result<Option<Verification>, StoreError> {
         let open = self.files()?;
-        let (segments, listed) = (Segments::of(&self.disk, self.genesis), open.view().segments()?);
+        let segments = Segments::of(&self.disk, self.genesis);
+        let listed = open.view().segments()?;
         self.disk.verify_in_background(&open.database, move || segments.verify_rest(listed))
     }
 
@@ -152,9 +153,11 @@ impl Records {
         let Some(error) = self.failure().filter(|_| self.must_reopen()) else {
             return Ok(());
         };
+
         // Opening the disk clears its damage, but the failure must last until the file is open.
         let rejected =
             std::mem::replace(&mut *self.failure.lock(), WriteFailure { error: Some(error), must_reopen: true });
+
         let set_files = |open| *self.files.write() = open;
         // Close the old handle first, because it has locked the file. Readers fail meanwhile instead of waiting.
         set_files(None);

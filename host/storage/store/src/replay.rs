@@ -25,11 +25,13 @@ impl Store {
         }
         let Some(state) = keyframe::pack(&reader)? else { return Ok(None) };
         drop(reader);
+
         let transaction = self.disk.begin(&self.database)?;
         let mut bytes = file_format::history_size(&transaction)?;
         if !keyframe::is_stored(&transaction, index)? {
             bytes.span += keyframe::write(&transaction, index, state)?;
         }
+
         history::trim(&transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
         file_format::set_history(&transaction, bytes)?;
         transaction.commit().map_err(disk_error)?;
@@ -46,6 +48,7 @@ impl Store {
         if index > meta::read_applied(&reader)? {
             return Ok(None);
         }
+
         // Before the first keyframe, replay starts with the empty state and the command that created the cluster.
         let mut state = keyframe::read(&reader, index)?.unwrap_or_default();
         let after = state.meta.applied;
@@ -57,6 +60,7 @@ impl Store {
             let _ = state.apply(at, &command);
             true
         });
+
         // Without a keyframe, and without the command that created the cluster, the state is unknown.
         let is_known = is_complete? && (state.is_created() || index == LogIndex(0));
         Ok(is_known.then_some(state))

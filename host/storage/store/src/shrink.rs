@@ -32,6 +32,7 @@ impl Store {
             if let Some(space) = &mut bytes.statements {
                 self.statement_limits.trim(&transaction, space, now_ms, DELETIONS_PER_STEP)?;
             }
+
             if bytes == before {
                 transaction.abort().map_err(disk_error)?;
                 break bytes.span + bytes.audit + bytes.statements.unwrap_or(0);
@@ -39,6 +40,7 @@ impl Store {
             file_format::set_history(&transaction, bytes)?;
             transaction.commit().map_err(disk_error)?;
         };
+
         if is_sparse(&self.disk, history) { compact_if_sparse(&mut self.database, &self.disk) } else { Ok(0) }
     }
 }
@@ -63,6 +65,7 @@ fn compact_if_sparse(database: &mut Database, disk: &Disk) -> Result<u64, StoreE
     if !is_sparse(disk, stats.allocated_pages() * stats.page_size() as u64) {
         return Ok(0);
     }
+
     let before = disk.occupied_bytes();
     database.compact().map_err(disk_error)?;
     Ok(before.saturating_sub(disk.occupied_bytes()))

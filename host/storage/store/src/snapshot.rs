@@ -178,6 +178,7 @@ impl Store {
         if head.last_applied.applied < stored {
             return Err(not_a_snapshot("it is older than the state in this store"));
         }
+
         for table in TABLES {
             match table {
                 Table::Numbered(table) => transaction.delete_table(table),
@@ -186,12 +187,14 @@ impl Store {
             .map_err(disk_error)?;
         }
         transaction.delete_table(PROFILE_UPDATES).map_err(disk_error)?;
+
         crate::tables::create_all(&transaction)?;
         load::store_rows(&transaction, spool)?;
         file_format::raise_format(&transaction, FeatureLevel(u32::from(head.format - WITHOUT_LEVELS)))?;
         last_applied::write(&transaction, head.last_applied.clone(), false)?;
         file_format::set_history(&transaction, head.history)?;
         transaction.commit().map_err(disk_error)?;
+
         self.store_keyframe()?;
         Ok(head.last_applied)
     }
@@ -204,10 +207,15 @@ impl Store {
             digest.update([0]);
             each_u64_row(&reader, table, |key, value| {
                 // The encoding of a block depends on the feature level at the time of its checkpoint.
-                let plain = (table.name() == HOT.name()).then(|| encode(TABLE, &hot::decode_block(key, value)?));
-                hash_row(&mut digest, &key.to_be_bytes(), plain.transpose()?.as_deref().unwrap_or(value))
+                if table.name() == HOT.name() {
+                    let plain = encode(TABLE, &hot::decode_block(key, value)?)?;
+                    hash_row(&mut digest, &key.to_be_bytes(), &plain)
+                } else {
+                    hash_row(&mut digest, &key.to_be_bytes(), value)
+                }
             })?;
         }
+
         for table in [PROFILES, WALLETS, POLICIES, COMPONENTS, UPLOADS] {
             digest.update([0]);
             each_bytes_row(&reader, table, |key, value| hash_row(&mut digest, key, value))?;
@@ -216,6 +224,7 @@ impl Store {
             digest.update([0]);
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         }
+
         // Without rows, these tables add nothing: supers of earlier releases lack them, and must get the same digest.
         for table in [ANSWERED, PASTS, PAYOUTS, ATTACHMENTS] {
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
@@ -249,6 +258,7 @@ impl Backup {
         if head.cluster.id.is_empty() {
             return Err(not_a_snapshot("it was created before its super had a cluster"));
         }
+
         // Unknown tables are rejected before anything is written.
         for_each_row(&spool, &mut |table, _, _| {
             if table < TABLES.len() { Ok(()) } else { Err(unknown_table()) }
@@ -334,8 +344,11 @@ fn check_digest(spool: &Spool) -> Result<(), StoreError> {
     let mut digest = Hasher::default();
     // A snapshot of this replica's store is packed by the first read. Before that, its length is 0.
     let first = spool.read(0, 1).map_err(unreadable)?;
-    let end =
-        spool.len().checked_sub(32).filter(|_| !first.is_empty()).ok_or_else(|| not_a_snapshot("it is too short"))?;
+    let end = match spool.len().checked_sub(32) {
+        Some(end) if !first.is_empty() => end,
+        Some(_) | None => return Err(not_a_snapshot("it is too short")),
+    };
+
     let mut at = 0;
     while at < end {
         let piece =
@@ -346,6 +359,7 @@ fn check_digest(spool: &Spool) -> Result<(), StoreError> {
         at += piece.len() as u64;
         digest.update(&piece);
     }
+
     let digest = digest.finish().0;
     if spool.read(end, 32).map_err(unreadable)? != digest {
         return Err(not_a_snapshot("digest mismatch"));
@@ -359,6 +373,7 @@ fn read_head(from: &mut SpoolReader<'_>) -> Result<Head, StoreError> {
     }
     let len = read_number(from)?;
     let bytes = read_bytes(from, len, HEAD_MAX)?;
+
     // First read only the fields that every format has, so that unknown fields of a newer format cause no error here.
     let mut decoder = minicbor::Decoder::new(&bytes);
     let format = decoder.array().and_then(|_| decoder.u16()).map_err(not_a_snapshot)?;
@@ -384,8 +399,11 @@ fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreEr
         if table == END {
             return Ok(());
         }
-        let (key, value) = (read_number(from)?, read_number(from)?);
-        let (key, value) = (read_bytes(from, key, KEY_MAX)?, read_bytes(from, value, ROW_MAX)?);
+
+        let key_len = read_number(from)?;
+        let value_len = read_number(from)?;
+        let key = read_bytes(from, key_len, KEY_MAX)?;
+        let value = read_bytes(from, value_len, ROW_MAX)?;
         take_row(usize::from(table), key, value)?;
     }
 }

@@ -78,6 +78,7 @@ fn create_unnamed_file(path: PathBuf) -> io::Result<File> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
+
     let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
     std::fs::remove_file(&path)?;
     Ok(file)
@@ -135,6 +136,7 @@ impl Spool {
             }
             *inner = packed;
         }
+
         let left = usize::try_from(inner.len.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut piece = vec![0; left.min(max)];
         match &inner.bytes {
@@ -217,6 +219,7 @@ impl io::Read for SpoolReader<'_> {
             self.offset += self.piece.len() as u64;
             self.at = 0;
         }
+
         let available = self.piece.get(self.at..).unwrap_or_default();
         let taken = available.len().min(out.len());
         if let (Some(to), Some(from)) = (out.get_mut(..taken), available.get(..taken)) {
@@ -234,17 +237,20 @@ mod tests {
     use super::*;
 
     fn check_reads_return_written_bytes(location: &SpoolLocation) {
-        let (a, b) = (location.create().unwrap(), location.create().unwrap());
+        let a = location.create().unwrap();
+        let b = location.create().unwrap();
         let bytes: Vec<u8> = (0..300_000_u32).flat_map(u32::to_be_bytes).collect();
         for piece in bytes.chunks(70_001) {
             a.append(piece).unwrap();
             b.append(b"other").unwrap();
         }
+
         assert_eq!((a.len(), a.is_empty()), (1_200_000, false));
         assert_eq!(a.read(1_000, 5_000).unwrap(), bytes[1_000..6_000]);
         assert_eq!(a.read(1_199_999, 5_000).unwrap(), bytes[1_199_999..]);
         assert_eq!(a.read(1_200_000, 5_000).unwrap(), b"");
         assert_eq!(a.read(9_000_000, 5_000).unwrap(), b"");
+
         let mut all = Vec::new();
         SpoolReader::new(&a.clone()).read_to_end(&mut all).unwrap();
         assert_eq!(all, bytes);

@@ -41,9 +41,11 @@ impl StatementLimits {
         if *space == 0 {
             return Ok(());
         }
+
         let expired_ms = now_ms.saturating_sub(self.days.saturating_mul(DAY_MS));
         let entries = transaction.open_table(ENTRIES).map_err(disk_error)?;
         let oldest_entry = LogIndex(entries.first().map_err(disk_error)?.map_or(u64::MAX, |(key, _)| key.value()));
+
         for _ in 0..max_deletions {
             let is_due = |time_ms: u64| time_ms <= expired_ms || *space > self.max_bytes;
             let subtotal = subtotal::oldest(transaction)?.map(|subtotal| subtotal.day.last);
@@ -51,12 +53,14 @@ impl StatementLimits {
                 *space = space.saturating_sub(subtotal::delete(transaction, last.index)?);
                 continue;
             }
+
             let day = day::oldest(&transaction.open_table(DAYS).map_err(disk_error)?)?;
             let complete_from = day.map_or(oldest_entry, |day| day.first.index);
             let line = line::oldest(transaction)?.filter(|line| line.index < complete_from);
             let keys = past_member::drop_oldest_below(transaction, complete_from)?
                 + past_owner::drop_oldest_below(transaction, complete_from)?
                 + replaced_key::drop_oldest_below(transaction, complete_from)?;
+
             let freed = match (keys, line, day) {
                 (freed @ 1.., ..) => freed,
                 (0, Some(line), _) if is_due(line.now_ms) => line::drop_oldest(transaction)?,

@@ -46,12 +46,14 @@ impl StoppedSuper {
 
         let (log, head) = LogFile::open(&Disk::read_only(log_file))?;
         self.exclusion = head.exclusion;
+
         let mut next = self.store.last_applied()?.applied.map_or(0, |applied| applied.index.saturating_add(1));
         loop {
             let entries = log.read(next, u64::MAX, PAGE_BYTES)?;
             if entries.first().is_none_or(|entry| entry.place.index != next) {
                 return Ok(());
             }
+
             for entry in entries {
                 next = entry.place.index.saturating_add(1);
                 let Payload::Command(command) = entry.payload else { continue };

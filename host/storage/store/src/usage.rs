@@ -19,7 +19,8 @@ pub struct TableUsage {
 impl Store {
     /// The size of each table by its name, such as `20 entries`. Reads the whole file.
     pub fn table_usage(&self) -> Result<BTreeMap<String, TableUsage>, StoreError> {
-        let (reader, mut tables) = (self.reader()?, BTreeMap::new());
+        let reader = self.reader()?;
+        let mut tables = BTreeMap::new();
         for table in reader.list_tables().map_err(disk_error)? {
             let name = table.name().to_owned();
             let stats = reader.open_untyped_table(table).map_err(disk_error)?.stats().map_err(disk_error)?;

@@ -53,11 +53,13 @@ impl Checksums {
     /// Reads the copy. Returns whether it belongs to the disk as it is now.
     pub(super) fn load(&mut self, disk: &dyn StorageBackend) -> io::Result<bool> {
         let Some(copy) = &self.copy else { return Ok(false) };
-        let (len, mut seal) = (disk.len()?, Checksum::default());
+        let len = disk.len()?;
+        let mut seal = Checksum::default();
         let count = (copy.metadata()?.len() as usize / seal.len()).saturating_sub(1);
         if count == 0 || count > page_at(len) {
             return Ok(false);
         }
+
         self.pages = vec![Checksum::default(); count];
         copy.read_exact_at(&mut seal, 0)?;
         copy.read_exact_at(self.pages.as_flattened_mut(), seal.len() as u64)?;
@@ -68,13 +70,15 @@ impl Checksums {
 
     /// Reads the whole disk.
     pub(super) fn compute(&mut self, disk: &dyn StorageBackend) -> io::Result<()> {
-        let (len, mut piece) = (disk.len()?, vec![0; SCAN_BYTES]);
+        let len = disk.len()?;
+        let mut piece = vec![0; SCAN_BYTES];
         self.pages.clear();
         for offset in (0..len).step_by(SCAN_BYTES) {
             piece.truncate(usize::try_from(len - offset).unwrap_or(SCAN_BYTES));
             disk.read(offset, &mut piece)?;
             self.pages.extend(piece.chunks(PAGE_BYTES).map(checksum));
         }
+
         self.changed = (0..=self.pages.len() / BLOCK).collect();
         Ok(())
     }
@@ -87,13 +91,15 @@ impl Checksums {
             let block = self.pages.chunks(BLOCK).nth(number).unwrap_or_default();
             copy.write_all_at(block.as_flattened(), offset(number * BLOCK))?;
         }
+
         self.changed.clear();
         copy.set_len(offset(self.pages.len()))?;
         copy.write_all_at(&self.seal(disk)?, 0)
     }
 
     fn seal(&self, disk: &dyn StorageBackend) -> io::Result<Checksum> {
-        let (mut header, mut hasher) = ([0; HEADER_BYTES], crc32fast::Hasher::new());
+        let mut header = [0; HEADER_BYTES];
+        let mut hasher = crc32fast::Hasher::new();
         disk.read(0, &mut header)?;
         hasher.update(&header);
         hasher.update(self.pages.as_flattened());

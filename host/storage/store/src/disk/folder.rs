@@ -51,6 +51,7 @@ impl Folder for Directory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
         };
+
         let mut numbers = Vec::new();
         for entry in entries {
             let name = entry?.file_name();

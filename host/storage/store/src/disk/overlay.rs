@@ -55,10 +55,12 @@ impl StorageBackend for Overlay {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let (layers, end) = (self.0.lock(), offset.saturating_add(out.len() as u64));
+        let layers = self.0.lock();
+        let end = offset.saturating_add(out.len() as u64);
         if end > layers.len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         read_or_zeros(&layers.file, layers.file_len, offset, out)?;
         for (start, page) in layers.changed.range(page_start(offset)..end) {
             copy_overlap((*start, page), (offset, out));

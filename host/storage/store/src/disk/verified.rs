@@ -95,12 +95,16 @@ impl StorageBackend for Verified {
             }
             read => read?,
         }
+
         // The header has checksums of its own, and is read only while the file is opened.
         if offset == 0 {
             return Ok(());
         }
         let wrong = self.checksums.read().first_wrong(offset, out);
-        wrong.map_or(Ok(()), |at| Err(self.damaged(format!("the page at byte {at} has a wrong checksum"))))
+        match wrong {
+            Some(at) => Err(self.damaged(format!("the page at byte {at} has a wrong checksum"))),
+            None => Ok(()),
+        }
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -111,11 +115,12 @@ impl StorageBackend for Verified {
 
     fn sync_data(&self) -> io::Result<()> {
         self.disk.sync_data()?;
+
         // During recovery, the header can name a commit that a crash has left incomplete.
         if self.status.recovered.get().is_some() {
             self.last_commit.store(&*self.disk);
         }
-        if self.status.recovered.get().or(self.status.quick.get()).is_some() {
+        if self.status.recovered.get().is_some() || self.status.quick.get().is_some() {
             let _best_effort = self.checksums.write().save(&*self.disk);
         }
         Ok(())
@@ -128,6 +133,7 @@ impl StorageBackend for Verified {
             }
             return self.disk.write(offset, data);
         }
+
         self.disk.write(offset, data)?;
         self.checksums.write().update(offset, data);
         Ok(())

@@ -22,22 +22,28 @@ impl Store {
     /// The ascending times in which a key owned a node, ms since 1970. A node's first owner key also gets the time before
     /// it, because the node's own key chose it.
     pub fn owned_times(&self, owner: NodeId, earner: Earner, owns_now: bool) -> Result<Vec<Range<u64>>, StoreError> {
-        let (reader, mut rows) = (self.reader()?, Vec::new());
+        let reader = self.reader()?;
+        let mut rows = Vec::new();
         for key in self.keys_of(earner.node)? {
             rows.extend(past_owner::of_node(&reader, &key)?);
         }
         rows.sort_by_key(|row| row.index);
+
         // A removed member earns nothing more. Its time needs no end, which could lie within a sum of rounds.
         let last_number = past_member::numbers(&reader, &earner.node)?.into_iter().max();
         let was_last = rows.last().is_some_and(|row| row.owner == owner && Some(row.number) == last_number);
         let meta = meta::read(&reader)?.unwrap_or_default();
         let ends =
             rows.iter().map(|row| (meta.ordered_ms(row.index, row.now_ms).saturating_add(1), row.owner == owner));
-        let (mut times, mut start) = (Vec::<Range<u64>>::new(), 0);
+
+        let mut times = Vec::<Range<u64>>::new();
+        let mut start = 0;
         for (end, is_owned) in ends.chain([(u64::MAX, owns_now || earner.member.is_none() && was_last)]) {
-            match times.last_mut() {
-                Some(last) if is_owned && last.end == start => last.end = end,
-                Some(_) | None => times.extend(is_owned.then_some(start..end)),
+            if is_owned {
+                match times.last_mut() {
+                    Some(last) if last.end == start => last.end = end,
+                    Some(_) | None => times.push(start..end),
+                }
             }
             start = end;
         }
@@ -51,8 +57,10 @@ impl Store {
         times: &[Vec<Range<u64>>],
         edges_ms: &[u64],
     ) -> Result<Option<Earnings>, StoreError> {
-        let (reader, mut cost) = (self.reader()?, 0);
+        let reader = self.reader()?;
+        let mut cost = 0;
         let mut all = tally(&reader, earners, edges_ms, &mut cost)?;
+
         // The earners of each part of a period. Most have none, because they have all of the period or nothing of it.
         let mut parts = BTreeMap::<(usize, [u64; 2]), Vec<(usize, Earner)>>::new();
         for (at, ((earner, times), incomes)) in earners.iter().zip(times).zip(&mut all.income).enumerate() {
@@ -66,11 +74,13 @@ impl Store {
                 }
             }
         }
+
         for ((period, part), members) in parts {
             cost += PART_COST;
             if cost > MAX_COST {
                 break;
             }
+
             let (positions, earners): (Vec<_>, Vec<_>) = members.into_iter().unzip();
             let found = tally(&reader, &earners, &part, &mut cost)?;
             for (at, income) in positions.into_iter().zip(found.income.iter().flatten()) {
@@ -78,12 +88,14 @@ impl Store {
                     sum.add(income);
                 }
             }
+
             if found.caveats.iter().flatten().any(|caveat| *caveat == Caveat::DividedSum)
                 && let Some(caveats) = all.caveats.get_mut(period).filter(|known| !known.contains(&Caveat::DividedSum))
             {
                 caveats.insert(Caveat::DividedByOwner);
             }
         }
+
         Ok((cost <= MAX_COST).then_some(all))
     }
 }

@@ -56,7 +56,9 @@ pub(super) fn add(
     let totals = totals(tally)?;
     let deleted_until = totals.iter().filter(|total| !total.is_subtotal).map(|total| total.day.last.round).max();
     let mut rewards = Rewards::new(tally, members)?;
-    let (mut next, mut previous) = (oldest, None::<Total>);
+
+    let mut next = oldest;
+    let mut previous = None::<Total>;
     for end in totals {
         let piece = Piece { after: previous.filter(|previous| previous.day.first == end.day.first), end };
         let rounds = piece.rounds();
@@ -64,17 +66,21 @@ pub(super) fn add(
         if rounds.is_empty() || rounds.start < next {
             continue;
         }
+
         rewards.add_rounds(next..rounds.start)?;
         rewards.add_piece(piece, Some(end.day.last.round) <= deleted_until)?;
-        (next, previous) = (rounds.end, Some(end));
+        next = rounds.end;
+        previous = Some(end);
     }
+
     rewards.add_rounds(next..RoundId(u64::MAX))?;
     rewards.flush()
 }
 
 /// All stored days, and the subtotals that have rounds of the periods, in the order of their last rounds.
 fn totals(tally: &Tally<'_>) -> Result<Vec<Total>, StoreError> {
-    let (first, last) = (tally.keys.0.index.0, tally.keys.1.index.0);
+    let first = tally.keys.0.index.0;
+    let last = tally.keys.1.index.0;
     let mut totals = Vec::new();
     let subtotals = tally.reader.open_table(SUBTOTALS).map_err(disk_error)?;
     for row in subtotals.range(first..).map_err(disk_error)? {
@@ -85,6 +91,7 @@ fn totals(tally: &Tally<'_>) -> Result<Vec<Total>, StoreError> {
             break;
         }
     }
+
     let subtotals = totals.len();
     each_u64_row(tally.reader, DAYS, |key, row| {
         let day = day::decode_row(key, row)?;
@@ -93,6 +100,7 @@ fn totals(tally: &Tally<'_>) -> Result<Vec<Total>, StoreError> {
         totals.push(Total { day, since: next.and_then(|next| next.since), is_subtotal: false });
         Ok(())
     })?;
+
     totals.sort_by_key(|total| total.day.last.round);
     Ok(totals)
 }
@@ -129,6 +137,7 @@ impl<'a, 'b> Rewards<'a, 'b> {
             first_round(&rounds, is_there)
         };
         let wanted = first_at(1)?..first_at(tally.edges_ms.len())?;
+
         let (members, earners) = members.iter().copied().unzip();
         Ok(Self {
             tally,
@@ -145,7 +154,8 @@ impl<'a, 'b> Rewards<'a, 'b> {
     }
 
     fn add_piece(&mut self, piece: Piece, is_deleted: bool) -> Result<(), StoreError> {
-        let (first_ms, last_ms) = (self.tally.time_ms(&piece.start()), self.tally.time_ms(&piece.end.day.last));
+        let first_ms = self.tally.time_ms(&piece.start());
+        let last_ms = self.tally.time_ms(&piece.end.day.last);
         let place = self.tally.place(last_ms);
         if self.tally.place(first_ms) == place {
             match &mut self.joined {
@@ -160,6 +170,7 @@ impl<'a, 'b> Rewards<'a, 'b> {
         if !is_deleted {
             return self.add_rounds(piece.rounds());
         }
+
         self.flush()?;
         let points = self.read_piece(piece)?;
         if points.iter().any(|points| *points != (0, 0)) {
@@ -185,6 +196,7 @@ impl<'a, 'b> Rewards<'a, 'b> {
             (Some(after), Some((read, points))) if read == after => points,
             (Some(after), _) => self.read_total(after)?,
         };
+
         let mut points = self.read_total(piece.end)?;
         self.last_read = Some((piece.end, points.clone()));
         for (points, before) in points.iter_mut().zip(before) {
@@ -208,6 +220,7 @@ impl<'a, 'b> Rewards<'a, 'b> {
             }
             let Some(record) = round::read_from(&self.rounds, &self.columns, RoundId(round))? else { continue };
             self.tally.cost += subtotal::reading_cost(&record);
+
             let points_of = |member: &MemberNumber| {
                 let points = record.members.binary_search(member).ok().and_then(|at| record.points.get(at));
                 points.map_or((0, 0), |points| ((*points).max(0).unsigned_abs(), (*points).min(0).unsigned_abs()))

@@ -25,6 +25,7 @@ impl Store {
         let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
         let first = rounds.first().map_err(disk_error)?;
         let oldest = first.map(|(key, row)| round::decode_head(key.value(), row.value())).transpose()?;
+
         Ok(HistoryUsage {
             oldest: oldest.as_ref().map_or(meta.settled.next(), |record| record.round),
             oldest_ms: oldest.map(|record| meta.ordered_ms(record.index, record.now_ms)),
@@ -40,14 +41,19 @@ impl Store {
 /// The median space of a recent round with the commands after it, and its part of a keyframe.
 fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreError> {
     let open = |table| reader.open_table(table).map_err(disk_error);
-    let (rounds, columns, entries) = (open(ROUNDS)?, open(COLUMNS)?, open(ENTRIES)?);
+    let rounds = open(ROUNDS)?;
+    let columns = open(COLUMNS)?;
+    let entries = open(ENTRIES)?;
     let history = file_format::read_history_size(reader)?;
-    let (mut sizes, mut next_settlement) = (Vec::<u64>::new(), None);
+
+    let mut sizes = Vec::<u64>::new();
+    let mut next_settlement = None;
     for row in rounds.iter().map_err(disk_error)?.rev().take(SAMPLED_ROUNDS + 1) {
         let (key, head) = row.map_err(disk_error)?;
         let index = round::decode_head(key.value(), head.value())?.index.0;
         // Commands may still follow the newest round.
         let Some(end) = next_settlement.replace(index) else { continue };
+
         let fill = history.fill_at(LogIndex(index));
         let mut size = fill.row_space(head.value().len());
         size += columns.get(key.value()).map_err(disk_error)?.map_or(0, |row| fill.row_space(row.value().len()));
@@ -72,8 +78,11 @@ fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreErro
             break;
         }
     }
+
     sizes.sort_unstable();
     let keyframe = keyframe::typical_space(reader)?;
-    let median = sizes.get(sizes.len() / 2).filter(|_| sizes.len() >= MIN_SAMPLED_ROUNDS);
-    Ok(median.map(|median| median + keyframe / KEYFRAME_ROUNDS))
+    if sizes.len() < MIN_SAMPLED_ROUNDS {
+        return Ok(None);
+    }
+    Ok(sizes.get(sizes.len() / 2).map(|median| median + keyframe / KEYFRAME_ROUNDS))
 }

@@ -34,9 +34,11 @@ fn an_identity_round_trips() {
 #[test]
 fn changes_survive_reopening() {
     let disk = Disk::memory();
-    let (vote, place) = (Vote { term: 2, replica: 1, committed: true }, |term, index| LogPosition { term, index });
+    let vote = Vote { term: 2, replica: 1, committed: true };
+    let place = |term, index| LogPosition { term, index };
     let replica = identity(&mut Draw::new(1));
     let known = Progress { replica: 4, starts: 2, run: 99, at_start: place(1, 3), last: place(2, 8) };
+
     {
         let (log, head) = LogFile::open(&disk).unwrap();
         assert_eq!(head, LogHead::default());
@@ -47,19 +49,25 @@ fn changes_survive_reopening() {
             [LogChange::Purge(place(1, 3)), LogChange::Truncate(Some(6)), more, LogChange::Progress(vec![known])];
         log.write(&changes, Some(place(2, 7)), Some(place(2, 8))).unwrap();
     }
+
     let (log, head) = LogFile::open(&disk).unwrap();
     let committed = Some(place(2, 7));
     let purged = Some(place(1, 3));
-    let (first, last) = (Some(4), Some(place(2, 8)));
+    let first = Some(4);
+    let last = Some(place(2, 8));
     let expected = [entry(1, 4), entry(1, 5), entry(1, 6), entry(2, 7), entry(2, 8)];
     let sizes = expected.iter().map(|entry| entry.to_bytes().unwrap().len() as u32).collect();
-    let (identity, vote) = (Some(replica), Some(vote));
-    let (progress, exclusion) = (vec![known], None);
+    let identity = Some(replica);
+    let vote = Some(vote);
+    let progress = vec![known];
+    let exclusion = None;
     assert_eq!(head, LogHead { identity, vote, committed, purged, first, last, sizes, progress, exclusion });
+
     assert_eq!(log.read(0, u64::MAX, 1 << 20).unwrap(), expected);
     assert_eq!(log.read(5, 7, 1 << 20).unwrap(), expected[1..3]);
     assert_eq!(log.read(5, 9, 1).unwrap(), expected[1..2], "at least one");
     assert_eq!(log.read(9, 5, 1).unwrap(), []);
+
     log.write(&[LogChange::Truncate(None)], None, Some(place(1, 3))).unwrap();
     assert_eq!(log.read(0, u64::MAX, 1).unwrap(), []);
 }
@@ -71,6 +79,7 @@ fn starts_and_an_exclusion_are_stored() {
         let (log, head) = LogFile::open(&disk).unwrap();
         assert_eq!((log.count_start().unwrap(), head.exclusion), (start, None));
     }
+
     let exclusion = Exclusion::Incomplete { acknowledged: 7, last: 3 };
     LogFile::open(&disk).unwrap().0.exclude(&exclusion).unwrap();
     let (log, head) = LogFile::open(&disk).unwrap();
@@ -86,6 +95,7 @@ fn the_last_membership_after_an_index_is_found() {
     let members = |index, id| LogEntry { place: LogPosition { term: 1, index }, payload: Payload::Membership(of(id)) };
     let entries = [members(0, 7), entry(1, 1), members(2, 8), entry(1, 3)];
     log.write(&[append(&entries)], None, Some(LogPosition { term: 1, index: 3 })).unwrap();
+
     assert_eq!(log.members_after(None).unwrap(), Some(of(8)));
     assert_eq!(log.members_after(Some(1)).unwrap(), Some(of(8)));
     assert_eq!(log.members_after(Some(2)).unwrap(), None);
@@ -99,6 +109,7 @@ fn an_entry_that_was_changed_on_disk_is_rejected() {
         {
             let (log, _) = LogFile::open(&disk).unwrap();
             log.write(&[blanks(1, 0..4)], None, Some(LogPosition { term: 1, index: 3 })).unwrap();
+
             let transaction = log.begin().unwrap();
             {
                 let mut table = transaction.open_table(LOG).unwrap();
@@ -113,6 +124,7 @@ fn an_entry_that_was_changed_on_disk_is_rejected() {
             transaction.commit().unwrap();
             assert!(matches!(log.read(0, 4, 1 << 20), Err(StoreError::Damaged { table: "log", .. })));
         }
+
         // Opening verifies only checksums. The third change is an entry with a valid checksum at the wrong index,
         // which only reading detects.
         if change < 2 {

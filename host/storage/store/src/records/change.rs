@@ -36,7 +36,8 @@ pub(super) struct Prepared {
 
 impl<'s> Change<'s> {
     pub(super) fn new(view: View, segments: &'s Segments, active: &ActiveSegment) -> Result<Self, StoreError> {
-        let (tally, frame) = (view.tally()?, Frame::at(active.end));
+        let tally = view.tally()?;
+        let frame = Frame::at(active.end);
         Ok(Self { view, tally, active: active.number, segments, frame, keys: BTreeSet::new(), frees_segment: false })
     }
 
@@ -48,6 +49,7 @@ impl<'s> Change<'s> {
         if self.keys.is_empty() {
             return Ok(None);
         }
+
         let row_change = |key: &Key| Ok(RowChange { key: *key, row: self.view.get(*key)?.map(|row| row.to_vec()) });
         let rows = self.keys.iter().map(row_change).collect::<Result<Vec<_>, StoreError>>()?;
         let frame = self.frame.finish(&rows)?;
@@ -111,6 +113,7 @@ impl<'s> Change<'s> {
         if left > 0 {
             return self.put(key, &left);
         }
+
         self.remove(key);
         self.frees_segment |= location.segment != self.active;
         Ok(())

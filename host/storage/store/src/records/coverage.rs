@@ -24,6 +24,7 @@ impl Records {
                 let (key, row) = row?;
                 stored.insert(self.genesis, key.number..=key.decode(&row)?);
             }
+
             let deleted = RecordSet::of(self.genesis, 1..=view.value(rows::DELETED_UP_TO)?.unwrap_or(0));
             Ok(Holdings { deleted: deleted.without(&stored), stored, as_of: view.tally()?.complete })
         })
@@ -62,7 +63,8 @@ impl Change<'_> {
 
     /// Notes that a batch is deleted by the node's limits, or is not stored because of them.
     pub(super) fn uncover(&mut self, sequences: RangeInclusive<u64>) -> Result<(), StoreError> {
-        let (first, last) = (*sequences.start(), *sequences.end());
+        let first = *sequences.start();
+        let last = *sequences.end();
         if let Some(range) = self.take_range(sequences)? {
             if *range.start() < first {
                 self.put(Table::StoredRanges.key(*range.start()), &(first - 1))?;
@@ -71,6 +73,7 @@ impl Change<'_> {
                 self.put(Table::StoredRanges.key(last + 1), range.end())?;
             }
         }
+
         if self.view.value(rows::DELETED_UP_TO)?.unwrap_or(0) < last {
             self.put(rows::DELETED_UP_TO, &last)?;
         }

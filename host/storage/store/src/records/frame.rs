@@ -78,9 +78,13 @@ pub(super) fn parse(start: End, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (stored_digest, rest) = bytes.split_first_chunk::<DIGEST_BYTES>()?;
     let (batch_bytes, rest) = rest.split_first_chunk()?;
     let length = |bytes: &[u8; 8]| usize::try_from(u64::from_le_bytes(*bytes)).ok();
+
     let rows_offset = HEADER_BYTES.checked_add(length(batch_bytes)?)?;
     let frame = bytes.get(..rows_offset.checked_add(length(rest.first_chunk()?)?)?)?;
-    (digest(start, frame.get(DIGEST_BYTES..)?) == *stored_digest).then_some((frame, frame.get(rows_offset..)?))
+    if digest(start, frame.get(DIGEST_BYTES..)?) != *stored_digest {
+        return None;
+    }
+    Some((frame, frame.get(rows_offset..)?))
 }
 
 pub(super) fn decode_rows(start: End, rows: &[u8]) -> Result<Vec<RowChange>, StoreError> {
@@ -119,6 +123,7 @@ mod tests {
         let followed = [&bytes[..], b"more"].concat();
         let (frame, encoded) = parse(START, &followed).unwrap();
         assert_eq!((frame, decode_rows(START, encoded).unwrap()), (&bytes[..], rows()));
+
         assert!((0..bytes.len()).all(|len| parse(START, &bytes[..len]).is_none()));
         for bit in 0..bytes.len() * 8 {
             let mut flipped = followed.clone();

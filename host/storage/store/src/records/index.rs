@@ -201,7 +201,9 @@ fn unwritten(
     entries.sort_unstable();
     let mut count = 0_usize;
     let mut most = entries.len();
-    while let Some(entry) = entries.get(count.midpoint(most)).filter(|_| count < most) {
+    while count < most
+        && let Some(entry) = entries.get(count.midpoint(most))
+    {
         match table.get(entry).map_err(disk_error)? {
             Some(_) => count = count.midpoint(most) + 1,
             None => most = count.midpoint(most),
@@ -221,6 +223,7 @@ impl Index {
         let mut buffers = IndexBuffers::default();
         let written = reader.open_table(kind.table()).map_err(disk_error)?;
         let refilled_up_to = kind.refilled_up_to(reader)?;
+
         // The number of records in the collected batches, including those whose entries are written.
         let mut records = 0;
         for row in reader.open_table(kind.unindexed().1).map_err(disk_error)?.iter().map_err(disk_error)? {
@@ -230,6 +233,7 @@ impl Index {
             if !rest.is_empty() {
                 return Err(StoreError::damaged(kind.unindexed().0.name(), at, "it has the wrong length"));
             }
+
             // Skip entries that an earlier process run has written. Otherwise, a node that restarts often would always
             // write the same ones, and would never finish.
             let unwritten = unwritten(entries(at, prefixes), &written, at <= refilled_up_to)?;
@@ -237,6 +241,7 @@ impl Index {
                 buffers.finished.insert(at);
                 continue;
             }
+
             buffers.collected.entries.extend(unwritten);
             buffers.collected.batches.insert(at);
             records += prefixes.len();
@@ -290,20 +295,25 @@ impl Index {
     /// that were sealed since the last checkpoint.
     pub(crate) fn advance(&self, transaction: &WriteTransaction, pruned: u64) -> Result<IndexChanges, StoreError> {
         let buffers = self.buffers.lock();
-        let (batches, records, checked_up_to) = (buffers.new_batches, buffers.new_records, buffers.checked_up_to);
+        let batches = buffers.new_batches;
+        let records = buffers.new_records;
+        let checked_up_to = buffers.checked_up_to;
         let to_write: Vec<IndexEntry> =
             buffers.writing.entries.iter().take(records * WRITES_PER_RECORD).copied().collect();
         let finished: Vec<u64> = buffers.finished.iter().take(batches * 2 + MAX_FINISHED).copied().collect();
         drop(buffers);
+
         let mut changes = IndexChanges { written: to_write.last().copied(), finished, checked_up_to };
         let mut table = transaction.open_table(self.kind.table()).map_err(disk_error)?;
         for entry in to_write.into_iter().filter(|(_, at, _)| *at > pruned) {
             table.insert(entry, ()).map_err(disk_error)?;
         }
+
         let mut unindexed = transaction.open_table(self.kind.unindexed().1).map_err(disk_error)?;
         for at in &changes.finished {
             unindexed.remove(at).map_err(disk_error)?;
         }
+
         if pruned > 0 && records > 0 {
             let from = checked_up_to.filter(|from| *from < LAST).unwrap_or_default();
             let mut rows = table.range(from..).map_err(disk_error)?.skip(records * CHECKS_PER_RECORD);
@@ -318,10 +328,13 @@ impl Index {
     /// Updates the index after a checkpoint is committed.
     pub(crate) fn commit(&self, changes: &IndexChanges) {
         let mut buffers = self.buffers.lock();
-        (buffers.checked_up_to, buffers.new_batches, buffers.new_records) = (changes.checked_up_to, 0, 0);
+        buffers.checked_up_to = changes.checked_up_to;
+        buffers.new_batches = 0;
+        buffers.new_records = 0;
         for at in &changes.finished {
             buffers.finished.remove(at);
         }
+
         if let Some(last) = changes.written {
             buffers.writing.entries = buffers.writing.entries.split_off(&last);
             buffers.writing.entries.remove(&last);
@@ -330,6 +343,7 @@ impl Index {
             let batches = std::mem::take(&mut buffers.writing.batches);
             buffers.finished.extend(batches);
         }
+
         buffers.start_writing(self.buffer_records);
     }
 }

@@ -51,6 +51,7 @@ impl Records {
             if at >= complete {
                 return Ok(Vec::new());
             }
+
             let rows = view.rows(Table::SealedLocations, at.0 + 1..=complete.0, Direction::Forward)?;
             let seals = rows.map(|row| row.map(|(key, _)| LogIndex(key.number)));
             read_page(&open.segments, &view, seals, (max_bytes, max))
@@ -102,7 +103,8 @@ impl Records {
 
     /// The digests of stored records that begin with these digits, at most 10.
     pub fn digests_with(&self, prefix: &IdPrefix) -> Result<BTreeSet<Digest>, StoreError> {
-        let (digests, mut found) = (prefix.digests(), BTreeSet::new());
+        let digests = prefix.digests();
+        let mut found = BTreeSet::new();
         self.latest_between(digests.start(), digests.end(), |digest| {
             if digests.contains(&digest) {
                 found.insert(digest);
@@ -127,6 +129,7 @@ impl Records {
             let view = open.view();
             entries.extend(view.digests(range)?);
             entries.sort_unstable_by_key(|(_, at, position)| Reverse((*at, *position)));
+
             for (_, at, position) in entries {
                 let Some(batch) = sealed(&open.segments, &view, LogIndex(at))? else {
                     continue;
@@ -158,6 +161,7 @@ impl Records {
                 let (_, count) = rows::decode_sequence(key.number, &row)?;
                 last_sequence = Some(key.number.saturating_add(u64::from(count).saturating_sub(1)));
             }
+
             Ok(RecordTotals {
                 records: tally.records,
                 batches: tally.batches,
@@ -183,7 +187,8 @@ fn read_page(
     seals: impl Iterator<Item = Result<LogIndex, StoreError>>,
     (max_bytes, max): (usize, usize),
 ) -> Result<Vec<SealedBatch>, StoreError> {
-    let (mut batches, mut bytes) = (Vec::new(), 0);
+    let mut batches = Vec::new();
+    let mut bytes = 0;
     for at in seals.take(max.clamp(1, PAGE)) {
         let at = at?;
         let location: SealedLocation = view.required(Table::SealedLocations.key(at.0))?;

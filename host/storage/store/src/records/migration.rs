@@ -28,19 +28,24 @@ pub(super) fn finish(mut open: OpenFiles, disk: &Disk) -> Result<OpenFiles, Stor
     if !is_unfinished {
         return Ok(open);
     }
+
     // If a full disk has stopped an earlier attempt, the space of its moved batches lets this one continue.
     if open.view().contains(Table::SegmentUse.key(1))? {
         open = open.compact_index()?;
     }
-    let (between_compactions, mut moved) = (disk.occupied_bytes() / COMPACTION_DIVISOR, 0);
+
+    let between_compactions = disk.occupied_bytes() / COMPACTION_DIVISOR;
+    let mut moved = 0;
     for (table, copy) in [(SEALED, copy_sealed as CopyRow), (PENDING_CONTENTS, copy_pending)] {
         while let Some(bytes) = move_first_rows(&open, table, copy)? {
             moved += bytes;
             if moved >= between_compactions.max(open.tuning.segment_bytes) {
-                (open, moved) = (open.compact_index()?, 0);
+                open = open.compact_index()?;
+                moved = 0;
             }
         }
     }
+
     let transaction = begin(&open.database)?;
     for table in [SEALED, PENDING_CONTENTS] {
         transaction.delete_table(table).map_err(disk_error)?;
@@ -51,7 +56,8 @@ pub(super) fn finish(mut open: OpenFiles, disk: &Disk) -> Result<OpenFiles, Stor
 
 /// Returns the number of bytes that have left the table; `None` if it was empty.
 fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<Option<u64>, StoreError> {
-    let (mut keys, mut bytes) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut bytes = 0;
     open.change(|change| {
         let rows = open.database.begin_read().map_err(disk_error)?.open_table(table).map_err(disk_error)?;
         for row in rows.iter().map_err(disk_error)?.take(DELETIONS_PER_STEP) {
@@ -68,6 +74,7 @@ fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<O
     if keys.is_empty() {
         return Ok(None);
     }
+
     let transaction = begin(&open.database)?;
     let mut rows = transaction.open_table(table).map_err(disk_error)?;
     for key in keys {

@@ -77,6 +77,7 @@ impl OpenFiles {
                 Some((format, _)) if !format.has_search() => initialise(&database, &segments, Content::Older(format))?,
                 Some(_) => {}
             }
+
             let open = migration::finish(Self::recover(database, segments, tuning)?, disk)?;
             reindex::cover_all(&open)?;
             Ok(open)
@@ -89,10 +90,12 @@ impl OpenFiles {
             let Some((format, genesis)) = describe(&database)? else {
                 return Ok(());
             };
+
             let reader = database.begin_read().map_err(disk_error)?;
             for kind in IndexKind::ALL.into_iter().filter(|kind| format.has_search() || *kind == IndexKind::Digests) {
                 Index::open(kind, Tuning::NODE.buffer_records, &reader)?;
             }
+
             if format.has_segments() {
                 // A view would need all tables of the newest format.
                 let mut listed = BTreeMap::new();
@@ -111,11 +114,13 @@ impl OpenFiles {
         let reader = database.begin_read().map_err(disk_error)?;
         let indexes = PerIndex::create(|kind| Index::open(kind, tuning.buffer_records, &reader))?;
         drop(reader);
+
         let mut view = View::load(&database)?;
         let listed = view.segments()?;
         let tail = segments.verify(&listed)?;
         tail.rows.iter().for_each(|change| view.set(change.key, change.row.as_deref()));
         collect_entries(&indexes, &tail.rows);
+
         segments.remove_unlisted(&listed)?;
         let active = segments.resume(&tail)?;
         let writer = Writer { active, tail_rows: tail.rows.len(), tail_bytes: tail.bytes, is_unfinished: false };
@@ -191,6 +196,7 @@ impl OpenFiles {
             writer.active = self.segments.create(writer.active.number + 1)?;
             list(&writer.active)?;
         }
+
         let mut has_unused = false;
         for number in view.segments()?.into_keys() {
             if number != writer.active.number && !view.contains(Table::SegmentUse.key(number))? {
@@ -198,14 +204,18 @@ impl OpenFiles {
                 has_unused = true;
             }
         }
+
         let transaction = self.segments.disk.begin(&self.database)?;
         view.store(&transaction)?;
         let progress = PerIndex::create(|kind| self.index(kind).advance(&transaction, kind.pruned_up_to(&view)?))?;
         transaction.commit().map_err(disk_error)?;
+
         // Readers must find the written entries in their view before those leave the memory.
         self.publish(View::load(&self.database)?);
         IndexKind::ALL.into_iter().for_each(|kind| self.index(kind).commit(progress.get(kind)));
-        (writer.tail_rows, writer.tail_bytes, writer.is_unfinished) = (0, 0, false);
+        writer.tail_rows = 0;
+        writer.tail_bytes = 0;
+        writer.is_unfinished = false;
         if has_unused { self.segments.remove_unlisted(&view.segments()?) } else { Ok(()) }
     }
 
@@ -236,6 +246,7 @@ fn describe(database: &Database) -> Result<Option<(FileFormat, Genesis)>, StoreE
     if !reader.list_tables().map_err(disk_error)?.any(|table| table.name() == RECORDS_META.name()) {
         return Err(StoreError::damaged("records meta", "-", "this file has no records"));
     }
+
     let format = file_format::read(&reader)?;
     format.check_records()?;
     Ok(Some((format, rows::genesis(&reader.open_table(RECORDS_META).map_err(disk_error)?)?)))
@@ -254,9 +265,11 @@ fn initialise(database: &Database, segments: &Segments, content: Content) -> Res
         segments.check_none_after(0)?;
         first = Some(segments.create(1)?);
     }
+
     let transaction = begin(database)?;
     View::create_tables(&transaction)?;
     file_format::set_format(&transaction, &FileFormat::new_records())?;
+
     let insert = |table: U64Table, key: u64, row: &[u8]| {
         transaction.open_table(table).map_err(disk_error)?.insert(key, row).map(drop).map_err(disk_error)
     };

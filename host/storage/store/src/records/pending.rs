@@ -91,6 +91,7 @@ impl Change<'_> {
         if self.is_sealed(pending.batch)? {
             return Ok(if signed.is_some() { SignPermission::Sign } else { SignPermission::AlreadySealed });
         }
+
         if signed.is_none() {
             self.insert(key, &encode_signed_root(&key_bytes, pending.root));
         }

@@ -83,7 +83,8 @@ impl Records {
 
     /// Moves all batches out of sparse segments, which deletes those. Other writes go between the steps.
     fn empty_sparse_segments(&self) -> Result<(), StoreError> {
-        let (step_bytes, mut next) = (self.tuning.segment_bytes, Some(0));
+        let step_bytes = self.tuning.segment_bytes;
+        let mut next = Some(0);
         while let Some(first) = next {
             next = self.change(|change| change.move_sealed(first, step_bytes))?;
         }
@@ -98,6 +99,7 @@ impl Records {
     fn compact_index(&mut self) -> Result<(), StoreError> {
         let files = self.files.get_mut();
         let open = files.take().and_then(Arc::into_inner).ok_or_else(|| disk_error(redb::Error::PreviousIo))?;
+
         // Otherwise only new seals delete the entries of pruned batches.
         let transaction = begin(&open.database)?;
         for kind in IndexKind::ALL {
@@ -106,6 +108,7 @@ impl Records {
             entries.retain(|(_, batch, _), ()| batch > pruned).map_err(disk_error)?;
         }
         transaction.commit().map_err(disk_error)?;
+
         *files = Some(Arc::new(open.compact_index()?));
         Ok(())
     }
@@ -119,7 +122,8 @@ impl Records {
         let limits = Limits { bytes: keep_bytes, older_than_ms, ..Limits::default() };
         let (has_more, is_emptied) = self.change(|change| {
             let newest = change.view.last_up_to(Table::Heads, u64::MAX)?.map_or(0, |(key, _)| key.number);
-            let (mut batches, mut has_more) = (0, false);
+            let mut batches = 0;
+            let mut has_more = false;
             while let Some((at, head)) = change.view.head_after(change.tally.pruned)? {
                 has_more = !limits.keeps(change.tally.bytes, head.ordered_ms) && (at.0 < newest || self.is_earlier);
                 if !has_more || batches >= max_batches {
@@ -131,12 +135,14 @@ impl Records {
             if batches > 0 {
                 change.move_pending(self.tuning.segment_bytes)?;
             }
+
             // Pruned batches do not count as gaps.
             change.tally.complete = change.tally.complete.max(change.tally.pruned);
             change.advance()?;
             let is_emptied = batches > 0 && change.tally.batches == 0;
             Ok((has_more && !is_emptied, is_emptied))
         })?;
+
         if is_emptied {
             // The active segment is never deleted, and no later write would end it.
             self.begin_segment()?;
@@ -179,6 +185,7 @@ impl Change<'_> {
         let location: SealedLocation = self.view.required(key)?;
         location.parts().try_for_each(|part| self.release(part))?;
         self.remove(key);
+
         // `Index::advance` deletes its entries later.
         IndexKind::ALL.into_iter().for_each(|kind| self.remove(kind.unindexed_key(at, head.first_sequence)));
         self.uncover(head.sequences())?;
@@ -203,6 +210,7 @@ impl Change<'_> {
             if self.appended_bytes() >= max_bytes {
                 break;
             }
+
             let old = key.decode(&row)?;
             let new = self.move_if_sparse(old)?;
             if new != old {
@@ -226,6 +234,7 @@ impl Change<'_> {
             if new != old {
                 self.put(key, &new)?;
             }
+
             next = key.number.checked_add(1);
             if self.appended_bytes() >= max_bytes {
                 break;

@@ -62,10 +62,12 @@ impl Change<'_> {
             if head.ordered_ms >= older_than_ms && self.refused_bytes()? <= keep_bytes {
                 break;
             }
+
             let location_key = Table::SealedLocations.key(at.0);
             let old: SealedLocation = self.view.required(location_key)?;
             let mut batch = old.read(at, |location| self.read(location))?;
             batch.withhold_refused();
+
             old.parts().try_for_each(|part| self.release(part))?;
             let new = SealedLocation { batch: self.append(&rows::encode_sealed(&batch)?)?, contents: None };
             self.put(location_key, &new)?;

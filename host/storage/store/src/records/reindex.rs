@@ -65,12 +65,14 @@ impl Change<'_> {
 
     fn index_more(&mut self) -> Result<bool, StoreError> {
         let Some(mut indexed_to) = self.view.value::<LogIndex>(rows::INDEXED_TO)? else { return Ok(false) };
-        let (mut batches, mut bytes) = (0, 0);
+        let mut batches = 0;
+        let mut bytes = 0;
         while batches < BATCHES && bytes < BYTES {
             let Some((at, _)) = self.view.head_after(indexed_to)? else {
                 self.remove(rows::INDEXED_TO);
                 return Ok(false);
             };
+
             let location: SealedLocation = self.view.required(Table::SealedLocations.key(at.0))?;
             self.index_for_search(&location.read(at, |part| self.read(part))?);
             self.count_space(at, location)?;
@@ -78,6 +80,7 @@ impl Change<'_> {
             bytes += location.bytes();
             indexed_to = at;
         }
+
         self.put(rows::INDEXED_TO, &indexed_to)?;
         Ok(true)
     }

@@ -297,6 +297,7 @@ mod tests {
             |bytes| decode(META_TABLE, 0, bytes),
             "2c47f734ff60ddf9",
         );
+
         let make = |draw: &mut Draw| Head {
             previous: LogIndex(draw.number()),
             batch: draw.number(),
@@ -344,6 +345,7 @@ mod tests {
             |row| decode_signed_root(&key, row),
             "89c0422aa739eddd",
         );
+
         let row = encode_signed_root(&key, Digest([4; 32]));
         for bit in 0..row.len() * 8 {
             let mut flipped = row.clone();

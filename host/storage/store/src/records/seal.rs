@@ -52,7 +52,9 @@ impl Records {
     ) -> Result<(Vec<SignPermission>, Vec<SealResult>), StoreError> {
         self.change(|change| {
             let permissions = pending.iter().map(|batch| change.persist_pending(batch)).collect::<Result<_, _>>()?;
-            let (mut results, mut changed) = (Vec::with_capacity(sealed.len()), false);
+
+            let mut results = Vec::with_capacity(sealed.len());
+            let mut changed = false;
             for batch in sealed {
                 let result = change.store_sealed(batch)?;
                 // A batch that arrives too late to be stored still proves that its number is sealed.
@@ -60,6 +62,7 @@ impl Records {
                     result == SealResult::New || result == SealResult::Pruned && change.mark_sealed(batch.number())?;
                 results.push(result);
             }
+
             if changed {
                 change.advance()?;
                 let below = change.tally.newest.saturating_sub(keep_batches);
@@ -72,7 +75,8 @@ impl Records {
 
 impl Change<'_> {
     fn store_sealed(&mut self, batch: &SealedBatch) -> Result<SealResult, StoreError> {
-        let (at, number) = (batch.log_index, batch.number());
+        let at = batch.log_index;
+        let number = batch.number();
         if let Some(row) = self.view.get(Table::SealedByBatch.key(number))? {
             let is_same = rows::decode_log_index(number, &row)? == at;
             return Ok(if is_same { SealResult::AlreadyStored } else { SealResult::Conflict });
@@ -83,6 +87,7 @@ impl Change<'_> {
         if self.contradicts(batch)? {
             return Ok(SealResult::Conflict);
         }
+
         if at <= self.tally.pruned {
             if self.view.edge(&self.tally)?.is_some() {
                 self.uncover(batch.sequences())?;
@@ -91,12 +96,14 @@ impl Change<'_> {
             // An earlier release has pruned by unknown limits. The next pruning judges this batch by the present ones.
             self.forget_pruning()?;
         }
+
         let contents = self.take_pending(batch)?;
         let encoded = match contents {
             Some(_) => rows::encode_sealed(&SealedBatch { records: Vec::new(), ..batch.clone() })?,
             None => rows::encode_sealed(batch)?,
         };
         let location = SealedLocation { batch: self.append(&encoded)?, contents };
+
         let count = batch.certificate.attestation.count;
         let head = Head {
             previous: batch.previous,
@@ -106,17 +113,20 @@ impl Change<'_> {
             ordered_ms: batch.ordered_ms,
             bytes: 0,
         };
+
         self.put(Table::SealedLocations.key(at.0), &location)?;
         self.put(Table::Heads.key(at.0), &head)?;
         self.insert(Table::SealedByBatch.key(number), &rows::encode_log_index(at));
         self.insert(Table::Sequences.key(head.first_sequence), &rows::encode_pair(at.0, count));
         self.insert(IndexKind::Digests.unindexed_key(at, head.first_sequence), &IndexKind::Digests.row(batch));
+
         self.index_for_search(batch);
         self.cover(head.sequences())?;
         self.note_rewinds(&head)?;
         self.list_refused_bodies(batch)?;
         self.count_space(at, location)?;
         self.mark_sealed(number)?;
+
         self.tally.newest = self.tally.newest.max(number);
         self.tally.records += u64::from(count);
         self.tally.batches += 1;
@@ -135,6 +145,7 @@ impl Change<'_> {
         let Some(location) = self.view.value::<Location>(key)? else {
             return Ok(None);
         };
+
         let contents = rows::decode_contents(batch.number(), &self.read(location)?)?;
         let pending = contents.records.iter().map(|submitted| Some(&submitted.record));
         if !pending.eq(batch.records.iter().map(SealedRecord::whole)) {
@@ -147,12 +158,14 @@ impl Change<'_> {
     /// Marks a batch as sealed: deletes its pending records, and schedules its signed roots for deletion. Returns
     /// whether anything changed.
     fn mark_sealed(&mut self, batch: u64) -> Result<bool, StoreError> {
-        let (pending, expiring) = (Table::PendingLocations.key(batch), Table::ExpiringRoots.key(batch));
+        let pending = Table::PendingLocations.key(batch);
+        let expiring = Table::ExpiringRoots.key(batch);
         let location: Option<Location> = self.view.value(pending)?;
         if let Some(location) = location {
             self.remove(pending);
             self.release(location)?;
         }
+
         let is_new = self.view.first(Table::Signed, batch..=batch)?.is_some() && !self.view.contains(expiring)?;
         if is_new {
             self.insert(expiring, &[]);
@@ -166,6 +179,7 @@ impl Change<'_> {
         if self.view.contains(Table::Heads.key(batch.log_index.0))? {
             return Ok(true);
         }
+
         let first = batch.first_sequence();
         let last = first.saturating_add(batch.records.len() as u64).saturating_sub(1);
         let Some((before, row)) = self.view.last_up_to(Table::Sequences, last)? else {
@@ -188,6 +202,7 @@ impl Change<'_> {
                 expired.push(root?.0);
             }
         }
+
         expired.into_iter().for_each(|key| self.remove(key));
         Ok(())
     }

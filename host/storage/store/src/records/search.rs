@@ -59,10 +59,12 @@ impl Records {
             Direction::Forward => sequence.checked_add(1),
             Direction::Backward => sequence.checked_sub(1),
         };
+
         self.read_batches(|open| {
             let view = open.view();
             let conditions = conditions(&view, filter)?;
-            let (mut next, mut batch) = (step(*seek.key()), None::<SealedBatch>);
+            let mut next = step(*seek.key());
+            let mut batch = None::<SealedBatch>;
             'records: while let Some(from) = next
                 && let Some(place) = view.nearest_stored(from, direction)?
             {
@@ -72,10 +74,12 @@ impl Records {
                         continue 'records;
                     }
                 }
+
                 next = step(place.sequence());
                 if batch.as_ref().is_none_or(|batch| batch.log_index != place.at) {
                     batch = sealed(&open.segments, &view, place.at)?;
                 }
+
                 let missing = || rows::missing_record(place.at, place.position);
                 let batch = batch.as_ref().ok_or_else(missing)?;
                 let index = place.position as usize;
@@ -93,7 +97,8 @@ impl Records {
 fn conditions(view: &View, filter: &RecordFilter) -> Result<Vec<Condition>, StoreError> {
     let mut conditions = Vec::new();
     if filter.from_ms.is_some() || filter.to_ms.is_some() {
-        let (from_ms, to_ms) = (filter.from_ms.unwrap_or(0), filter.to_ms.unwrap_or(u64::MAX));
+        let from_ms = filter.from_ms.unwrap_or(0);
+        let to_ms = filter.to_ms.unwrap_or(u64::MAX);
         conditions.push(Condition::Within(view.ordered_between(from_ms, to_ms)?));
     }
     conditions.extend(filter.body.map(|body| Condition::Key(IndexKind::Bodies, digest_prefix(&body))));
@@ -104,7 +109,8 @@ fn conditions(view: &View, filter: &RecordFilter) -> Result<Vec<Condition>, Stor
 impl Condition {
     /// The first sequence number that may meet the condition, from this record on.
     fn nearest(&self, open: &OpenFiles, from: Place, direction: Direction) -> Result<Option<u64>, StoreError> {
-        let (sequence, is_forward) = (from.sequence(), direction == Direction::Forward);
+        let sequence = from.sequence();
+        let is_forward = direction == Direction::Forward;
         match self {
             Self::Within(ranges) if is_forward => {
                 Ok(ranges.iter().find(|range| *range.end() >= sequence).map(|range| sequence.max(*range.start())))
@@ -118,6 +124,7 @@ impl Condition {
                 // Memory comes first, and then the newest view, because a checkpoint moves entries to the table.
                 let collected = open.index(kind).first(&range, direction);
                 let written = open.view().first_entry(kind, range, direction)?;
+
                 let entries = collected.into_iter().chain(written);
                 let nearest = if is_forward { entries.min() } else { entries.max() };
                 Ok(nearest.map(|(_, first_sequence, position)| first_sequence.saturating_add(position.into())))
@@ -137,6 +144,7 @@ impl View {
                 return Ok(Some(Place { at, first_sequence: key.number, position }));
             }
         }
+
         if direction == Direction::Backward {
             return Ok(None);
         }
@@ -149,10 +157,13 @@ impl View {
         let Some((last, row)) = self.last_up_to(Table::Sequences, u64::MAX)? else { return Ok(Vec::new()) };
         let end = last.number.saturating_add(rows::decode_sequence(last.number, &row)?.1.into());
         let rewinds = self.rows(Table::TimeRewinds, ALL, Direction::Forward)?.map(|row| row.map(|(key, _)| key.number));
-        let (mut ranges, mut start) = (Vec::new(), 0);
+
+        let mut ranges = Vec::new();
+        let mut start = 0;
         for end in rewinds.chain([Ok(end)]) {
             let end = end?;
-            let (first, after) = (self.first_since(from_ms, start, end)?, self.first_since(to_ms, start, end)?);
+            let first = self.first_since(from_ms, start, end)?;
+            let after = self.first_since(to_ms, start, end)?;
             if first < after {
                 ranges.push(first..=after - 1);
             }
@@ -164,7 +175,8 @@ impl View {
     /// The first sequence number from `start` on that was ordered at this time or later, or else `end`. No time may
     /// fall before `end`.
     fn first_since(&self, time_ms: u64, mut start: u64, end: u64) -> Result<u64, StoreError> {
-        let (mut found, mut limit) = (end, end);
+        let mut found = end;
+        let mut limit = end;
         while start < limit {
             let middle = start.midpoint(limit);
             match self.first(Table::Sequences, middle..=limit - 1)?.map(|row| self.head_of(row)).transpose()? {
@@ -191,6 +203,7 @@ impl Change<'_> {
         let after = view.first(Table::Sequences, head.first_sequence.saturating_add(1)..=u64::MAX)?;
         let before = before.map(|row| view.head_of(row)).transpose()?;
         let after = after.map(|row| view.head_of(row)).transpose()?;
+
         if before.is_some_and(|before| before.ordered_ms > head.ordered_ms) {
             self.insert(Table::TimeRewinds.key(head.first_sequence), &[]);
         }

@@ -85,6 +85,7 @@ impl Segments {
         let none = || StoreError::damaged("segments", "-", "the table is empty");
         let (&active, &checkpoint) = listed.last_key_value().ok_or_else(none)?;
         self.check_none_after(active)?;
+
         let mut noted = 0;
         for (&number, &end) in listed {
             let file = self.open(number, Access::Read)?;
@@ -96,9 +97,11 @@ impl Segments {
                 self.verify_up_to(&*file, number, end)?;
             }
         }
+
         let file = self.open(active, Access::Read)?;
         let len = file.len().map_err(disk_error)?;
         let bytes = self.read_at(&*file, active, checkpoint.len, len.saturating_sub(checkpoint.len))?;
+
         let mut tail = Tail { number: active, rows: Vec::new(), bytes: 0, unconfirmed: Vec::new(), end: checkpoint };
         let mut rest = bytes.as_slice();
         while let Some((frame, rows)) = frame::parse(tail.end, rest) {
@@ -110,6 +113,7 @@ impl Segments {
             }
             rest = rest.get(frame.len()..).unwrap_or_default();
         }
+
         if tail.end.len < noted {
             return Err(self.damaged(active, format!("the write at byte {} cannot be read", tail.end.len)));
         }
@@ -157,6 +161,7 @@ impl Segments {
             if tail.unconfirmed.is_empty() && segment.file.len()? == tail.end.len {
                 return Ok(());
             }
+
             segment.file.set_len(tail.end.len)?;
             // After a failed flush, the system may take these bytes for written. Only a new write makes it try again.
             segment.file.write(tail.end.len - tail.unconfirmed.len() as u64, &tail.unconfirmed)?;

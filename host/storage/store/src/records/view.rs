@@ -152,6 +152,7 @@ impl View {
         let numbered = NUMBERED.iter().map(|(table, _)| transaction.open_table(*table).map_err(disk_error));
         let mut numbered = numbered.collect::<Result<Vec<_>, _>>()?;
         let mut signed = transaction.open_table(tables::SIGNED).map_err(disk_error)?;
+
         for (key, row) in &self.changed {
             let written = match (numbered.get_mut(key.table as usize), row.as_deref()) {
                 (Some(table), Some(row)) => table.insert(key.number, row).map(drop),
@@ -201,9 +202,11 @@ impl View {
         numbers: RangeInclusive<u64>,
         direction: Direction,
     ) -> Result<impl Iterator<Item = KeyedRow>, StoreError> {
-        let (first, last) = (table.key(*numbers.start()), Key { attempt: u32::MAX, ..table.key(*numbers.end()) });
+        let first = table.key(*numbers.start());
+        let last = Key { attempt: u32::MAX, ..table.key(*numbers.end()) };
         let mut stored = direction.order(self.stored_rows(first, last)?).peekable();
         let mut changed = direction.order(self.changed.range(first..=last)).peekable();
+
         Ok(std::iter::from_fn(move || {
             loop {
                 let order = match (stored.peek(), changed.peek()) {
@@ -213,6 +216,7 @@ impl View {
                     (Some(_), _) => Ordering::Less,
                     (None, Some(_)) => Ordering::Greater,
                 };
+
                 match order {
                     Ordering::Less => return stored.next(),
                     Ordering::Equal => drop(stored.next()),
@@ -237,7 +241,9 @@ impl View {
                 Ok((table.key(key.value()), Row::from(row.value())))
             })));
         }
-        let (first, last) = (first.signed_bytes(), last.signed_bytes());
+
+        let first = first.signed_bytes();
+        let last = last.signed_bytes();
         let stored = self.checkpoint.signed.range::<&[u8]>(first.as_slice()..=last.as_slice()).map_err(disk_error)?;
         Ok(Box::new(stored.map(move |row| {
             let (key, row) = row.map_err(disk_error)?;

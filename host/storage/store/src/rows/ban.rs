@@ -20,10 +20,12 @@ fn key(node: &NodeId, number: u64) -> Vec<u8> {
 
 /// Stores a ban, and deletes the member's oldest one if it has too many.
 pub(crate) fn write(transaction: &WriteTransaction, ban: &BanRecord) -> Result<(), StoreError> {
-    let (mut table, node) = (transaction.open_table(BANS).map_err(disk_error)?, &ban.moved.node);
+    let mut table = transaction.open_table(BANS).map_err(disk_error)?;
+    let node = &ban.moved.node;
     let last = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?.next_back();
     let last = last.transpose().map_err(disk_error)?.and_then(|(key, _)| key.value().last_chunk().copied());
     let number = last.map_or(0, |last| u64::from_be_bytes(last).saturating_add(1));
+
     table.insert(key(node, number).as_slice(), encode(TABLE, ban)?.as_slice()).map_err(disk_error)?;
     if let Some(oldest) = number.checked_sub(MAX_BANS) {
         table.remove(key(node, oldest).as_slice()).map_err(disk_error)?;
@@ -90,16 +92,25 @@ mod tests {
     #[test]
     fn the_latest_bans_of_a_member_stay_until_it_is_removed() {
         let ban = |node: NodeId, round| {
-            let (from, to, by) = (Standing::Good, Standing::Banned, MoveCause::Host);
-            let (index, round, reason) = (LogIndex(round), RoundId(round), String::new());
+            let from = Standing::Good;
+            let to = Standing::Banned;
+            let by = MoveCause::Host;
+            let index = LogIndex(round);
+            let round = RoundId(round);
+            let reason = String::new();
             let moved = Move { index, node, round, now_ms: 0, from, to, strikes: 0, until: None, reason, by };
             RowWrite::Ban(Box::new(BanRecord { moved, last_up: RoundId(0), others: Hits::default(), grounds: None }))
         };
-        let (store, a, b) = (Store::open(&Disk::memory(), 0).unwrap(), NodeId([1; 32]), NodeId([2; 32]));
+
+        let store = Store::open(&Disk::memory(), 0).unwrap();
+        let a = NodeId([1; 32]);
+        let b = NodeId([2; 32]);
         let rounds = |node| store.bans_of(&node).unwrap().iter().map(|ban| ban.moved.round.0).collect::<Vec<_>>();
+
         let writes: Vec<_> = (1..=1_002).map(|round| ban(a, round)).chain([ban(b, 7)]).collect();
         store.commit(&[], &writes).unwrap();
         assert_eq!(rounds(a), (3..=1_002).collect::<Vec<_>>());
+
         store.commit(&[], &[RowWrite::Profile(a, None)]).unwrap();
         assert_eq!((rounds(a), rounds(b)), (vec![], vec![7]));
     }

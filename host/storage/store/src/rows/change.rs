@@ -18,7 +18,8 @@ pub(crate) fn write_all<'a>(
     transaction: &WriteTransaction,
     rows: impl Iterator<Item = &'a ChangeLogEntry>,
 ) -> Result<u64, StoreError> {
-    let (mut table, mut space) = (transaction.open_table(CHANGES).map_err(disk_error)?, 0);
+    let mut table = transaction.open_table(CHANGES).map_err(disk_error)?;
+    let mut space = 0;
     let keyed: Vec<_> = rows.map(|row| (LineKey { index: row.index, part: row.part }.to_bytes(), row)).collect();
     let rows = keyed.iter().map(|(key, row)| {
         let value = encode(TABLE, row)?;

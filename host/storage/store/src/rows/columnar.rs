@@ -118,6 +118,7 @@ pub(crate) fn unpack<T: for<'b> Decode<'b, ()>>(
     let Some((mut value, mut reader)) = Reader::open(table, &key, row)? else {
         return decode(table, &key, &pack::unpack(table, &key, row)?);
     };
+
     for column in columns(&mut value) {
         if let Some(values) = reader.next_column()? {
             column.restore_values(values);
@@ -150,7 +151,8 @@ pub(crate) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub(crate) fn new(packer: &'a mut Packer, len: usize) -> Self {
-        let (patterns, first_members) = (vec![0; len], Vec::from_iter((len > 0).then_some(0)));
+        let patterns = vec![0; len];
+        let first_members = if len > 0 { vec![0] } else { Vec::new() };
         Self { packer, patterns, first_members, symbols: Vec::new(), previous: vec![0; len], columns: Vec::new() }
     }
 
@@ -160,6 +162,7 @@ impl<'a> Writer<'a> {
         let Some(values) = values else { return self.columns.push(None) };
         let few = if is_related { None } else { few_values(&values) };
         let (stored, symbols) = few.unwrap_or_else(|| self.many_values(&values, is_related));
+
         update_previous(&mut self.previous, &values, is_related);
         if symbols.iter().any(|symbol| Some(symbol) != symbols.first()) {
             self.split_patterns(&symbols);
@@ -169,7 +172,8 @@ impl<'a> Writer<'a> {
     }
 
     fn many_values(&mut self, column: &[i64], is_related: bool) -> (Stored, Vec<u8>) {
-        let (mut values, mut differences) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut differences = Vec::new();
         let symbols = column.iter().zip(&self.previous).map(|(&value, &previous)| {
             if value == 0 {
                 ZERO
@@ -184,7 +188,9 @@ impl<'a> Writer<'a> {
             }
         });
         let symbols = symbols.collect();
-        let (values, differences) = (Numbers::pack(self.packer, &values), Numbers::pack(self.packer, &differences));
+
+        let values = Numbers::pack(self.packer, &values);
+        let differences = Numbers::pack(self.packer, &differences);
         (Stored::Many { is_related, values, differences }, symbols)
     }
 
@@ -208,6 +214,7 @@ impl<'a> Writer<'a> {
         for column in &self.symbols {
             symbols.extend(self.first_members.iter().filter_map(|member| column.get(*member).copied()));
         }
+
         let patterns: Vec<i64> = self.patterns.iter().map(|pattern| *pattern as i64).collect();
         let row = Row {
             rest: self.packer.pack(&encode(TABLE, rest)?).into(),
@@ -222,7 +229,8 @@ impl<'a> Writer<'a> {
 
 /// The column with the symbol of each member; `None` if it has more than [`FEW_VALUES`].
 fn few_values(column: &[i64]) -> Option<(Stored, Vec<u8>)> {
-    let (mut values, mut symbols) = (Vec::new(), Vec::with_capacity(column.len()));
+    let mut values = Vec::new();
+    let mut symbols = Vec::with_capacity(column.len());
     for value in column {
         let symbol = values.iter().position(|known| known == value).unwrap_or(values.len());
         if symbol == FEW_VALUES {
@@ -266,12 +274,14 @@ impl Reader {
         let Some(row) = row.strip_prefix(&[COLUMNAR]) else { return Ok(None) };
         let Row { rest, len, patterns, symbols, columns } = decode(table, &key, row)?;
         let taken = columns.iter().flatten().count().max(1);
-        let patterns = (len <= VALUES_MAX / taken).then(|| patterns.unpack(len)).flatten();
+        let patterns = if len <= VALUES_MAX / taken { patterns.unpack(len) } else { None };
         let patterns = patterns.ok_or_else(|| StoreError::damaged(table, &key, "its patterns are invalid"))?;
+
         let symbols = pack::unpack(table, &key, &symbols)?;
         let symbols: Vec<_> = symbols.chunks((symbols.len() / taken).max(1)).take(taken).map(<[u8]>::to_vec).collect();
         let rest = decode(table, &key, &pack::unpack(table, &key, &rest)?)?;
-        let (symbols, columns) = (symbols.into_iter(), columns.into_iter());
+        let symbols = symbols.into_iter();
+        let columns = columns.into_iter();
         Ok(Some((rest, Self { table, key: key.to_string(), patterns, symbols, previous: vec![0; len], columns })))
     }
 
@@ -291,6 +301,7 @@ impl Reader {
         for pattern in &self.patterns {
             symbols.push(*of_patterns.get(*pattern as usize)?);
         }
+
         let mut column = Vec::with_capacity(symbols.len());
         match stored {
             Stored::Few(values) => {

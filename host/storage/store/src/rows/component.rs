@@ -44,8 +44,10 @@ mod tests {
             write(&transaction, &digest, Some(&bytes)).unwrap();
             transaction.commit().unwrap();
         };
+
         put(Digest::of(&bytes));
         assert_eq!(store.load().unwrap().components.get(&Digest::of(&bytes)), Some(&bytes));
+
         put(Digest::of(b"of other bytes"));
         assert!(matches!(store.load(), Err(StoreError::Damaged { table: "components", .. })));
     }

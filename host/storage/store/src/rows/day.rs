@@ -79,6 +79,7 @@ impl DeletedRounds {
         {
             self.0.push((day, Sums::read(transaction, DAY_POINTS, day.first.index)?));
         }
+
         let (day, mut sums) = self.0.pop_if(|(day, _)| day.continues_with(&round)).unwrap_or((round, Sums::default()));
         sums.add(record);
         self.0.push((Day { last: round.last, ..day }, sums));

@@ -60,6 +60,7 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
     if let Some(settle) = settlement::unpack(key, row)? {
         return Ok(Command::Settle(Box::new(settle)));
     }
+
     let StoredCommand { deduplicated, command } = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     let mut command = command.into_owned();
     if let Command::Settle(settle) = &mut command {
@@ -105,7 +106,8 @@ pub(crate) fn write_all(
     history: &HistoryBytes,
     entries: &[(LogIndex, &Command)],
 ) -> Result<u64, StoreError> {
-    let (mut table, mut space) = (transaction.open_table(ENTRIES).map_err(disk_error)?, 0);
+    let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
+    let mut space = 0;
     let rows = entries.iter().map(|(index, command)| {
         let mut row = pack(packer, level, command)?;
         if let Command::Settle(settle) = command
@@ -146,6 +148,7 @@ pub(crate) fn each(
     if after >= last {
         return Ok(true);
     }
+
     for row in table.range(after.0.saturating_add(1)..=last.0).map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;
         if !take(LogIndex(key.value()), unpack(key.value(), &whole_row(reader, row.value())?)?) {
@@ -169,6 +172,7 @@ pub(crate) fn drop_oldest(
         row.map(|(key, value)| (key.value(), pieces::space(value.value(), history.fill_at(LogIndex(key.value())))))
     });
     let Some((last, space)) = quota.take(sizes)? else { return Ok(None) };
+
     // Entries and their pieces are stored in the same order.
     let mut pieces_end = 0;
     let note_pieces = |_, row: &[u8]| {

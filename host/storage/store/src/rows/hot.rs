@@ -105,6 +105,7 @@ mod tests {
             }
             rows.into_iter().zip(0..).map(|(row, at)| (MemberNumber(512 + at * 3 / 2), row)).collect()
         };
+
         check::round_trip(
             any,
             |rows| Ok(hot_columns::encode(rows)),
@@ -119,13 +120,16 @@ mod tests {
             let row = |at| {
                 let until = draw.maybe(|draw| RoundId(draw.number().max(1)));
                 let excuse = draw.maybe(|draw| Excuse { kind: draw.one_of(&ExcuseKind::ALL), until });
-                let (observation, condition) = (draw.one_of(&Observation::ALL), draw.one_of(&Condition::ALL));
+                let observation = draw.one_of(&Observation::ALL);
+                let condition = draw.one_of(&Condition::ALL);
                 let seen = LastSeen { facts: RoundFacts { observation, condition, excuse }, served_ms: draw.number() };
-                let (last_seen, passed_by) = (draw.maybe(|_| seen), draw.next() as u8);
+                let last_seen = draw.maybe(|_| seen);
+                let passed_by = draw.next() as u8;
                 (MemberNumber(at), Hot { last_seen, passed_by, ..hot(draw) })
             };
             (0..4).map(row).collect()
         };
+
         check::round_trip(
             any,
             |rows| Ok(hot_columns::encode(rows)),

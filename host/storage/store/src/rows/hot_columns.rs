@@ -49,8 +49,10 @@ pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     };
     bytes.push(marker);
     put(&mut bytes, rows.len() as u64);
+
     for column in 0..columns {
-        let (mut rest, mut before) = (numbers.as_slice(), 0);
+        let mut rest = numbers.as_slice();
+        let mut before = 0;
         while let Some(&value) = rest.split_off_first().and_then(|row| row.get(column)) {
             let difference = value.wrapping_sub(before).cast_signed();
             put(&mut bytes, (difference << 1 ^ difference >> 63).cast_unsigned());
@@ -62,6 +64,7 @@ pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
             before = value;
         }
     }
+
     let rare = rows.iter().enumerate().map(|(position, (_, hot))| (position, hot.held_by, hot.pending_ban));
     let rare: Vec<RareFields> = rare.filter(|(_, held_by, ban)| held_by.is_some() || ban.is_some()).collect();
     // Encoding into memory does not fail.
@@ -84,9 +87,11 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(MemberNumber, Hot)>> {
     let columns = count_columns(bytes)?;
     let mut bytes = bytes.get(1..)?;
     let count = take(&mut bytes).filter(|count| *count <= u64::from(BLOCK_MEMBERS))?;
+
     let mut numbers = vec![[0; COLUMNS]; count as usize];
     for column in 0..columns {
-        let (mut value, mut repeats) = (0_u64, 0);
+        let mut value = 0_u64;
+        let mut repeats = 0;
         for row in &mut numbers {
             match repeats {
                 0 => match take(&mut bytes)? {
@@ -98,6 +103,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(MemberNumber, Hot)>> {
             *row.get_mut(column)? = value;
         }
     }
+
     let mut rows: Vec<_> =
         numbers.into_iter().zip(0..).map(|(row, at)| from_numbers(row, at)).collect::<Option<_>>()?;
     for (position, held_by, pending_ban) in super::decode::<Vec<RareFields>>("hot", "", bytes).ok()? {
@@ -158,6 +164,7 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
     let [.., away_ms] = numbers;
     let mut numbers = numbers.into_iter();
     let mut next = || numbers.next().unwrap_or(0);
+
     let number = MemberNumber(u32::try_from(next()).ok()?.wrapping_add(position));
     let flags;
     let mut hot = Hot {
@@ -199,13 +206,16 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
         held_by: None,
         pending_ban: None,
     };
+
     if next() != 0 {
         let observation = value_of(&Observation::ALL, next())?;
         let condition = value_of(&Condition::ALL, next())?;
-        let (kind, until) = (next(), Some(RoundId(next())).filter(|until| *until > RoundId(0)));
+        let kind = next();
+        let until = Some(RoundId(next())).filter(|until| *until > RoundId(0));
         let excuse = if kind == 0 { None } else { Some(Excuse { kind: value_of(&ExcuseKind::ALL, kind - 1)?, until }) };
         hot.last_seen = Some(LastSeen { facts: RoundFacts { observation, condition, excuse }, served_ms: next() });
     }
+
     if let Some(tally) = &mut hot.tally {
         tally.up = tally.since.wrapping_sub(tally.up).wrapping_sub(tally.down);
     }

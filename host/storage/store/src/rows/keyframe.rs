@@ -144,6 +144,7 @@ fn load(key: u64, rows: &Rows) -> Result<State, StoreError> {
     let database = Disk::memory().open(FileKind::State, CACHE_BYTES, Ok)?;
     let transaction = database.begin_write().map_err(disk_error)?;
     create_all(&transaction)?;
+
     let mut components = Vec::new();
     for (position, key, value) in &rows.u64_rows {
         let table = *U64_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;
@@ -162,6 +163,7 @@ fn load(key: u64, rows: &Rows) -> Result<State, StoreError> {
             .map_err(disk_error)?;
     }
     transaction.commit().map_err(disk_error)?;
+
     let mut state = State::default();
     load_all(&database.begin_read().map_err(disk_error)?, &mut |row| state.load(row))?;
     for component in components {

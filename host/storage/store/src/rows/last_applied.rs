@@ -166,7 +166,8 @@ mod tests {
     fn a_replica_that_was_stored_with_a_seat_is_read() {
         for seed in 0..50 {
             let draw = &mut Draw::new(seed);
-            let (key, address) = (draw.node(), draw.text());
+            let key = draw.node();
+            let address = draw.text();
             let seat = draw.maybe(|draw| Seat(draw.below(8) as u8));
             let bytes = encode(TABLE, &Seated { key, address: address.clone(), seat }).unwrap();
             let name = String::new();

@@ -40,7 +40,8 @@ fn holders(line: &LedgerLine) -> impl Iterator<Item = NodeId> {
         Account::Treasury | Account::Paid => None,
         Account::Earned(key) | Account::Wallet(key) => Some(key),
     };
-    let (from, to) = (holder(line.from), holder(line.to));
+    let from = holder(line.from);
+    let to = holder(line.to);
     from.into_iter().chain(to.filter(|to| Some(*to) != from))
 }
 
@@ -53,6 +54,7 @@ pub(crate) fn write_all(transaction: &WriteTransaction, lines: &[&LedgerLine]) -
     if lines.is_empty() {
         return Ok(0);
     }
+
     let keys: Vec<_> = lines.iter().map(|line| LineKey::of_line(line).to_bytes()).collect();
     let mut lines_by_key = transaction.open_table(LINES_BY_KEY).map_err(disk_error)?;
     let mut taken = 0;
@@ -64,6 +66,7 @@ pub(crate) fn write_all(transaction: &WriteTransaction, lines: &[&LedgerLine]) -
         taken += space(line, &row);
         Ok((key.as_slice(), row))
     });
+
     append(&mut transaction.open_table(LINES).map_err(disk_error)?, rows)?;
     Ok(taken)
 }
@@ -81,7 +84,8 @@ fn space(line: &LedgerLine, row: &[u8]) -> u64 {
 pub(crate) fn space_at(transaction: &WriteTransaction, indexes: &RangeInclusive<LogIndex>) -> Result<u64, StoreError> {
     let [first, last] =
         [(*indexes.start(), 0), (*indexes.end(), u32::MAX)].map(|(index, part)| LineKey { index, part }.to_bytes());
-    let (lines, mut sum) = (transaction.open_table(LINES).map_err(disk_error)?, 0);
+    let lines = transaction.open_table(LINES).map_err(disk_error)?;
+    let mut sum = 0;
     for row in lines.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;
         sum += space(&decode_row(key.value(), row.value())?, row.value());
@@ -138,6 +142,7 @@ mod tests {
             LineKind::Compensation,
             LineKind::WalletFee,
         ];
+
         LedgerLine {
             index: LogIndex(draw.number()),
             part: draw.number() as u32,

@@ -167,9 +167,11 @@ pub(crate) mod check {
             let cut = bytes.len() - 1;
             assert!(decode(&bytes[..cut]).map_or(true, |read| read != value), "seed {seed}: cut short");
         }
+
         let some: Vec<u8> = (1_000..1_020).flat_map(|seed| encode(&make(&mut Draw::new(seed))).unwrap()).collect();
         let digest = Digest::of(&some).to_string();
         assert_eq!(digest.trim_start_matches("sha256:").get(..16), Some(fixture), "the encoding has changed");
+
         let samples = (0..20).map(|seed| make(&mut Draw::new(seed)));
         fuzz::round_trip(samples, |value| encode(value).unwrap(), |bytes| decode(bytes).ok());
     }
@@ -182,7 +184,8 @@ pub(crate) mod check {
     ) {
         for seed in 0..1_000 {
             let draw = &mut Draw::new(seed);
-            let (a, b) = (make(draw), make(draw));
+            let a = make(draw);
+            let b = make(draw);
             assert_eq!(a.cmp(&b), bytes(&a).cmp(&bytes(&b)), "{a:?} {b:?}");
             assert_eq!(of_bytes(&bytes(&a)).as_ref(), Some(&a));
         }

@@ -50,6 +50,7 @@ fn write_within(transaction: &WriteTransaction, writes: &[RowWrite], max_rows: u
             added += 1;
         }
     }
+
     let days_ms = presence::stored_time(transaction)?;
     for _ in 0..max_deletions(added) {
         let oldest = table.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value()));
@@ -77,11 +78,13 @@ impl Store {
     ) -> Result<(), StoreError> {
         let table = self.reader()?.open_table(OUTAGES).map_err(disk_error)?;
         let key = seek.key().bytes();
-        let (position, direction) = (Bound::Excluded(key.as_slice()), seek.direction());
+        let position = Bound::Excluded(key.as_slice());
+        let direction = seek.direction();
         let range = match direction {
             Direction::Forward => (position, Bound::Unbounded),
             Direction::Backward => (Bound::Unbounded, position),
         };
+
         let mut rows = table.range::<&[u8]>(range).map_err(disk_error)?;
         while let Some(row) = if direction == Direction::Forward { rows.next() } else { rows.next_back() } {
             let (key, row) = row.map_err(disk_error)?;
@@ -137,6 +140,7 @@ mod tests {
             count: draw.number() as u32,
             between_ms: draw.number(),
         };
+
         OutageRow {
             index: LogIndex(draw.number()),
             number: MemberNumber(7),
@@ -158,7 +162,9 @@ mod tests {
         for (max_rows, expected) in [(MAX_ROWS, PRESENCE_DAYS), (5, 5)] {
             let store = Store::open(&Disk::memory(), 0).unwrap();
             let transaction = commit::begin(&store.database).unwrap();
-            let (draw, packer) = (&mut Draw::new(1), &mut Packer::new());
+            let draw = &mut Draw::new(1);
+            let packer = &mut Packer::new();
+
             for day in 1..=100 {
                 let now_ms = day * DAY_MS;
                 let record =
@@ -176,6 +182,7 @@ mod tests {
                 write_within(&transaction, &writes, max_rows).unwrap();
             }
             transaction.commit().unwrap();
+
             let mut days = Vec::new();
             let mut visit = |row: OutageRow| {
                 days.push(row.index.0);

@@ -135,7 +135,8 @@ mod tests {
 
     #[test]
     fn bytes_of_any_length_round_trip() {
-        let (mut packer, draw) = (Packer::new(), &mut Draw::new(1));
+        let mut packer = Packer::new();
+        let draw = &mut Draw::new(1);
         for _ in 0..200 {
             let noise = draw.below(1 << 16) | 1;
             let bytes: Vec<u8> = (0..draw.below(40_000)).map(|_| draw.below(noise) as u8).collect();
@@ -147,7 +148,8 @@ mod tests {
 
     #[test]
     fn earlier_rows_do_not_affect_later_ones() {
-        let (mut used, bytes) = (Packer::new(), b"up up up down up ".repeat(400));
+        let mut used = Packer::new();
+        let bytes = b"up up up down up ".repeat(400);
         used.pack(&b"something else".repeat(900));
         assert_eq!(used.pack(&bytes), Packer::new().pack(&bytes));
     }

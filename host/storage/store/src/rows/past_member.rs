@@ -51,7 +51,9 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
     let end = [&[BY_INDEX], index.0.to_be_bytes().as_slice()].concat();
     let oldest = table.first().map_err(disk_error)?.map(|(key, node)| (key.value().to_vec(), node.value().to_vec()));
     let Some((key, node)) = oldest.filter(|(key, _)| *key < end) else { return Ok(0) };
-    let (node, mut freed) = (NodeId(key32(TABLE, &node)?), 0);
+
+    let node = NodeId(key32(TABLE, &node)?);
+    let mut freed = 0;
     for (key, value) in lookup_rows(&node, number_of(&key)?).into_iter().chain([(key, node.0.as_slice())]) {
         table.remove(key.as_slice()).map_err(disk_error)?;
         freed += row_space(key.len(), value.len());
@@ -61,7 +63,8 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
 
 /// The numbers that a key, or one that it has replaced, had before it was removed.
 pub(crate) fn numbers(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<MemberNumber>, StoreError> {
-    let (table, mut numbers) = (reader.open_table(PAST_MEMBERS).map_err(disk_error)?, Vec::new());
+    let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let mut numbers = Vec::new();
     for node in replaced_key::leading_to(reader, node)?.iter().map(|row| &row.old).chain([node]) {
         let [(first, _), _] = lookup_rows(node, MemberNumber(0));
         let [(last, _), _] = lookup_rows(node, MemberNumber(u32::MAX));

@@ -20,7 +20,8 @@ const BY_NODE: u8 = 7;
 const KNOWN_SINCE: &[u8] = &[8];
 
 fn keys(row: &PastOwner) -> [Vec<u8>; 3] {
-    let (index, number) = (row.index.0.to_be_bytes(), row.number.0.to_be_bytes());
+    let index = row.index.0.to_be_bytes();
+    let number = row.number.0.to_be_bytes();
     let key = |order: u8, key: &[u8]| [&[order], key, &index, &number].concat();
     [key(BY_INDEX, &[]), key(BY_OWNER, &row.owner.0), key(BY_NODE, &row.node.0)]
 }
@@ -46,6 +47,7 @@ pub(crate) fn write_start_if_among<'a>(
     if !entries.iter().any(|(_, command)| matches!(command, Command::RaiseLevel(_))) {
         return Ok(());
     }
+
     let stored = meta::stored(transaction)?.map(|meta| (meta.level, meta.stamp_ms));
     let steps: Vec<_> = metas.map(|meta| (meta.level, meta.stamp_ms)).chain(stored).collect();
     for ((after, time_ms), (before, _)) in steps.iter().zip(steps.iter().skip(1)) {
@@ -63,6 +65,7 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
     let oldest = table.range([BY_INDEX].as_slice()..end.as_slice()).map_err(disk_error)?.next();
     let oldest = oldest.transpose().map_err(disk_error)?.map(|(key, row)| (key.value().to_vec(), row.value().to_vec()));
     let Some((key, value)) = oldest else { return Ok(0) };
+
     let mut freed = 0;
     for key in keys(&decode(TABLE, hex(&key), &value)?) {
         table.remove(key.as_slice()).map_err(disk_error)?;
@@ -73,7 +76,8 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
 
 fn read(reader: &ReadTransaction, order: u8, key: &NodeId) -> Result<Vec<PastOwner>, StoreError> {
     let [first, last] = [0, u8::MAX].map(|byte| [&[order], key.0.as_slice(), &[byte; 12]].concat());
-    let (table, mut rows) = (reader.open_table(PAST_MEMBERS).map_err(disk_error)?, Vec::new());
+    let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let mut rows = Vec::new();
     for row in table.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;
         rows.push(decode(TABLE, hex(key.value()), row.value())?);
@@ -114,13 +118,17 @@ mod tests {
 
     #[test]
     fn only_rows_before_the_stored_history_are_deleted() {
-        let (store, owner, node) = (Store::open(&Disk::memory(), 0).unwrap(), NodeId([1; 32]), NodeId([2; 32]));
+        let store = Store::open(&Disk::memory(), 0).unwrap();
+        let owner = NodeId([1; 32]);
+        let node = NodeId([2; 32]);
         let row =
             |at| PastOwner { owner, node, number: MemberNumber(3), name: "n".into(), index: LogIndex(at), now_ms: 4 };
+
         let transaction = begin(&store.database).unwrap();
         let [space, _] = [5, 6].map(|at| write(&transaction, &row(at)).unwrap());
         assert_eq!([6, 6].map(|at| drop_oldest_below(&transaction, LogIndex(at)).unwrap()), [space, 0]);
         transaction.commit().unwrap();
+
         assert_eq!(store.past_nodes(&owner).unwrap(), [row(6)]);
         assert_eq!(of_node(&store.reader().unwrap(), &node).unwrap(), [row(6)]);
         assert!(encode(TABLE, &row(6)).unwrap().ends_with(&[3, 0x61, b'n', 6, 4]), "the encoding is fixed");

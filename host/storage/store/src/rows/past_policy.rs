@@ -28,6 +28,7 @@ pub(crate) fn write_policy(
     if table.len().map_err(disk_error)? <= MAX_POLICIES {
         return Ok(());
     }
+
     let mut dropped = Vec::new();
     for row in table.iter().map_err(disk_error)? {
         let (key, row) = row.map_err(disk_error)?;
@@ -53,7 +54,8 @@ pub(crate) fn write_component(
 /// Deletes the components that were dropped up to a log index; returns the space that they took.
 pub(crate) fn drop_components_up_to(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
     let mut table = transaction.open_table(PAST_COMPONENTS).map_err(disk_error)?;
-    let (end, mut freed) = (index.0.saturating_add(1).to_be_bytes(), 0);
+    let end = index.0.saturating_add(1).to_be_bytes();
+    let mut freed = 0;
     let delete = |key: &[u8], bytes: &[u8]| {
         freed += row_space(key.len(), bytes.len());
         false
@@ -65,10 +67,12 @@ pub(crate) fn drop_components_up_to(transaction: &WriteTransaction, index: LogIn
 impl Store {
     /// A policy of the state, or one that the state has dropped. Those dropped below feature level 3 are not stored.
     pub fn past_policy(&self, digest: Digest) -> Result<Option<PolicyRow>, StoreError> {
-        let (reader, key) = (self.reader()?, digest.0.as_slice());
+        let reader = self.reader()?;
+        let key = digest.0.as_slice();
         if let Some(row) = reader.open_table(POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)? {
             return decode(TABLE, digest, row.value()).map(Some);
         }
+
         let row = reader.open_table(PAST_POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)?;
         row.map(|row| decode(TABLE, digest, row.value()).map(|(_, row): (LogIndex, PolicyRow)| row)).transpose()
     }
@@ -76,7 +80,8 @@ impl Store {
     /// A component of the state, or one that stored rounds have used. Those dropped below feature level 3 are not
     /// stored.
     pub fn past_component(&self, digest: Digest) -> Result<Option<Arc<[u8]>>, StoreError> {
-        let (reader, key) = (self.reader()?, digest.0.as_slice());
+        let reader = self.reader()?;
+        let key = digest.0.as_slice();
         let checked = |bytes: &[u8]| {
             if Digest::of(bytes) == digest {
                 Ok(Some(bytes.into()))
@@ -84,6 +89,7 @@ impl Store {
                 Err(StoreError::damaged("components", digest, "its bytes have another digest"))
             }
         };
+
         if let Some(row) = reader.open_table(COMPONENTS).map_err(disk_error)?.get(key).map_err(disk_error)? {
             return checked(row.value());
         }

@@ -71,11 +71,14 @@ impl Store {
         payout: &Payout,
         keys: &BTreeSet<NodeId>,
     ) -> Result<Vec<(usize, PayoutRow)>, StoreError> {
-        let (index, mut blocks, mut found) = (self.payout_index(payout)?, BTreeSet::new(), Vec::new());
+        let index = self.payout_index(payout)?;
+        let mut blocks = BTreeSet::new();
         for wanted in keys.iter().map(prefix) {
             let entries = index.iter().skip(index.partition_point(|(prefix, _)| *prefix < wanted));
             blocks.extend(entries.take_while(|(prefix, _)| *prefix == wanted).map(|(_, block)| *block as usize));
         }
+
+        let mut found = Vec::new();
         for start in blocks.into_iter().map(|block| block * BLOCK_ROWS) {
             let rows = (start..).zip(self.payout_rows(payout.number, start..start + BLOCK_ROWS)?);
             found.extend(
@@ -92,16 +95,20 @@ impl Store {
         if let Some(index) = cache().get(&payout.digest) {
             return Ok(Arc::clone(index));
         }
+
         let rows = self.all_payout_rows(payout.number)?;
         if rows.len() != payout.paid.members as usize {
             return Err(StoreError::damaged(ROWS_TABLE, u64::from(payout.number), "some rows are missing"));
         }
+
         let mut entries = BTreeSet::new();
         for (rows, block) in rows.chunks(BLOCK_ROWS).zip(0_u32..) {
             let keys = rows.iter().flat_map(|row| [Some(row.node), row.owner]).flatten();
             entries.extend(keys.map(|key| (prefix(&key), block)));
         }
-        let (index, mut cache): (Index, _) = (entries.into_iter().collect(), cache());
+
+        let index: Index = entries.into_iter().collect();
+        let mut cache = cache();
         cache.insert(payout.digest, Arc::clone(&index));
         // Readers go through the payouts in order, so dropping the oldest index would make every search miss.
         while cache.values().map(|index| index.len()).sum::<usize>() > CACHED_ENTRIES {
@@ -121,6 +128,7 @@ impl Store {
         if positions.is_empty() {
             return Ok(rows);
         }
+
         let table = self.reader()?.open_table(PAYOUT_ROWS).map_err(disk_error)?;
         let keys = block_key(payout, positions.start)..=block_key(payout, positions.end - 1);
         for block in table.range(keys).map_err(disk_error)? {
@@ -189,11 +197,13 @@ mod tests {
     fn the_rows_of_a_node_and_of_an_owner_are_found_in_every_block() {
         let draw = &mut Draw::new(1);
         let mut rows: Vec<_> = (0..600).map(|_| any_row(draw)).collect();
-        let (node, owner) = (NodeId([1; 32]), NodeId([2; 32]));
+        let node = NodeId([1; 32]);
+        let owner = NodeId([2; 32]);
         (rows[0].owner, rows[256].node, rows[599].owner) = (Some(owner), node, Some(owner));
         // The index knows only the first bytes of a key.
         rows[300].node = node;
         rows[300].node.0[31] = 0;
+
         let store = Store::open(&Disk::memory(), 0).unwrap();
         store.commit(&[], &[RowWrite::PayoutRows(1, rows[..].into())]).unwrap();
         let payout = Payout { number: 1, paid: Share { members: 600, points: Points(1) }, ..any_payout(draw) };
@@ -208,9 +218,11 @@ mod tests {
         let store = Store::open(&Disk::memory(), 0).unwrap();
         let writes = [(1, &rows[..]), (2, &[][..]), (3, &rows[..1])];
         store.commit(&[], &writes.map(|(number, rows)| RowWrite::PayoutRows(number, rows.into()))).unwrap();
+
         for (number, rows) in writes {
             assert_eq!(store.all_payout_rows(number).unwrap(), rows);
         }
+
         for positions in [0..0, 0..1, 255..257, 256..512, 300..600, 599..600] {
             assert_eq!(store.payout_rows(1, positions.clone()).unwrap(), rows[positions]);
         }

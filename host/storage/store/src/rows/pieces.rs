@@ -42,7 +42,8 @@ pub(crate) fn split(
 fn parse(stored: &[u8]) -> (Range<u64>, &[u8]) {
     let parts = || {
         let (first, rest) = stored.strip_prefix(&[SPLIT])?.split_first_chunk()?;
-        let (first, (count, tail)) = (u64::from_be_bytes(*first), rest.split_first_chunk()?);
+        let first = u64::from_be_bytes(*first);
+        let (count, tail) = rest.split_first_chunk()?;
         Some((first..first.checked_add(u32::from_be_bytes(*count).into())?, tail))
     };
     parts().unwrap_or((0..0, stored))
@@ -58,7 +59,8 @@ pub(crate) fn join(reader: &ReadTransaction, table: U64Table, stored: &[u8]) -> 
 
 /// Like [`join`], with an open table of pieces.
 pub(crate) fn join_from(table: &impl ReadableTable<u64, &'static [u8]>, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
-    let ((keys, tail), mut row) = (parse(stored), Vec::new());
+    let (keys, tail) = parse(stored);
+    let mut row = Vec::new();
     if !keys.is_empty() {
         for piece in table.range(keys.clone()).map_err(disk_error)? {
             row.extend_from_slice(piece.map_err(disk_error)?.1.value());
@@ -67,6 +69,7 @@ pub(crate) fn join_from(table: &impl ReadableTable<u64, &'static [u8]>, stored: 
     if row.len() as u64 != (keys.end - keys.start) * PIECE_BYTES as u64 {
         return Err(StoreError::damaged(TABLE, keys.start, "a piece of a row is missing"));
     }
+
     row.extend_from_slice(tail);
     Ok(row)
 }

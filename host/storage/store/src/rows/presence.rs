@@ -68,6 +68,7 @@ impl PresenceDay {
         } else {
             self.sums.add_all(&network_at_level_six(record));
         }
+
         self.rounds += 1;
         self.last = record.round;
     }
@@ -108,6 +109,7 @@ fn conditions(record: &RoundRecord) -> Vec<(MemberNumber, Condition, bool)> {
         let queue = record.members.iter().zip(&record.presence);
         return queue.map(|(number, code)| (*number, member_at_level_six(record, *code), true)).collect();
     };
+
     let is_other = |number: &MemberNumber| recorded.others.binary_search_by_key(number, |(other, _)| *other).is_ok();
     let served = record.members.iter().filter(|number| !is_other(number)).map(|number| (*number, Condition::Up, true));
     let others = recorded.others.iter();
@@ -154,6 +156,7 @@ impl Block {
         if self.up.len() <= at {
             self.present_columns().for_each(|column| column.resize(at + 1, 0));
         }
+
         let len = self.up.len();
         let zeros = || vec![0; len];
         let column = match condition {
@@ -177,6 +180,7 @@ impl Block {
         // The round of the first entry precedes the expected rounds, and would otherwise hide a round that it was out.
         let first_entry = RoundId(expected.start().0.saturating_sub(1));
         let returns = of_optional(&self.entering).saturating_sub(day.rounds_in(&(first_entry..=first_entry)));
+
         let stored = ConditionCounts {
             up: of(&self.up),
             down: of(&self.down),
@@ -234,6 +238,7 @@ fn add_to_day(
     let mut members = transaction.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
     let stored = days.get(day).map_err(disk_error)?.map(|row| decode(TABLE, day, row.value())).transpose()?;
     let mut network = stored.unwrap_or(PresenceDay { day, ..PresenceDay::default() });
+
     let mut blocks = BTreeMap::<u64, Block>::new();
     let has_earlier_days = days.first().map_err(disk_error)?.is_some_and(|(first, _)| first.value() < day);
     for record in records {
@@ -249,6 +254,7 @@ fn add_to_day(
             }
         }
     }
+
     days.insert(day, encode(TABLE, &network)?.as_slice()).map_err(disk_error)?;
     for (key, block) in blocks {
         let len = block.up.len();
@@ -289,7 +295,8 @@ impl Store {
         expected: &RangeInclusive<RoundId>,
     ) -> Result<Vec<PresenceDay>, StoreError> {
         let reader = self.reader()?;
-        let (mut days, blocks) = (read_days(&reader)?, reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?);
+        let mut days = read_days(&reader)?;
+        let blocks = reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
         for day in &mut days {
             day.sums = Block::read(&blocks, block_key(day.day, member))?.sums(member, day, expected);
         }
@@ -304,9 +311,11 @@ impl Store {
     ) -> Result<BTreeMap<MemberNumber, ConditionCounts>, StoreError> {
         let reader = self.reader()?;
         let blocks = reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
+
         let mut totals: Vec<_> = members.keys().map(|member| (*member, ConditionCounts::default())).collect();
         for day in read_days(&reader)?.iter().filter(|day| day.day >= first_day) {
-            let (mut block, mut read_key) = (Block::default(), None);
+            let mut block = Block::default();
+            let mut read_key = None;
             for ((member, total), expected) in totals.iter_mut().zip(members.values()) {
                 let key = block_key(day.day, *member);
                 if read_key != Some(key) {
@@ -356,11 +365,13 @@ mod tests {
     fn rows_without_the_later_columns_are_read_and_extended() {
         let day: PresenceDay = decode(TABLE, 1, &[0x84, 1, 2, 3, 0x84, 4, 5, 6, 7]).unwrap();
         assert_eq!(day.sums, ConditionCounts { up: 4, down: 5, unobserved: 6, out: 7, doubtful: 0, maintenance: 0 });
+
         let through_row = |block: Block| {
             let len = block.up.len();
             let row = columnar::pack(&mut Packer::new(), block, len, Block::columns).unwrap();
             columnar::unpack(TABLE, 1, &row, Block::columns).unwrap()
         };
+
         let mut block = through_row(Block { up: vec![1], down: vec![2], unobserved: vec![3], ..Block::default() });
         block.add(MemberNumber(0), Condition::Maintenance, false);
         block.add(MemberNumber(1), Condition::Doubtful, true);
@@ -373,7 +384,8 @@ mod tests {
         let round = |round| {
             RowWrite::Round(Box::new(RoundRecord { round: RoundId(round), ..round::tests::any(&mut Draw::new(1)) }))
         };
-        let (five, six) = (FeatureLevel::FIVE, FeatureLevel::SIX);
+        let five = FeatureLevel::FIVE;
+        let six = FeatureLevel::SIX;
         let commands = [
             vec![round(1), meta(five)],
             vec![round(2), meta(five)],
@@ -381,6 +393,7 @@ mod tests {
             vec![round(3), meta(six)],
             vec![round(4), meta(six)],
         ];
+
         for size in 1..=commands.len() {
             let mut counted = Vec::new();
             for commit in commands.chunks(size) {
@@ -395,9 +408,13 @@ mod tests {
     #[test]
     fn the_newest_days_stay_and_a_wrong_clock_costs_one_of_them() {
         let store = Store::open(&Disk::memory(), 0).unwrap();
-        let (members, up) = ([0, 5_000].map(MemberNumber), Presence::Up.code());
+        let members = [0, 5_000].map(MemberNumber);
+        let up = Presence::Up.code();
         let round = |(round, day): (u64, u64)| {
-            let (round, now_ms, members, presence) = (RoundId(round), day * DAY_MS, members.into(), vec![up; 2]);
+            let round = RoundId(round);
+            let now_ms = day * DAY_MS;
+            let members = members.into();
+            let presence = vec![up; 2];
             RowWrite::Round(Box::new(RoundRecord {
                 round,
                 now_ms,
@@ -408,12 +425,14 @@ mod tests {
                 ..round::tests::any(&mut Draw::new(1))
             }))
         };
+
         let rounds = (1..).zip((1..=100).chain([5_000, 100])).map(round);
         let writes: Vec<RowWrite> = rounds.chain([meta(FeatureLevel::SIX)]).collect();
         let transaction = commit::begin(&store.database).unwrap();
         add_rounds(&transaction, &mut Packer::new(), &writes).unwrap();
         assert_eq!(transaction.open_table(MEMBER_PRESENCE).unwrap().len().unwrap(), 2 * 89);
         transaction.commit().unwrap();
+
         let days = store.member_presence_days(members[1], &(RoundId(1)..=RoundId(102))).unwrap();
         let expected = (12..100).map(|day| (day, 1)).chain([(100, 2)]);
         assert!(days.iter().map(|day| (day.day, day.sums.up)).eq(expected), "{days:?}");

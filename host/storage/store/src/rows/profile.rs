@@ -27,7 +27,8 @@ pub(crate) fn write_all(
     level: FeatureLevel,
     writes: &[RowWrite],
 ) -> Result<(), StoreError> {
-    let (mut rows, mut deletes) = (BTreeMap::new(), false);
+    let mut rows = BTreeMap::new();
+    let mut deletes = false;
     for write in writes {
         if let RowWrite::Profile(node, row) = write {
             deletes |= row.is_none();
@@ -37,10 +38,12 @@ pub(crate) fn write_all(
     if rows.is_empty() {
         return Ok(());
     }
+
     if level.has(Feature::ProfileJournal) && !deletes {
         let rows: Vec<_> = rows.into_iter().filter_map(|(node, row)| Some((node, row?))).collect();
         return profile_updates::append(transaction, packer, &rows);
     }
+
     profile_updates::merge(transaction)?;
     let mut table = transaction.open_table(PROFILES).map_err(disk_error)?;
     for (key, row) in rows {
@@ -72,7 +75,9 @@ mod tests {
         } else {
             ClaimAnswer::Refused(Rejection::Overclaim { penalty: points(draw), earned: points(draw) })
         };
-        let (sequence, digest) = (draw.number(), draw.digest());
+
+        let sequence = draw.number();
+        let digest = draw.digest();
         LastClaim {
             sequence,
             digest,
@@ -124,7 +129,10 @@ mod tests {
             let (_, snapshot) = from.snapshot(&SpoolLocation::memory()).unwrap();
             to.install(&snapshot, &from.cluster().unwrap(), None).unwrap();
         };
-        let (draw, packer, mut longest) = (&mut Draw::new(1), &mut Packer::new(), 0);
+
+        let draw = &mut Draw::new(1);
+        let packer = &mut Packer::new();
+        let mut longest = 0;
         for step in 0..300 {
             let writes = [(); 3].map(|()| {
                 let row = (draw.below(60) > 0).then(|| Box::new(any(draw)));
@@ -135,6 +143,7 @@ mod tests {
                 write_all(&transaction, packer, level, &writes).unwrap();
                 transaction.commit().unwrap();
             };
+
             // At times, one of the stores gets the change by a snapshot of the other.
             match step % 40 {
                 19 => {
@@ -150,6 +159,7 @@ mod tests {
                     write(&journaled, packer, FeatureLevel::FOUR);
                 }
             }
+
             assert_eq!(direct.state_digest().unwrap(), journaled.state_digest().unwrap(), "step {step}");
             assert_eq!(journal_rows(&direct), 0, "earlier releases would miss these rows");
             longest = longest.max(journal_rows(&journaled));

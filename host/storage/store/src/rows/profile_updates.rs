@@ -42,15 +42,18 @@ pub(crate) fn append(
     if is_full {
         move_all(&mut journal, &mut profiles)?;
     }
+
     let mut updates = Updates::new();
     for (node, row) in rows {
-        let (key, bytes) = (node.0.as_slice(), encode(TABLE, row)?);
+        let key = node.0.as_slice();
+        let bytes = encode(TABLE, row)?;
         if !is_full && profiles.get(key).map_err(disk_error)?.is_some() {
             updates.push((key.to_vec().into(), bytes.into()));
         } else {
             profiles.insert(key, bytes.as_slice()).map_err(disk_error)?;
         }
     }
+
     if !updates.is_empty() {
         let row = packer.pack(&encode(TABLE, &updates)?);
         journal.insert(before + updates.len() as u64, row.as_slice()).map_err(disk_error)?;

@@ -132,7 +132,8 @@ mod tests {
     fn progress_and_exclusions_round_trip() {
         let progress = |draw: &mut crate::tests::draw::Draw| {
             let mut place = || LogPosition { term: draw.number(), index: draw.number() };
-            let (at_start, last) = (place(), place());
+            let at_start = place();
+            let last = place();
             Progress { replica: draw.number(), starts: draw.number(), run: draw.number(), at_start, last }
         };
         check::round_trip(
@@ -141,6 +142,7 @@ mod tests {
             |bytes| decode("log meta", 0, bytes),
             "a5fc4cb6bbbcba25",
         );
+
         // The encoding must not change: the index of the variant, then its fields.
         let removed = Exclusion::Removed { at: 9, reason: "x".into() };
         for (exclusion, bytes) in [

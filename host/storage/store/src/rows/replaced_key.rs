@@ -60,8 +60,10 @@ pub(crate) fn among(writes: &[RowWrite]) -> BTreeMap<usize, Replacement> {
             successors.insert(old, *by);
         }
     }
+
     // A replaced key never joins again, so its last deletion is the replacement. A settlement writes its record after that.
-    let (mut found, mut settlement) = (BTreeMap::new(), None);
+    let mut found = BTreeMap::new();
+    let mut settlement = None;
     for (at, write) in writes.iter().enumerate().rev() {
         if let RowWrite::Round(record) = write {
             settlement = Some((record.round, record.index));
@@ -95,7 +97,9 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
     let oldest = table.range([BY_INDEX].as_slice()..end.as_slice()).map_err(disk_error)?.next();
     let oldest = oldest.transpose().map_err(disk_error)?.map(|(key, row)| (key.value().to_vec(), row.value().to_vec()));
     let Some((key, value)) = oldest else { return Ok(0) };
-    let (row, mut freed) = (decode::<Replacement>(TABLE, hex(&key), &value)?, 0);
+
+    let row = decode::<Replacement>(TABLE, hex(&key), &value)?;
+    let mut freed = 0;
     for key in [key, row.key_by_new()] {
         table.remove(key.as_slice()).map_err(disk_error)?;
         freed += row_space(key.len(), value.len());
@@ -106,8 +110,11 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
 /// The replacements that have led to a key, the latest first.
 pub(crate) fn leading_to(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<Replacement>, StoreError> {
     let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
-    let (mut found, mut next) = (Vec::new(), 0);
-    let (mut new, mut before) = (*node, LogIndex(u64::MAX));
+    let mut found = Vec::new();
+    let mut next = 0;
+    let mut new = *node;
+    let mut before = LogIndex(u64::MAX);
+
     loop {
         // A key has several predecessors if its member was removed, and it then replaced the key of another.
         let [first, end] = [LogIndex(0), before].map(|index| key_by_new(&new, index));
@@ -116,8 +123,11 @@ pub(crate) fn leading_to(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<
             let (key, row) = row.map_err(disk_error)?;
             found.push(decode::<Replacement>(TABLE, hex(key.value()), row.value())?);
         }
+
         let Some(row) = found.get(next) else { return Ok(found) };
-        (new, before, next) = (row.old, row.index, next + 1);
+        new = row.old;
+        before = row.index;
+        next += 1;
     }
 }
 
@@ -126,7 +136,8 @@ impl Store {
     /// settlement is sorted by these keys.
     pub fn former_keys_at(&self, index: LogIndex) -> Result<BTreeMap<MemberNumber, NodeId>, StoreError> {
         let table = self.reader()?.open_table(PAST_MEMBERS).map_err(disk_error)?;
-        let (first, mut keys) = (key_by_index(index, MemberNumber(0)), BTreeMap::new());
+        let first = key_by_index(index, MemberNumber(0));
+        let mut keys = BTreeMap::new();
         for row in table.range(first.as_slice()..[BY_NEW_KEY].as_slice()).map_err(disk_error)? {
             let (key, row) = row.map_err(disk_error)?;
             let row: Replacement = decode(TABLE, hex(key.value()), row.value())?;

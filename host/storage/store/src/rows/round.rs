@@ -79,6 +79,7 @@ pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
         number = number.wrapping_add(step);
         MemberNumber(number)
     };
+
     record.members = columns.steps.into_iter().map(member).collect();
     record.presence = columns.presence;
     record.points = columns.points;
@@ -98,7 +99,8 @@ pub(crate) fn write(
     history: &HistoryBytes,
     record: &RoundRecord,
 ) -> Result<u64, StoreError> {
-    let (key, columns) = (record.round.0, columns(record));
+    let key = record.round.0;
+    let columns = columns(record);
     let columns = if level.has(Feature::HistoryColumns) {
         columnar::pack(packer, columns, record.members.len(), Columns::of_all_members)?
     } else {
@@ -208,6 +210,7 @@ pub(crate) mod tests {
             called: draw.coin(),
             fuel: draw.number(),
         };
+
         RoundRecord {
             round: RoundId(draw.number()),
             term: Term(draw.number()),
@@ -264,6 +267,7 @@ pub(crate) mod tests {
         );
         let of = |draw: &mut Draw| columns(&any(draw));
         check::round_trip(of, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "29ce09d913f8980a");
+
         for seed in 0..100 {
             let mut record = any(&mut Draw::new(seed));
             record.failed_checks = record.members.first().map(|number| vec![*number]);

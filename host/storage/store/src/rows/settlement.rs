@@ -61,6 +61,7 @@ pub(super) fn pack(packer: &mut Packer, settle: &Settle) -> Result<Vec<u8>, Stor
     let mut writer = Writer::new(packer, base.len());
     writer.push(Some(base.clone()), false);
     writer.push(Some(current.clone()), false);
+
     let [base_len, current_len] = [&base, &current].map(|queue| queue.iter().filter(|is_in| **is_in != 0).count());
     let mut kind_before = Kind::Other;
     for Field { kind, queue, column, .. } in opened.fields() {
@@ -77,7 +78,9 @@ pub(super) fn pack(packer: &mut Packer, settle: &Settle) -> Result<Vec<u8>, Stor
 /// `None` if the row is not a result of [`pack`].
 pub(super) fn unpack(key: u64, row: &[u8]) -> Result<Option<Settle>, StoreError> {
     let Some((mut opened, mut reader)) = Reader::open::<Opened>(TABLE, key, row)? else { return Ok(None) };
-    let (base, current) = (reader.next_column()?.unwrap_or_default(), reader.next_column()?.unwrap_or_default());
+    let base = reader.next_column()?.unwrap_or_default();
+    let current = reader.next_column()?.unwrap_or_default();
+
     for Field { queue, column, .. } in opened.fields() {
         let Some(mut values) = reader.next_column()? else { continue };
         let queue = match queue {
@@ -90,6 +93,7 @@ pub(super) fn unpack(key: u64, row: &[u8]) -> Result<Option<Settle>, StoreError>
         }
         column.restore_values(values);
     }
+
     for (signed, partial) in opened.settle.partials.iter_mut().zip(opened.partials) {
         if let Some(partial) = partial {
             signed.payload = partial.payload();
@@ -125,7 +129,11 @@ impl Opened {
         let round_trips: Vec<_> = partials
             .filter_map(|partial| Some((&partial.rtt, &report.seats.iter().find(|row| row.seat == partial.seat)?.rtt)))
             .collect();
-        let (mut in_base, mut in_current, mut old, mut new) = (Vec::new(), Vec::new(), 0, 0);
+
+        let mut in_base = Vec::new();
+        let mut in_current = Vec::new();
+        let mut old = 0;
+        let mut new = 0;
         while old < base_len || new < report.len() {
             let (is_old, is_new) = if old == base_len || new == report.len() {
                 (old < base_len, new < report.len())
@@ -136,9 +144,11 @@ impl Opened {
                 let has_entered = round_trips.iter().all(|(_, current)| current.get(new) == Some(&0));
                 (!has_entered, has_entered)
             };
+
             in_base.push(is_old.into());
             in_current.push(is_new.into());
-            (old, new) = (old + usize::from(is_old), new + usize::from(is_new));
+            old += usize::from(is_old);
+            new += usize::from(is_new);
         }
         (in_base, in_current)
     }
@@ -153,18 +163,21 @@ impl Opened {
         for seat in &mut report.seats {
             fields.add(Kind::RoundTrip, seat.seat.0, &mut seat.rtt);
         }
+
         if let Some(checks) = report.checks.as_deref_mut() {
             fields.add_others([&mut checks.confirmed, &mut checks.excused]);
             for (seat, columns) in &mut checks.seats {
                 fields.add_checks(seat.0, columns);
             }
         }
+
         if let Answer::Columns(ban) = &mut ban.answer {
             fields.add_others([&mut ban.strikes, &mut ban.standing, &mut ban.until, &mut ban.reasons]);
         }
         if let Answer::Columns(reward) = &mut reward.answer {
             fields.add_others([&mut reward.points, &mut reward.reasons]);
         }
+
         let mut fields = Fields(fields.0, Queue::Base);
         for partial in self.partials.iter_mut().flatten() {
             let PartialReport { seat, pinged, answered, void, return_requests, rtt, data, checks, .. } = partial;
@@ -175,6 +188,7 @@ impl Opened {
                 fields.add_checks(seat.0, &mut checks.columns);
             }
         }
+
         fields.0.sort_by_key(|field| (field.kind, field.seat));
         fields.0
     }
@@ -219,13 +233,15 @@ impl Column for Bits {
 /// A list of the values that are not 0.
 impl Column for Vec<Indexed<u64>> {
     fn take_values(&mut self, len: usize) -> Option<Vec<i64>> {
-        let (mut values, mut before) = (vec![0; len], None);
+        let mut values = vec![0; len];
+        let mut before = None;
         for Indexed { index, value } in self.iter() {
             if *value == 0 || before.replace(*index) >= Some(*index) {
                 return None;
             }
             *values.get_mut(*index as usize)? = value.cast_signed();
         }
+
         self.clear();
         Some(values)
     }

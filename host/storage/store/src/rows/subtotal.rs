@@ -58,10 +58,13 @@ pub(crate) fn catch_up(
     if fresh.is_empty() {
         return Ok(());
     }
+
     let rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
     let columns = transaction.open_table(COLUMNS).map_err(disk_error)?;
     let mut running = Running::resume(transaction)?;
-    let (next, mut cost) = (running.day.map_or(0, |day| day.last.round.next().0), 0);
+
+    let next = running.day.map_or(0, |day| day.last.round.next().0);
+    let mut cost = 0;
     for row in rounds.range(next..).map_err(disk_error)? {
         let round = RoundId(row.map_err(disk_error)?.0.value());
         if let Some(record) = fresh.get(&round) {
@@ -75,6 +78,7 @@ pub(crate) fn catch_up(
             break;
         }
     }
+
     running.write(transaction, packer, space)
 }
 
@@ -96,11 +100,13 @@ impl Running {
         let newest = newest.map(|(key, row)| decode_row(key.value(), row.value())).transpose()?;
         let deleted = day::newest(transaction)?;
         let rounds_deleted = deleted.map(|day| day.last.round);
+
         // Rounds may have been deleted before they were added up here. Their day has them then.
         if let Some(Subtotal { day, since }) = newest.filter(|newest| Some(newest.day.last.round) > rounds_deleted) {
             let sums = Sums::read(transaction, SUBTOTAL_POINTS, day.last.index)?;
             return Ok(Self { day: Some(day), sums, since: Some(since), stored_at: Some(day.last.index) });
         }
+
         let Some(day) = deleted else { return Ok(Self::default()) };
         Ok(Self { day: Some(day), sums: Sums::read(transaction, DAY_POINTS, day.first.index)?, ..Self::default() })
     }
@@ -116,17 +122,20 @@ impl Running {
         let day = self.day.filter(|day| day.continues_with(&round) && day.last.round.next() == record.round);
         let quarter = |settled: &Settled| settled.now_ms / QUARTER_HOUR_MS;
         let since = self.since.filter(|since| day.is_some() && quarter(since) == quarter(&round.last));
+
         match (since, self.stored_at) {
             (None, _) => self.write(transaction, packer, space)?,
             (Some(_), Some(index)) => *space = space.saturating_sub(delete(transaction, index)?),
             (Some(_), None) => {}
         }
+
         if day.is_none() {
             self.sums = Sums::default();
         }
         self.sums.add(record);
         self.day = Some(Day { last: round.last, ..day.unwrap_or(round) });
-        (self.since, self.stored_at) = (since.or(Some(round.first)), None);
+        self.since = since.or(Some(round.first));
+        self.stored_at = None;
         Ok(())
     }
 

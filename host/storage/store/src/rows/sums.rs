@@ -132,12 +132,14 @@ pub(crate) fn space(transaction: &WriteTransaction, table: BytesTable, index: Lo
 
 /// Deletes the sums under a log index; returns the space that they took.
 pub(crate) fn delete(transaction: &WriteTransaction, table: BytesTable, index: LogIndex) -> Result<u64, StoreError> {
-    let (mut keys, mut freed) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut freed = 0;
     each_block(transaction, table, index, |key, row| {
         freed += row_space(key.len(), row.len());
         keys.push(key.to_vec());
         Ok(())
     })?;
+
     let mut table = transaction.open_table(table).map_err(disk_error)?;
     for key in keys {
         table.remove(key.as_slice()).map_err(disk_error)?;

@@ -28,7 +28,8 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn write(transaction: &WriteTransaction, key: &UsageKey, row: Option<&Usage>) -> Result<(), StoreError> {
-    let (mut table, key) = (transaction.open_table(USAGE).map_err(disk_error)?, key_bytes(key));
+    let mut table = transaction.open_table(USAGE).map_err(disk_error)?;
+    let key = key_bytes(key);
     match row {
         Some(row) => table.insert(key.as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
         None => table.remove(key.as_slice()).map_err(disk_error)?,

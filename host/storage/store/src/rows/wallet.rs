@@ -53,6 +53,7 @@ mod tests {
             check::round_trip(make, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), fixture);
         };
         check(without_transfer, "1f2f3f6a543400d1");
+
         let with_transfer = |draw: &mut Draw| Wallet {
             transfer: draw.maybe(|draw| LastTransfer {
                 sequence: draw.number(),

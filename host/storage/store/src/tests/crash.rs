@@ -47,15 +47,18 @@ fn check_failures(failure: Failure, seed: u64) {
     let power = Arc::new(Power::default());
     assert_eq!(write_all(&Disk::lossy(&LossyDisk::new(&power)), &batches), batches.len());
     let operations = power.operations();
+
     let mut draw = Draw::new(seed);
     for at in (1..=operations).step_by(seeds(23, 1, 1)) {
         let power = Arc::new(Power::default());
         let lossy = LossyDisk::new(&power);
         let disk = Disk::lossy(&lossy);
+
         power.fail_at(at, failure);
         let acknowledged = write_all(&disk, &batches);
         assert!(power.has_failed(), "operation {at} of {operations}");
         power.restart(&[&lossy], &mut |end| draw.below(end));
+
         let store = Store::open(&disk, PLENTY).unwrap_or_else(|error| panic!("after operation {at}: {error:?}"));
         let loaded = store.load().unwrap();
         let committed = states.iter().position(|state| *state == loaded);
@@ -64,6 +67,7 @@ fn check_failures(failure: Failure, seed: u64) {
             committed == acknowledged || committed == acknowledged + 1,
             "after operation {at}: {committed} batches are stored, {acknowledged} were acknowledged"
         );
+
         for batch in &batches[committed..] {
             commit(&store, batch).unwrap();
         }

@@ -46,6 +46,7 @@ impl Story {
     fn play_week() -> Self {
         let mut story = Self::new(Player::with_members(11, 40));
         story.play(400);
+
         // Random commands rarely lead to compensations and penalties.
         for Earner { node, .. } in story.earners() {
             let payment = Compensation { node, points: Points(50), round: RoundId(1), reason: "outage".into() };
@@ -53,6 +54,7 @@ impl Story {
             let over_claim = story.player.claim_of(node, Amount::Exactly(10_000), node);
             story.steps.extend([compensate, over_claim].map(|command| story.player.apply(command)));
         }
+
         story.play(500);
         story
     }
@@ -87,9 +89,11 @@ impl Story {
 
     /// The income in each period, from the rows as the kernel wrote them.
     fn model(&self, earner: Earner, edges_ms: &[u64]) -> Vec<Income> {
-        let (mut income, meta) = (vec![Income::default(); edges_ms.len() + 1], &self.player.state.meta);
+        let mut income = vec![Income::default(); edges_ms.len() + 1];
+        let meta = &self.player.state.meta;
         let place =
             |index, now_ms| edges_ms.iter().filter(|edge_ms| **edge_ms <= meta.ordered_ms(index, now_ms)).count();
+
         for write in self.steps.iter().flat_map(|step| &step.writes) {
             if let RowWrite::Round(record) = write
                 && let Some(at) = record.members.iter().position(|member| Some(*member) == earner.member)
@@ -118,6 +122,7 @@ impl Story {
         for (caveats, end_ms) in caveats.iter_mut().zip(&edges_ms[1..]) {
             assert_eq!(caveats.remove(&Caveat::Open), *end_ms > self.player.state.meta.stamp_ms);
         }
+
         for (earner, income) in earners.into_iter().zip(income).step_by(seeds(5, 1, 1)) {
             for (at, expected) in self.model(earner, edges_ms).into_iter().enumerate() {
                 assert!(income[at] == expected || !caveats[at].is_empty(), "{at}: {:?}, not {expected:?}", income[at]);
@@ -160,12 +165,14 @@ fn days_of_every_zone_stay_exact_after_rounds_are_deleted_and_in_a_snapshot() {
     commit(&at_once, &story.steps).unwrap();
     let (last, snapshot) = small.snapshot(&SpoolLocation::memory()).unwrap();
     installed.install(&snapshot, &story.player.state.meta.cluster, last.applied).unwrap();
+
     for store in [&full, &small, &tiny, &at_once, &installed] {
         for days in MIDNIGHTS.map(|minute| story.days(minute)) {
             story.assert_exact(store, &days);
             story.assert_exact(store, &days[2..4]);
             story.assert_exact(store, &days[days.len() - 4..days.len() - 2]);
         }
+
         // Every quarter of an hour of the last day, where deleted rounds meet stored ones.
         let last = story.player.now_ms / (15 * MINUTE_MS);
         for quarter in (last - 96..last).filter(|_| std::ptr::eq(store, &small)) {
@@ -176,8 +183,10 @@ fn days_of_every_zone_stay_exact_after_rounds_are_deleted_and_in_a_snapshot() {
 
 #[test]
 fn any_period_is_exact_while_its_rounds_are_stored_and_says_so_if_it_is_not() {
-    let (story, draw) = (Story::week(), &mut Draw::new(1));
+    let story = Story::week();
+    let draw = &mut Draw::new(1);
     let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&story.steps, bytes, StatementLimits::default()));
+
     let mut divided = 0;
     for _ in 0..60 {
         let edges_ms = story.any_edges(draw);
@@ -194,9 +203,11 @@ fn subtotals_are_deleted_before_days_and_no_point_is_lost() {
     let store = stored(&story.steps, SMALL, StatementLimits { max_bytes, ..StatementLimits::default() });
     assert!(statement_bytes(&store) <= max_bytes);
     story.assert_exact(&store, &story.days(0));
+
     let days = story.days(MIDNIGHTS[3]);
     let caveats: BTreeSet<_> = story.check(&store, &days).into_iter().flatten().collect();
     assert_eq!(caveats, [Caveat::DividedSum].into());
+
     let earners = story.earners();
     for (earner, income) in earners.iter().zip(store.earnings(&earners, &days).unwrap().unwrap().income) {
         let state = &story.player.state;
@@ -224,6 +235,7 @@ fn data_of_earlier_levels_has_exact_days_in_utc_and_gets_subtotals_for_its_round
     let mut story = Story::new(Player::with_members_at(FeatureLevel::FOUR, 11, 40));
     story.play(900);
     let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&story.steps, bytes, StatementLimits::default()));
+
     let first_keys = |store: &Store| {
         [SUBTOTALS, ROUNDS].map(|table| {
             let table = store.reader().unwrap().open_table(table).unwrap();
@@ -231,6 +243,7 @@ fn data_of_earlier_levels_has_exact_days_in_utc_and_gets_subtotals_for_its_round
         })
     };
     assert_eq!(first_keys(&full), [None, Some(1)], "supers of earlier releases could not install subtotals");
+
     for is_upgraded in [false, true] {
         if is_upgraded {
             let stored = story.steps.len();
@@ -241,6 +254,7 @@ fn data_of_earlier_levels_has_exact_days_in_utc_and_gets_subtotals_for_its_round
             }
             assert!(first_keys(&full)[0].is_some_and(|index| index < 100));
         }
+
         let days = story.days(MIDNIGHTS[2]);
         story.assert_exact(&full, &days);
         story.assert_exact(&small, &story.days(0));
@@ -253,15 +267,18 @@ fn periods_between_a_backup_and_its_restore_are_incomplete() {
     let mut story = Story::week();
     let store = stored(&story.steps, SMALL, StatementLimits::default());
     let from_ms = story.player.state.meta.stamp_ms;
-    let (to_ms, founder) =
-        (from_ms + 2 * DAY_MS, Super { node: NodeId([9; 32]), name: "new".into(), address: "b:1".into() });
+    let to_ms = from_ms + 2 * DAY_MS;
+    let founder = Super { node: NodeId([9; 32]), name: "new".into(), address: "b:1".into() };
+
     story.player.now_ms = to_ms + 2 * DAY_MS;
     let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: to_ms, level: FeatureLevel::NEWEST };
     story.accept(Command::Restore(Box::new(restore)));
     commit(&store, &story.steps[story.steps.len() - 1..]).unwrap();
+
     let installed = Store::open(&Disk::memory(), PLENTY).unwrap();
     let (last, snapshot) = store.snapshot(&SpoolLocation::memory()).unwrap();
     installed.install(&snapshot, &story.player.state.meta.cluster, last.applied).unwrap();
+
     let days = story.days(0);
     for store in [store, installed] {
         for (caveats, day_ms) in story.check(&store, &days).iter().zip(&days) {
@@ -277,12 +294,14 @@ fn points_with_dates_of_a_wrong_clock_count_for_the_day_to_which_the_time_return
     let right_ms = story.player.state.meta.stamp_ms;
     for jump_ms in [5 * DAY_MS as i64, -5 * DAY_MS as i64] {
         let meta = &story.player.state.meta;
-        let (now_ms, after) = (meta.stamp_ms, meta.time_changed_at());
+        let now_ms = meta.stamp_ms;
+        let after = meta.time_changed_at();
         story.accept(Command::AdjustTime(AdjustTime { now_ms, after, jump_ms, clocks: ClockOffsets::default() }));
         story.player.now_ms = story.player.state.meta.stamp_ms;
         story.play(30);
     }
     assert!(story.player.now_ms < right_ms + 2 * DAY_MS);
+
     let days = story.days(MIDNIGHTS[1]);
     let earners = story.earners();
     for bytes in [PLENTY, 0] {

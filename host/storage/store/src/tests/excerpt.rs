@@ -12,6 +12,7 @@ fn an_excerpt_replays_the_selected_rounds() {
         let store = Store::open(&Disk::memory(), max_bytes).unwrap();
         let excerpt = |filter| store.excerpt(&filter).unwrap().map(|bytes| Excerpt::from_bytes(&bytes).unwrap());
         assert_eq!(excerpt(RoundFilter::default()), None);
+
         let mut player = Player::new(11);
         for at in 1..400 {
             commit(&store, &[player.step()]).unwrap();
@@ -19,10 +20,12 @@ fn an_excerpt_replays_the_selected_rounds() {
                 store.store_keyframe().unwrap();
             }
         }
+
         let all = excerpt(RoundFilter::default()).unwrap();
         let is_complete = max_bytes == PLENTY;
         assert_eq!(all.first_round == RoundId(2), is_complete);
         assert_eq!(store.excerpt_page(LogIndex(0)).unwrap().is_some(), is_complete);
+
         let mut state = all.state().unwrap();
         assert!(state.meta.settled < all.first_round);
         while state.meta.applied < all.last_index {

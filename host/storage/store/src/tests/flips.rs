@@ -72,6 +72,7 @@ fn fill_log(disk: &Disk) -> LogFile {
     let (mut player, _) = Player::with_members(2, 40);
     let identity = Identity { cluster: player.state.meta.cluster.clone(), replica: 2, key: NodeId([2; 32]) };
     log.bind(&identity, Some(Vote { term: 3, replica: 2, committed: true })).unwrap();
+
     for index in 0..100 {
         let place = LogPosition { term: 3, index };
         let entry = LogEntry { place, payload: Payload::Command(player.step().entry.command.into()) };
@@ -109,12 +110,15 @@ fn read_all(database: &Database) -> Result<Rows, StoreError> {
         let mut rows = Vec::new();
         for row in table.iter()? {
             let (key, value) = row?;
-            let (key, value) = (key.value(), value.value());
+            let key = key.value();
+            let value = value.value();
             rows.push((K::as_bytes(&key).as_ref().to_vec(), V::as_bytes(&value).as_ref().to_vec()));
         }
         Ok(rows)
     }
-    let (reader, mut all) = (database.begin_read().map_err(disk_error)?, Rows::new());
+
+    let reader = database.begin_read().map_err(disk_error)?;
+    let mut all = Rows::new();
     for table in reader.list_tables().map_err(disk_error)? {
         let name = table.name();
         let rows = match reader.open_table(TableDefinition::<u64, &[u8]>::new(name)) {
@@ -137,7 +141,8 @@ fn open(path: &Path, kind: FileKind) -> Result<Database, StoreError> {
 }
 
 fn flip(path: &Path, at: usize, bit: u64) {
-    let (file, mut byte) = (File::options().read(true).write(true).open(path).unwrap(), [0]);
+    let file = File::options().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
     file.read_exact_at(&mut byte, at as u64).unwrap();
     file.write_all_at(&[byte[0] ^ 1 << bit], at as u64).unwrap();
 }
@@ -174,10 +179,14 @@ fn check_flips(kind: FileKind) {
     let Sample { path, images, .. } = &Sample::of(kind);
     let expected = read_all(&open(path, kind).unwrap()).unwrap();
     let offsets = images.each_ref().map(|image| used_offsets(image));
-    let (mut refused_at_start, mut refused_while_open) = (0, 0);
+
+    let mut refused_at_start = 0;
+    let mut refused_while_open = 0;
     for seed in 0..flips() {
-        let (draw, image) = (&mut Draw::new(seed), seed as usize % 2);
-        let (at, bit) = (draw.one_of(&offsets[image]), draw.below(8));
+        let draw = &mut Draw::new(seed);
+        let image = seed as usize % 2;
+        let at = draw.one_of(&offsets[image]);
+        let bit = draw.below(8);
         let name = format!("bit {bit} of byte {at} in image {image}");
 
         std::fs::write(path, &images[image]).unwrap();
@@ -190,6 +199,7 @@ fn check_flips(kind: FileKind) {
         flip(path, at, bit);
         refused_while_open += u64::from(is_refused(read_all(&database), &expected, path, &name));
     }
+
     check_counts(&format!("{} before a start", kind.name()), refused_at_start, flips());
     check_counts(&format!("{} while it is open", kind.name()), refused_while_open, flips());
 }
@@ -236,6 +246,7 @@ fn a_damaged_last_entry_is_not_dropped_after_a_crash() {
         log.write(&[LogChange::Append(vec![(100, LAST.to_vec())])], None, None).unwrap();
         log
     });
+
     std::fs::write(path, killed).unwrap();
     flip(path, killed.windows(LAST.len()).position(|bytes| bytes == LAST).unwrap(), 0);
     for _ in 0..2 {
@@ -265,10 +276,12 @@ fn a_backup_of_a_file_that_was_damaged_while_it_was_open_fails() {
 fn records_that_were_damaged_while_they_were_open_fail_until_the_disk_is_right_again() {
     let Sample { path, .. } = &Sample::of(FileKind::Records);
     let records = Records::open(&Disk::file(path), GENESIS).unwrap();
+
     flip_every_page(path);
     assert!(matches!(records.sealed_at(LogIndex(5)), Err(StoreError::DamagedFile(_))));
     assert!(records.must_reopen() && records.failure().unwrap().contains("records.redb is damaged"));
     assert!(records.persist_pending(900, 0, Digest([1; 32]), &Draw::new(1).contents()).is_err());
+
     flip_every_page(path);
     records.reopen().unwrap();
     assert_eq!(records.failure(), None);
@@ -279,11 +292,14 @@ fn records_that_were_damaged_while_they_were_open_fail_until_the_disk_is_right_a
 fn flips_in_a_backup_are_refused() {
     let store = fill_state(&Disk::memory());
     let (_, spool) = store.snapshot(&SpoolLocation::memory()).unwrap();
-    let (bytes, file) = (spool.read(0, usize::MAX).unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let bytes = spool.read(0, usize::MAX).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, &bytes).unwrap();
+
     for seed in 0..flips() {
         let draw = &mut Draw::new(seed);
-        let (at, bit) = (draw.below(bytes.len() as u64) as usize, draw.below(8));
+        let at = draw.below(bytes.len() as u64) as usize;
+        let bit = draw.below(8);
         flip(file.path(), at, bit);
         assert!(matches!(Backup::read(file.reopen().unwrap()), Err(StoreError::NotASnapshot { .. })), "byte {at}");
         flip(file.path(), at, bit);
@@ -306,6 +322,7 @@ fn every_flip_in_the_checkpoint_of_a_validator_is_refused() {
     let checkpoint = Checkpoint { statement, validators: vec![NodeId([3; 32])] };
     let bytes = pack_checkpoint(&checkpoint).unwrap();
     assert!(unpack_checkpoint(&bytes).is_some());
+
     for bit in 0..bytes.len() * 8 {
         let mut flipped = bytes.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);

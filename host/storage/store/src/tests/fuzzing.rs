@@ -18,6 +18,7 @@ fn fuzz_commands_and_apply_them() {
     let mut commands: Vec<_> = (0..60).map(|_| player.command()).collect();
     commands.extend([set_address(&mut player, 0), close(&mut player, "2027-01")]);
     commands.push(player.settle().entry.command);
+
     fuzz::check(commands.iter().map(|command| encode("t", command).unwrap()), |bytes| {
         let Ok(command) = decode("t", 0, bytes) else { return false };
         drop(state.clone().apply(LogIndex(state.meta.applied.0 + 1), &command));
@@ -32,11 +33,13 @@ fn fuzz_keyframes() {
     for command in [set_address(&mut player, 0), close(&mut player, "2027-01")] {
         steps.push(player.apply(command));
     }
+
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
     commit(&store, &steps).unwrap();
     let index = store.store_keyframe().unwrap().unwrap();
     let (_, row) = store.packed_state(index).unwrap().unwrap();
     fuzz::check([&row], |row| pack::unpack("t", 0, row).is_ok());
+
     // Damage to deflated bytes rarely reaches the rows in them.
     let rows = pack::unpack("t", 0, &row).unwrap();
     fuzz::check([rows], |rows| keyframe::unpack(0, &Packer::new().pack(rows)).is_ok());

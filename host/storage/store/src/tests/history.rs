@@ -14,6 +14,7 @@ fn the_oldest_rounds_of_a_full_history_are_deleted() {
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(1, 60);
     commit(&store, &steps).unwrap();
+
     let mut dropped = 0;
     for _ in 0..400 {
         commit(&store, &[player.step(), player.step(), player.settle()]).unwrap();
@@ -22,6 +23,7 @@ fn the_oldest_rounds_of_a_full_history_are_deleted() {
         assert!(oldest >= RoundId(dropped), "deleted rounds never return");
         dropped = oldest.0;
     }
+
     assert!(dropped > 50, "{dropped}");
     let settled = player.state.meta.settled;
     assert!(settled.0 - dropped > 20, "many rounds remain: {dropped} of {settled}");
@@ -30,6 +32,7 @@ fn the_oldest_rounds_of_a_full_history_are_deleted() {
         assert!(store.settlement(RoundId(round)).unwrap().is_some(), "{round}");
         assert!(store.entry(record.index).unwrap().is_some());
     }
+
     assert_eq!(store.round(RoundId(dropped - 1)).unwrap(), None);
     assert_eq!(store.settlement(RoundId(dropped - 1)).unwrap(), None);
     assert_eq!(store.entry(LogIndex(1)).unwrap(), None);
@@ -47,9 +50,11 @@ fn a_lowered_limit_is_reached_over_several_commits() {
             commit(&store, &[player.step(), player.settle()]).unwrap();
         }
     }
+
     let store = Store::open(&disk, 50_000).unwrap();
     let mut before = store.history_bytes().unwrap();
     assert!(before > 200_000, "{before}");
+
     let mut commits = 0;
     while before > 50_000 {
         commit(&store, &[player.settle()]).unwrap();
@@ -69,11 +74,13 @@ fn the_file_is_not_much_larger_than_the_limit() {
     let store = Store::open(&Disk::file(&path), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(3, 200);
     commit(&store, &steps).unwrap();
+
     let steps: Vec<_> = (0..2_000).map(|_| player.settle()).collect();
     for batch in steps.chunks(20) {
         commit(&store, batch).unwrap();
     }
     assert!(store.oldest_round().unwrap().unwrap() > RoundId(1));
+
     drop(store);
     let size = std::fs::metadata(path).unwrap().len();
     assert!(size < 2 * LIMIT, "{size}");
@@ -105,6 +112,7 @@ fn rounds_from_before_and_after_level_5_are_read_and_copied() {
         };
         each_u64_row(&store.reader().unwrap(), table, is_known_to_earlier_releases).unwrap();
     }
+
     commit(&store, &[player.apply(testing::raise_level(FeatureLevel::FIVE, 0))]).unwrap();
     steps.extend(settle_rounds(&store, &mut player, 17));
     let usage = store.table_usage().unwrap();
@@ -114,6 +122,7 @@ fn rounds_from_before_and_after_level_5_are_read_and_copied() {
     let folder = tempfile::tempdir().unwrap();
     let (last, spool) = store.snapshot(&SpoolLocation::folder(folder.path())).unwrap();
     copy.install(&spool, &player.state.meta.cluster, last.applied).unwrap();
+
     for store in [&store, &copy] {
         let page = store.excerpt_page(LogIndex(steps[0].entry.index.0 - 1)).unwrap().unwrap();
         let excerpt: Vec<_> = ExcerptPage::from_bytes(&page).unwrap().map(Result::unwrap).collect();
@@ -138,6 +147,7 @@ fn the_pages_of_split_rows_are_counted_and_deleted() {
     commit(&store, &steps).unwrap();
     settle_rounds(&store, &mut player, 320);
     assert!(store.oldest_round().unwrap() > Some(RoundId(32)));
+
     let usage = store.table_usage().unwrap();
     let tables = [
         "20 entries",

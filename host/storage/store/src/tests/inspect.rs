@@ -14,14 +14,17 @@ fn a_file_is_verified_but_not_changed() {
     let (player, steps) = Player::with_members(2, 5);
     commit(&store, &steps).unwrap();
     assert!(matches!(inspect(&path, FileKind::State), Err(StoreError::InUse { .. })));
+
     let killed = std::fs::read(&path).unwrap();
     let history = Some((store.history_usage().unwrap(), HistoryDemand::of(&player.state)));
     drop(store);
+
     for bytes in [std::fs::read(&path).unwrap(), killed] {
         std::fs::write(&path, &bytes).unwrap();
         let expected = Inspection::State { applied: Some(player.state.meta.applied.0), needs_log: false, history };
         assert_eq!(inspect(&path, FileKind::State).unwrap(), expected);
         assert!(std::fs::read(&path).unwrap() == bytes);
+
         for len in [5, 300, 4_096, 16_384, bytes.len() - 1] {
             std::fs::write(&path, &bytes[..len]).unwrap();
             let result = inspect(&path, FileKind::State);

@@ -35,6 +35,7 @@ fn store_with_history(seed: u64, steps: usize) -> (Store, Player) {
     let (mut player, first) = Player::with_members(seed, 20);
     commit_steps(&store, &first, &last_applied(1, player.state.meta.applied.0)).unwrap();
     store.store_keyframe().unwrap();
+
     for _ in 0..steps {
         let step = player.step();
         commit_steps(&store, &[step], &last_applied(2, player.state.meta.applied.0)).unwrap();
@@ -69,10 +70,12 @@ fn the_last_applied_position_is_stored_with_the_rows() {
     assert_eq!((store.last_applied().unwrap(), store.is_without_log().unwrap()), (LastApplied::default(), false));
     store.commit_log(&[], &[], &last_applied(1, 0)).unwrap();
     assert_eq!((store.last_applied().unwrap(), store.is_without_log().unwrap()), (last_applied(1, 0), false));
+
     let (player, steps) = Player::with_members(4, 3);
     commit_steps(&store, &steps, &last_applied(1, player.state.meta.applied.0)).unwrap();
     assert_eq!(store.last_applied().unwrap(), last_applied(1, player.state.meta.applied.0));
     assert_eq!(store.load().unwrap(), player.state);
+
     let again = commit_steps(&store, &steps[1..2], &last_applied(9, 9));
     assert!(matches!(again, Err(StoreError::AlreadyApplied { .. })), "{again:?}");
     assert_eq!(
@@ -94,6 +97,7 @@ fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
         file_format::set_format(&transaction, &FileFormat { format: 1, release: "0.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
+
     for _ in 0..2 {
         let store = Store::open(&disk, PLENTY).unwrap();
         let last_applied = store.last_applied().unwrap();
@@ -105,6 +109,7 @@ fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
         assert_eq!(store.load().unwrap(), player.state);
         assert!(!file_format::read(&store.database.begin_read().unwrap()).unwrap().is_old());
     }
+
     let empty = Disk::memory();
     {
         let store = Store::open(&empty, PLENTY).unwrap();
@@ -150,7 +155,8 @@ fn an_installed_snapshot_has_state_and_history() {
     let (from, mut player) = store_with_history(7, 120);
     let (expected, packed) = from.snapshot(&SpoolLocation::memory()).unwrap();
     // Commit after the snapshot was taken, but before it is packed. The snapshot must not contain this change.
-    let (before, digest) = (player.state.clone(), from.state_digest().unwrap());
+    let before = player.state.clone();
+    let digest = from.state_digest().unwrap();
     let step = player.settle();
     commit_steps(&from, &[step], &last_applied(2, player.state.meta.applied.0)).unwrap();
     assert_ne!(from.state_digest().unwrap(), digest);
@@ -162,15 +168,18 @@ fn an_installed_snapshot_has_state_and_history() {
     let installed = to.install(&spool(&bytes(&packed)), &cluster(&other), expected.applied).unwrap();
     assert_eq!(installed, expected);
     assert_eq!((to.last_applied().unwrap(), to.state_digest().unwrap()), (expected, digest));
+
     drop(to);
     let to = Store::open(&disk, PLENTY).unwrap();
     assert_eq!(to.load().unwrap(), before);
     assert!(!to.is_without_log().unwrap());
+
     // The snapshot includes history, so past states can be replayed.
     let index = LogIndex(before.meta.applied.0 - 30);
     assert!(to.state_at(index).unwrap().is_some());
     assert_eq!(to.state_at(index).unwrap(), from.state_at(index).unwrap());
     assert_eq!(to.entry(index).unwrap(), from.entry(index).unwrap());
+
     // Both stores apply further commands with the same result.
     let next = player.settle();
     for store in [&from, &to] {
@@ -184,6 +193,7 @@ fn an_installed_snapshot_has_state_and_history() {
         }
         commit_steps(store, std::slice::from_ref(&next), &last_applied(2, player.state.meta.applied.0)).unwrap();
     }
+
     assert_eq!(to.state_digest().unwrap(), from.state_digest().unwrap());
     assert_eq!(to.history_bytes().unwrap() > 0, from.history_bytes().unwrap() > 0);
 }
@@ -263,11 +273,13 @@ fn an_invalid_snapshot_changes_nothing() {
     let whole = bytes(&packed);
     let (to, other) = store_with_history(6, 2);
     let before = to.state_digest().unwrap();
+
     let assert_rejected = |bytes: &[u8]| {
         let error = to.install(&spool(bytes), &cluster(&player), expected.applied).unwrap_err();
         assert!(matches!(error, StoreError::NotASnapshot { .. }), "{error}");
         assert_eq!(to.state_digest().unwrap(), before);
     };
+
     let draw = &mut Draw::new(1);
     for _ in 0..60 {
         let mut bad = whole.clone();
@@ -281,11 +293,13 @@ fn an_invalid_snapshot_changes_nothing() {
     }
     assert_rejected(&[]);
     assert_rejected(&[whole.clone(), whole.clone()].concat());
+
     let unknown = ClusterId { id: "other".into(), ..cluster(&player) };
     let error = to.install(&spool(&whole), &unknown, expected.applied).unwrap_err();
     assert!(error.to_string().contains("belongs to the cluster lab#"), "{error}");
     let error = to.install(&spool(&whole), &cluster(&other), last_applied(1, 1).applied).unwrap_err();
     assert!(error.to_string().contains(", expected"), "{error}");
+
     assert!(to.check_snapshot(&spool(&whole), &cluster(&other), expected.applied).is_ok());
     to.commit_log(&[], &[], &last_applied(9, 9_000)).unwrap();
     let error = to.install(&spool(&whole), &cluster(&other), expected.applied).unwrap_err();
@@ -299,18 +313,22 @@ fn after_a_power_cut_the_store_has_the_old_state_or_the_snapshot() {
     let new = (from.last_applied().unwrap(), from.load().unwrap());
     let (other, steps) = Player::with_members(9, 5);
     let old = (last_applied(1, 3), other.state.clone());
+
     let run = |power: &Arc<Power>| {
         let lossy = LossyDisk::new(power);
         let store = Store::open(&Disk::lossy(&lossy), PLENTY).unwrap();
         commit_steps(&store, &steps, &old.0).unwrap();
         (lossy, store)
     };
+
     let power = Arc::new(Power::default());
     let (_lossy, store) = run(&power);
     let before_install = power.operations();
     store.install(&packed, &cluster(&player), new.0.applied).unwrap();
     let operations = power.operations() - before_install;
-    let (mut draw, mut seen) = (Draw::new(3), [0, 0]);
+
+    let mut draw = Draw::new(3);
+    let mut seen = [0, 0];
     // The last operations decide which state remains.
     for at in (1..=operations).filter(|at| at % seeds(7, 1, 1) == 0 || at + 4 > operations) {
         let power = Arc::new(Power::default());
@@ -319,6 +337,7 @@ fn after_a_power_cut_the_store_has_the_old_state_or_the_snapshot() {
         let installed = store.install(&packed, &cluster(&player), new.0.applied);
         drop(store);
         power.restart(&[&lossy], &mut |end| draw.below(end));
+
         let store = Store::open(&Disk::lossy(&lossy), PLENTY).unwrap();
         let found = (store.last_applied().unwrap(), store.load().unwrap());
         let is_new = found == new;
@@ -339,12 +358,14 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
         std::io::Write::write_all(&mut file, bytes).unwrap();
         file
     };
+
     let mut damaged = bytes.clone();
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
     for wrong in [&b""[..], b"something else", &bytes[..bytes.len() - 1], &damaged] {
         assert!(matches!(Backup::read(file(wrong)), Err(StoreError::NotASnapshot { .. })), "{} bytes", wrong.len());
     }
+
     let backup = Backup::read(file(&bytes)).unwrap();
     assert_eq!((backup.cluster(), backup.applied()), (&cluster(&player), expected.applied));
 
@@ -352,6 +373,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
     other.restore_backup(&backup).unwrap();
     let mut state = other.load().unwrap();
     assert_eq!(state, player.state);
+
     let index = LogIndex(expected.applied.unwrap().index + 1);
     let founder = Super { node: NodeId([9; 32]), name: "new".into(), address: "b:1".into() };
     let restore =
@@ -360,6 +382,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
     let outcome = state.apply(index, &command);
     assert!(outcome.reply.is_ok());
     other.commit(&[Entry { index, command }], &outcome.writes).unwrap();
+
     assert!(other.is_without_log().unwrap());
     assert_eq!(other.load().unwrap(), state);
     let restored = other.last_applied().unwrap();
@@ -369,6 +392,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
         [(0, Replica { key: founder.node, address: "b:1".into(), name: "new".into() })]
     );
     assert_eq!(other.cluster().unwrap().genesis, Genesis([99; 16]));
+
     let again = other.restore_backup(&backup);
     assert!(matches!(again, Err(StoreError::NotASnapshot { .. })), "{again:?}");
     assert_eq!(other.load().unwrap(), state, "existing data is never overwritten");
@@ -383,6 +407,7 @@ fn the_uptime_of_members_is_in_snapshots_and_keyframes() {
         commit_steps(&store, &steps, &last_applied(2, player.state.meta.applied.0)).unwrap();
     }
     assert!(!player.state.pasts.is_empty());
+
     let (last, snapshot) = store.snapshot(&SpoolLocation::memory()).unwrap();
     let other = Store::open(&Disk::memory(), PLENTY).unwrap();
     other.install(&snapshot, &cluster(&player), last.applied).unwrap();

@@ -67,6 +67,7 @@ fn the_error_for_a_newer_format_names_its_release() {
         file_format::write(&transaction, &FileFormat { format: 99, release: "9.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
+
     let error = Store::open(&disk, PLENTY).unwrap_err();
     assert!(matches!(error, StoreError::TooNew { found: 99, .. }), "{error}");
     assert!(error.to_string().contains("upgrade to 9.1.0 or later"), "{error}");
@@ -80,10 +81,12 @@ fn opening_a_second_store_on_a_memory_disk_disables_the_first() {
     let first = Store::open(&disk, PLENTY).unwrap();
     commit(&first, &steps).unwrap();
     let applied = player.state.clone();
+
     let second = Store::open(&disk, PLENTY).unwrap();
     let error = commit(&first, &[player.settle()]).unwrap_err();
     assert!(matches!(error, StoreError::MustReopen { .. }), "{error}");
     assert_eq!(second.load().unwrap(), applied);
+
     drop(first);
     drop(second);
     assert_eq!(Store::open(&disk, PLENTY).unwrap().load().unwrap(), applied, "the first store closed without writing");

@@ -34,6 +34,7 @@ fn with_payouts() -> (Player, Vec<Step>) {
         steps.push(player.apply(command));
         steps.extend((0..60).map(|_| player.step()));
     }
+
     assert_eq!(player.state.payouts.len(), 3);
     assert!(player.state.payouts.values().all(|payout| payout.paid.members > 0));
     (player, steps)
@@ -53,9 +54,11 @@ fn payouts_outlive_history_and_are_in_snapshots_keyframes_and_backups() {
         let commands = vec![(entry.index, Arc::new(entry.command.clone()))];
         queued.queue(commands, writes.clone(), &LastApplied { applied, ..LastApplied::default() }, 0).unwrap();
     }
+
     let (last, snapshot) = emptied.snapshot(&SpoolLocation::memory()).unwrap();
     installed.install(&snapshot, &state.meta.cluster, last.applied).unwrap();
     assert_eq!(installed.state_at(state.meta.applied).unwrap().unwrap().payouts, state.payouts);
+
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(&snapshot.read(0, snapshot.len() as usize).unwrap()).unwrap();
     file.rewind().unwrap();

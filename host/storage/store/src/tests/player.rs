@@ -49,7 +49,8 @@ impl Player {
     }
 
     pub(crate) fn at_level(level: FeatureLevel, seed: u64) -> Self {
-        let (state, draw) = (State::default(), Draw::new(seed));
+        let state = State::default();
+        let draw = Draw::new(seed);
         Self { state, draw, index: 0, now_ms: 1_700_000_000_000, sequence: 0, level }
     }
 
@@ -63,6 +64,7 @@ impl Player {
         let mut player = Self::at_level(level, seed);
         let creation = [player.create_cluster(), player.start_term(), testing::raise_level(level, 0)];
         let mut steps = Vec::from(creation.map(|command| player.apply(command)));
+
         for number in 0..members {
             let join = player.join(number);
             steps.push(player.apply(join));
@@ -124,6 +126,7 @@ impl Player {
         if self.state.slot(Slot::Signing).row.active.is_none() {
             return self.signing_setup_command();
         }
+
         match self.draw.below(16) {
             0 => {
                 let validator = id(1 + self.draw.below(3));
@@ -154,6 +157,7 @@ impl Player {
                 Description { name: "sign".into(), version: "1".into(), reasons, ..Description::default() };
             return PolicyUpload::new(Slot::Signing, component, description).stage(self.now_ms);
         };
+
         if row.ready_seats.is_empty() {
             return Command::Ready(Ready { seat: Seat(0), policy });
         }
@@ -195,6 +199,7 @@ impl Player {
         let batch = self.state.batches[&number].clone();
         let codes: Vec<u16> = batch.records.iter().map(|_| self.draw.below(3) as u16).collect();
         let Some(attestation) = self.state.attestation(&batch, &codes) else { return self.order() };
+
         let payload = attestation.payload();
         let set = self.state.validators.keys();
         let signatures = (1..4).map(|number| (id(number), sign(number, ATTESTATION_TYPE, &payload)));
@@ -210,7 +215,8 @@ impl Player {
 
     fn transfer(&mut self) -> Command {
         self.sequence += 1;
-        let (from, to) = (self.node(), self.node());
+        let from = self.node();
+        let to = self.node();
         let amount = 1 + self.draw.below(9);
         if self.signs() {
             return self.signed(TRANSFER_TYPE, &format!(r#""to":"{to}","amount":{amount}"#), &[from]);
@@ -235,7 +241,9 @@ impl Player {
             let payload = attestation.payload();
             SignedAttestation { signature: sign(number, ATTESTATION_TYPE, &payload), payload }
         };
-        let (first, second) = (signed_attestation(self), signed_attestation(self));
+
+        let first = signed_attestation(self);
+        let second = signed_attestation(self);
         Command::Evidence(Box::new(Evidence { validator: id(number), first, second, now_ms: self.now_ms }))
     }
 
@@ -260,8 +268,11 @@ impl Player {
     /// A request with these fields in its payload, besides cluster, sequence and expiry.
     pub(crate) fn signed(&mut self, payload_type: &str, fields: &str, signers: &[NodeId]) -> Command {
         self.sequence += 1;
-        let (cluster, sequence, expires_ms) = (&self.state.meta.cluster, self.sequence, self.now_ms + 60_000);
+        let cluster = &self.state.meta.cluster;
+        let sequence = self.sequence;
+        let expires_ms = self.now_ms + 60_000;
         let payload = format!(r#"{{"cluster":"{cluster}","sequence":{sequence},"expires_ms":{expires_ms},{fields}}}"#);
+
         let signature = |signer: &NodeId| {
             let key = SIGNERS.iter().find(|key| key.verifying_key().to_bytes() == signer.0).unwrap();
             (*signer, Signature(key.sign(&pae(payload_type, payload.as_bytes())).to_bytes()))
@@ -309,7 +320,8 @@ impl Player {
     }
 
     fn operate(&mut self) -> Command {
-        let (node, settled) = (self.node(), self.state.meta.settled);
+        let node = self.node();
+        let settled = self.state.meta.settled;
         let slot = self.draw.one_of(&Slot::ALL);
         let operation = match self.draw.below(9) {
             0 => Operation::AcceptRound,
@@ -358,6 +370,7 @@ impl Player {
         if self.state.policies.is_empty() {
             return self.stage();
         }
+
         let position = self.draw.below(self.state.policies.len() as u64) as usize;
         let (policy, slot) = self.state.policies.iter().map(|(digest, row)| (*digest, row.slot)).nth(position).unwrap();
         if self.state.policies[&policy].ready_seats.is_empty() {
@@ -369,8 +382,12 @@ impl Player {
     /// A settlement of the next round, with decisions where policies are active.
     pub(crate) fn settlement(&mut self) -> Settle {
         let meta = &self.state.meta;
-        let (round, term, members) = (meta.settled.next(), meta.term, self.state.queue.len());
-        let (settings_version, open) = (meta.settings_version, OpenRound { round, term, base: meta.settled });
+        let round = meta.settled.next();
+        let term = meta.term;
+        let members = self.state.queue.len();
+        let settings_version = meta.settings_version;
+        let open = OpenRound { round, term, base: meta.settled };
+
         let report =
             testing::report(&self.state, |_| Presence::from_code([1, 1, 1, 1, 0, 2][self.draw.below(6) as usize]));
         let rtt: Vec<u16> =
@@ -384,6 +401,7 @@ impl Player {
             ..testing::partial_report(&meta.cluster, open, Seat(0), members)
         };
         let payload = minicbor::to_vec(&partial).unwrap();
+
         let report = Report {
             pinged: vec![1; members],
             answered: vec![1; members],
@@ -391,6 +409,7 @@ impl Player {
             guard_result: GuardResult { causes: u8::from(self.draw.below(6) == 0), ..GuardResult::default() },
             ..report
         };
+
         Settle {
             round,
             term,

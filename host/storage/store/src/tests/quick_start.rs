@@ -43,7 +43,10 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 fn the_files_of_a_killed_process_open_quickly_with_the_last_checkpoint() {
     let folder = tempfile::tempdir().unwrap();
     let (path, store, mut player) = filled(folder.path());
-    let (mut durable, draw, killed) = (player.state.clone(), &mut Draw::new(1), folder.path().join("killed.redb"));
+    let mut durable = player.state.clone();
+    let draw = &mut Draw::new(1);
+    let killed = folder.path().join("killed.redb");
+
     for _ in 0..20 {
         queue(&store, vec![player.step(), player.settle()], &player);
         if draw.coin() {
@@ -52,6 +55,7 @@ fn the_files_of_a_killed_process_open_quickly_with_the_last_checkpoint() {
         } else {
             store.load().unwrap();
         }
+
         for extension in ["redb", "checksums"] {
             std::fs::copy(path.with_extension(extension), killed.with_extension(extension)).unwrap();
         }
@@ -66,10 +70,12 @@ fn checksums_that_are_damaged_or_outdated_are_computed_again() {
     let (path, store, mut player) = filled(folder.path());
     drop(store);
     let checksums = path.with_extension("checksums");
+
     // An older release knows nothing of them.
     let store = Store::open(&Disk::file(&path), PLENTY).unwrap();
     super::commit(&store, &[player.settle()]).unwrap();
     drop(store);
+
     let faults: [fn(&mut Vec<u8>); 5] =
         [|_| {}, Vec::clear, |bytes| bytes[9] ^= 1, |bytes| bytes.truncate(12), |bytes| bytes.extend([0; 8])];
     for fault in faults {
@@ -86,6 +92,7 @@ fn a_damaged_page_is_found_in_the_background_and_by_every_later_start() {
     let folder = tempfile::tempdir().unwrap();
     let (path, store, player) = filled(folder.path());
     drop(store);
+
     // With its assertions, the engine reads all pages at the start, so the damage comes later, and there is no cache.
     let disk = Disk::large_file(&path);
     let store = disk.open(FileKind::State, 0, |database| Store::of_database(&disk, database, PLENTY)).unwrap();
@@ -94,9 +101,11 @@ fn a_damaged_page_is_found_in_the_background_and_by_every_later_start() {
         let places: Vec<_> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(&key)).collect();
         places.into_iter().for_each(|at| bytes[at] ^= 1);
     });
+
     assert!(store.verify_in_background().unwrap().is_some_and(|thread| thread.join().unwrap().is_err()));
     assert!(disk.damage().is_some() && !path.with_extension("checksums").exists());
     drop(store);
+
     for _ in 0..2 {
         assert!(matches!(Store::open(&disk, PLENTY), Err(StoreError::DamagedFile(_))));
     }
@@ -107,14 +116,17 @@ fn a_damaged_segment_is_found_in_the_background_and_by_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(FileKind::Records.name());
     let open = || Records::open_with(&Disk::large_file(&path), GENESIS, SMALL);
-    let (records, batches) = (open().unwrap(), batches_of(5, 1..=12));
+    let records = open().unwrap();
+    let batches = batches_of(5, 1..=12);
     batches.chunks(1).for_each(|batch| drop(records.seal(batch, KEEP_SIGNED_ROOTS).unwrap()));
     drop(records);
+
     change(&segments_folder(&path, GENESIS).join("0000000001.segment"), |bytes| bytes[100] ^= 1);
     let records = open().unwrap();
     assert_eq!(records.sealed_at(LogIndex(12)).unwrap().as_ref(), batches.last());
     assert!(records.verify_in_background().unwrap().unwrap().join().unwrap().is_err());
     assert!(records.failure().unwrap().contains("0000000001.segment is damaged"));
+
     drop(records);
     assert!(matches!(open(), Err(StoreError::DamagedFile(_))));
 }

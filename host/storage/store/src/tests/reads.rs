@@ -26,6 +26,7 @@ fn store_and_model() -> (Store, Model, Player) {
     let (mut player, mut steps) = Player::with_members(11, 40);
     let mut model = Model::default();
     steps.extend((0..900).map(|_| player.step()));
+
     for batch in steps.chunks(seeds(70, 7, 7)) {
         commit(&store, batch).unwrap();
         for step in batch {
@@ -63,6 +64,7 @@ fn store_and_model() -> (Store, Model, Player) {
             }
         }
     }
+
     model.moves.sort_by_key(MoveKey::of);
     (store, model, player)
 }
@@ -72,7 +74,8 @@ pub(super) fn read_all_pages<T, K: Copy>(first: K, mut read: impl FnMut(Option<S
 where
     T: std::fmt::Debug + PartialEq,
 {
-    let (mut items, mut seek) = (Vec::new(), Some(Seek::After(first)));
+    let mut items = Vec::new();
+    let mut seek = Some(Seek::After(first));
     loop {
         let page = read(seek);
         items.extend(page.items);
@@ -81,7 +84,9 @@ where
             None => break,
         }
     }
-    let (mut backwards, mut seek) = (Vec::new(), None);
+
+    let mut backwards = Vec::new();
+    let mut seek = None;
     loop {
         let mut page = read(seek);
         page.items.append(&mut backwards);
@@ -91,6 +96,7 @@ where
             None => break,
         }
     }
+
     assert_eq!(backwards, items);
     items
 }
@@ -106,6 +112,7 @@ fn rounds_are_read_in_pages_and_one_by_one() {
     assert!(model.rounds.len() > 200);
     let heads: Vec<RoundRecord> = model.rounds.iter().map(crate::rows::round::head).collect();
     assert_eq!(read_all_pages(RoundId(0), |seek| store.rounds(seek, 7).unwrap()), heads);
+
     let newest = store.rounds(None, 5).unwrap();
     assert_eq!((newest.items.as_slice(), newest.next), (&heads[heads.len() - 5..], None));
     assert_eq!(newest.previous, Some(newest.items[0].round));
@@ -114,6 +121,7 @@ fn rounds_are_read_in_pages_and_one_by_one() {
         Some(Since { round: Some(heads[0].round), now_ms: heads[0].now_ms }),
         "nothing was deleted"
     );
+
     for (record, command) in model.rounds.iter().zip(&model.settlements) {
         assert_eq!(store.round(record.round).unwrap().as_ref(), Some(record));
         let settle = store.settlement(record.round).unwrap().unwrap();
@@ -128,10 +136,12 @@ fn moves_are_filtered_by_node() {
     let (store, model, player) = store_and_model();
     assert!(model.moves.len() > 50, "{}", model.moves.len());
     assert_eq!(read_all_pages(BEFORE_ALL_MOVES, |seek| store.moves(None, seek, 3).unwrap()), model.moves);
+
     let newest = store.moves(None, None, 4).unwrap();
     assert_eq!((newest.items.as_slice(), newest.next), (&model.moves[model.moves.len() - 4..], None));
     let oldest = &model.moves[0];
     assert_eq!(store.moves_since().unwrap().map(|since| since.now_ms), Some(oldest.now_ms));
+
     for member in 0..20 {
         let node_id = player.member_key(member);
         let expected: Vec<Move> = model.moves.iter().filter(|row| row.node == node_id).cloned().collect();
@@ -139,6 +149,7 @@ fn moves_are_filtered_by_node() {
         let newest = store.moves(Some(node_id), None, 1).unwrap().items;
         assert_eq!(newest.last(), expected.last());
     }
+
     for standing in [Standing::Warned, Standing::Banned] {
         let expected: Vec<Move> = model.moves.iter().filter(|row| row.to == standing).cloned().collect();
         assert_eq!(read_all_pages(BEFORE_ALL_MOVES, |seek| store.moves_to(standing, seek, 2).unwrap()), expected);
@@ -165,6 +176,7 @@ fn the_lines_of_an_account_add_up_to_its_balance() {
         let number = Some(member.profile.number);
         let lines = read_all_pages(BEFORE_ALL_LINES, |seek| store.lines(*node_id, number, seek, 3).unwrap());
         assert!(lines.is_sorted_by_key(|item| LineKey::of_line(&item.line)));
+
         let balance = |account: Account| -> i64 {
             let sign = |line: &LedgerLine| i64::from(line.to == account) - i64::from(line.from == account);
             lines.iter().map(|item| sign(&item.line) * item.line.points.0).sum()
@@ -172,6 +184,7 @@ fn the_lines_of_an_account_add_up_to_its_balance() {
         assert_eq!(balance(Account::Earned(*node_id)), member.hot.earned.0, "{node_id}");
         let wallet = player.state.wallets.get(node_id).map_or(0, |wallet| wallet.balance.0);
         assert_eq!(balance(Account::Wallet(*node_id)), wallet, "{node_id}");
+
         let plain: Vec<&LedgerLine> =
             lines.iter().map(|item| &item.line).filter(|line| line.part != u32::MAX).collect();
         let touches = |account: Account| account == Account::Earned(*node_id) || account == Account::Wallet(*node_id);
@@ -179,6 +192,7 @@ fn the_lines_of_an_account_add_up_to_its_balance() {
             model.lines.iter().filter(|line| touches(line.from) || touches(line.to)).collect();
         assert_eq!(plain, expected);
         rewards += lines.iter().filter(|item| matches!(item.line.kind, LineKind::Reward | LineKind::Deduction)).count();
+
         let newest = store.lines(*node_id, number, None, 4).unwrap();
         assert_eq!(newest.items.as_slice(), &lines[lines.len().saturating_sub(4)..]);
     }
@@ -188,7 +202,8 @@ fn the_lines_of_an_account_add_up_to_its_balance() {
 #[test]
 fn the_keys_of_a_period_enclose_its_lines() {
     let (store, model, _) = store_and_model();
-    let (first, last) = (&model.rounds[50], &model.rounds[120]);
+    let first = &model.rounds[50];
+    let last = &model.rounds[120];
     for (from_ms, to_ms) in [(first.now_ms, last.now_ms), (0, last.now_ms + 1), (first.now_ms - 1, u64::MAX)] {
         let (start, end) = store.line_keys_between(from_ms, to_ms).unwrap();
         for line in &model.lines {
@@ -197,6 +212,7 @@ fn the_keys_of_a_period_enclose_its_lines() {
                 assert!(start < key && key <= end, "{key:?} is not between {start:?} and {end:?}");
             }
         }
+
         let earlier_ms = model.rounds[49].now_ms;
         for line in model.lines.iter().filter(|line| line.now_ms < earlier_ms && earlier_ms < from_ms) {
             assert!(LineKey::of_line(line) <= start, "the period does not begin with the oldest line");
@@ -211,7 +227,9 @@ fn one_page_of_an_account_reads_a_limited_number_of_rounds() {
     commit(&store, &steps).unwrap();
     let idle: Vec<_> = (0..2_500).map(|_| player.settle()).collect();
     commit(&store, &idle).unwrap();
-    let (mut pages, mut after) = (0, BEFORE_ALL_LINES);
+
+    let mut pages = 0;
+    let mut after = BEFORE_ALL_LINES;
     while let Some(next) = {
         let page = store.lines(player.member_key(0), Some(MemberNumber(0)), Some(Seek::After(after)), 100).unwrap();
         assert!(page.items.is_empty(), "without a policy there are no rewards");
@@ -221,6 +239,7 @@ fn one_page_of_an_account_reads_a_limited_number_of_rounds() {
         after = next;
     }
     assert_eq!(pages, 3, "one page reads a thousand rounds");
+
     let newest = store.lines(player.member_key(0), Some(MemberNumber(0)), None, 100).unwrap();
     assert!(newest.items.is_empty() && newest.previous.is_some(), "older rounds were not read yet");
 }

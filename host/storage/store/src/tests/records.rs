@@ -58,6 +58,7 @@ pub(crate) fn sealed_batch(numbers: &BatchNumbers, records: usize, draw: &mut Dr
     let verdict = |draw: &mut Draw| {
         if draw.coin() { Verdict::Signed } else { Verdict::Refused(draw.text()) }
     };
+
     SealedBatch {
         log_index: LogIndex(numbers.at),
         previous: LogIndex(numbers.previous),
@@ -78,6 +79,7 @@ fn random_batches(seed: u64, batches: u64) -> Vec<SealedBatch> {
             numbers.swap(at - 1, at);
         }
     }
+
     let mut previous = 0;
     let sealed = numbers.into_iter().map(|number| {
         let at = previous + 1 + draw.below(5);
@@ -159,6 +161,7 @@ fn reopening_after_a_rejected_write_finds_all_acknowledged_data() {
     let all_batches = consecutive_batches(1..=30);
     records.reopen().unwrap();
     assert_eq!(records.failure(), None);
+
     for (at, batch) in (1..).zip(&all_batches) {
         power.fail_at(at % 7 + 1, Failure::Refusal);
         while records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).is_ok() {
@@ -167,18 +170,21 @@ fn reopening_after_a_rejected_write_finds_all_acknowledged_data() {
                 break;
             }
         }
+
         assert!(records.failure().unwrap().contains("the disk failed"), "{:?}", records.failure());
         for _ in 0..at % 3 {
             let error = records.reopen().unwrap_err();
             assert!(matches!(error, StoreError::MustReopen { .. }), "the disk still fails: {error}");
             assert!(matches!(records.totals(), Err(StoreError::MustReopen { .. })));
         }
+
         power.restart(&[&lossy], &mut |_| 0);
         records.reopen().unwrap();
         records.skip_to(LogIndex(0)).unwrap();
         assert!(records.failure().is_some() && !records.must_reopen(), "the failure lasts until a write succeeds");
         records.set_lost_attempts(&LostAttempts::up_to(at)).unwrap();
         assert_eq!(records.failure(), None);
+
         records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
         for kept in &all_batches[..at as usize] {
             assert_eq!(records.sealed_at(kept.log_index).unwrap().as_ref(), Some(kept));
@@ -207,6 +213,7 @@ fn the_error_for_a_newer_format_names_its_release() {
         file_format::set_format(&transaction, &FileFormat { format: 4, release: "9.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
+
     let error = Records::open(&disk, GENESIS).unwrap_err();
     assert!(matches!(error, StoreError::TooNew { found: 4, newest: 3, .. }), "{error}");
     assert!(error.to_string().contains("upgrade to 9.1.0 or later"), "{error}");
@@ -235,7 +242,8 @@ fn lost_attempts_are_unknown_in_a_new_file_and_survive_a_restart() {
 fn only_one_root_is_signed_for_a_batch_and_attempt() {
     let disk = Disk::memory();
     let all_batches = random_batches(1, 3);
-    let (one, two) = (contents(&all_batches[0]), contents(&all_batches[1]));
+    let one = contents(&all_batches[0]);
+    let two = contents(&all_batches[1]);
     {
         let records = open(&disk);
         assert_eq!(records.persist_pending(7, 0, root(1), &one).unwrap(), SignPermission::Sign);
@@ -246,6 +254,7 @@ fn only_one_root_is_signed_for_a_batch_and_attempt() {
         );
         assert_eq!(records.persist_pending(7, 0, root(2), &two).unwrap(), SignPermission::ConflictingRoot(root(1)));
     }
+
     let records = open(&disk);
     assert_eq!(records.persist_pending(7, 0, root(2), &two).unwrap(), SignPermission::ConflictingRoot(root(1)));
     assert_eq!(
@@ -254,6 +263,7 @@ fn only_one_root_is_signed_for_a_batch_and_attempt() {
         "another root may be signed in another attempt"
     );
     assert_eq!(records.contents(7).unwrap(), Some(one.clone()), "the contents do not change");
+
     let pending = |batch, root, contents| PendingBatch { batch, attempt: 0, root, contents };
     let many =
         [pending(3, root(5), &two), pending(3, root(6), &two), pending(3, root(5), &one), pending(9, root(1), &one)];
@@ -279,10 +289,13 @@ fn signed_roots_are_deleted_some_batches_after_the_seal() {
         };
         sealed_batch(&numbers, 1, &mut Draw::new(number))
     };
-    let (stuck, done) = (contents(&sealed(1)), contents(&sealed(2)));
+
+    let stuck = contents(&sealed(1));
+    let done = contents(&sealed(2));
     records.persist_pending(1, 0, root(1), &stuck).unwrap();
     records.persist_pending(2, 0, root(2), &done).unwrap();
     records.persist_pending(2, 1, root(3), &done).unwrap();
+
     assert_eq!(records.seal(&[sealed(2)], 5).unwrap(), [SealResult::New]);
     assert_eq!((records.pending().unwrap(), records.contents(2).unwrap()), (vec![1], None));
     let persist = |batch, attempt, root| records.persist_pending(batch, attempt, root, &done).unwrap();
@@ -291,10 +304,12 @@ fn signed_roots_are_deleted_some_batches_after_the_seal() {
         (SignPermission::Sign, SignPermission::ConflictingRoot(root(3)))
     );
     assert_eq!(persist(2, 2, root(3)), SignPermission::AlreadySealed);
+
     for number in 3..=7 {
         records.seal(&[sealed(number)], 5).unwrap();
     }
     assert_eq!(persist(2, 0, root(9)), SignPermission::ConflictingRoot(root(2)), "five batches later");
+
     records.seal(&[sealed(8)], 5).unwrap();
     assert_eq!(
         persist(2, 0, root(9)),
@@ -307,11 +322,13 @@ fn signed_roots_are_deleted_some_batches_after_the_seal() {
         "the signed root of a batch that is not sealed is never deleted"
     );
     assert_eq!(records.pending().unwrap(), [1], "nothing was written for sealed batches");
+
     records.seal(&[sealed(1)], 100).unwrap();
     assert_eq!(
         (records.pending().unwrap(), persist(1, 0, root(9))),
         (vec![], SignPermission::ConflictingRoot(root(1)))
     );
+
     records.seal(&[sealed(9)], 5).unwrap();
     let view = records.files().unwrap().view();
     assert_eq!(view.rows(Table::Signed, 0..=u64::MAX, Direction::Forward).unwrap().count(), 0);
@@ -323,11 +340,13 @@ fn seals_arrive_in_any_order_and_are_streamed_in_log_order() {
     let all_batches = random_batches(2, 12);
     let at = |index: usize| all_batches[index].log_index;
     let records = open(&disk);
+
     assert_eq!(records.seal(&all_batches[2..5], KEEP_SIGNED_ROOTS).unwrap(), [SealResult::New; 3]);
     assert_eq!(
         (records.complete_to().unwrap(), records.after(LogIndex(0), 1 << 20, 9).unwrap()),
         (LogIndex(0), vec![])
     );
+
     assert_eq!(records.seal(&all_batches[..1], KEEP_SIGNED_ROOTS).unwrap(), [SealResult::New]);
     assert_eq!(records.complete_to().unwrap(), at(0));
     assert_eq!(
@@ -335,6 +354,7 @@ fn seals_arrive_in_any_order_and_are_streamed_in_log_order() {
         [SealResult::AlreadyStored, SealResult::New, SealResult::AlreadyStored]
     );
     assert_eq!(records.complete_to().unwrap(), at(4));
+
     drop(records);
     let records = open(&disk);
     assert_eq!(records.complete_to().unwrap(), at(4));
@@ -343,12 +363,14 @@ fn seals_arrive_in_any_order_and_are_streamed_in_log_order() {
     assert_eq!(records.after(at(1), 1, 100).unwrap(), all_batches[2..3], "at least one batch");
     assert_eq!(records.after(at(4), 1 << 20, 100).unwrap(), []);
     assert_eq!(records.after(LogIndex(u64::MAX), 1 << 20, 100).unwrap(), []);
+
     // After a gap is skipped, its batches do not count as missing, but are stored if they arrive.
     records.seal(&all_batches[7..9], KEEP_SIGNED_ROOTS).unwrap();
     records.skip_to(all_batches[7].previous).unwrap();
     assert_eq!(records.complete_to().unwrap(), at(8));
     records.skip_to(at(2)).unwrap();
     assert_eq!(records.complete_to().unwrap(), at(8), "it never decreases");
+
     assert_eq!(records.seal(&all_batches[6..7], KEEP_SIGNED_ROOTS).unwrap(), [SealResult::New]);
     assert_eq!(records.after(at(3), 1 << 20, 100).unwrap(), [&all_batches[4..5], &all_batches[6..9]].concat());
 }
@@ -361,6 +383,7 @@ fn contradicting_batches_are_rejected() {
     let make = |numbers: BatchNumbers| sealed_batch(&numbers, 2, &mut Draw::new(numbers.at));
     records.seal(&[make(numbers(10, 5, 2, 3)), make(numbers(20, 10, 4, 7))], KEEP_SIGNED_ROOTS).unwrap();
     let totals = records.totals().unwrap();
+
     let wrong = [
         ("the log index of another batch", numbers(10, 5, 3, 5)),
         ("another log index of a stored batch", numbers(4, 0, 2, 3)),
@@ -371,6 +394,7 @@ fn contradicting_batches_are_rejected() {
     for (case, numbers) in wrong {
         assert_eq!(records.seal(&[make(numbers)], KEEP_SIGNED_ROOTS).unwrap(), [SealResult::Conflict], "{case}");
     }
+
     let fine = make(numbers(5, 0, 1, 1));
     let mut short = fine.clone();
     short.records.pop();
@@ -379,6 +403,7 @@ fn contradicting_batches_are_rejected() {
     let empty = sealed_batch(&numbers(5, 0, 1, 1), 0, &mut Draw::new(1));
     assert_eq!(records.seal(&[short, without_verdict, empty], KEEP_SIGNED_ROOTS).unwrap(), [SealResult::Conflict; 3]);
     assert_eq!(records.totals().unwrap(), totals, "nothing was written");
+
     assert_eq!(records.seal(&[fine, make(numbers(30, 20, 3, 5))], KEEP_SIGNED_ROOTS).unwrap(), [SealResult::New; 2]);
     assert_eq!(records.complete_to().unwrap(), LogIndex(30));
 }
@@ -393,6 +418,7 @@ fn a_record_is_found_by_its_digest() {
     all_batches[6].records[0] = repeated_record.clone();
     records.seal(&all_batches[6..7], KEEP_SIGNED_ROOTS).unwrap();
     records.seal(&all_batches[..4], KEEP_SIGNED_ROOTS).unwrap();
+
     assert_eq!(records.by_digest(&repeated_record.digest()).unwrap(), Some((all_batches[6].clone(), 0)));
     for batch in [&all_batches[0], &all_batches[3]] {
         for (record, position) in batch.records.iter().zip(0..) {
@@ -402,6 +428,7 @@ fn a_record_is_found_by_its_digest() {
         assert_eq!(records.sealed_at(batch.log_index).unwrap().as_ref(), Some(batch));
     }
     assert_eq!(records.by_digest(&root(1)).unwrap(), None);
+
     let digest = repeated_record.digest();
     let digits = digest.to_string().replace("sha256:", "");
     for length in [8, 20, 64] {
@@ -443,6 +470,7 @@ fn digests_are_written_gradually_and_deleted_after_pruning() {
             assert_eq!(records.by_digest(&batch.records[0].digest()).unwrap(), Some((batch.clone(), 0)));
         }
     };
+
     let records = open();
     for (batch, count) in sealed[..100].iter().zip(1..) {
         records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
@@ -450,6 +478,7 @@ fn digests_are_written_gradually_and_deleted_after_pruning() {
         assert!(written < count && written + 2 * 20 > count, "{written} of {count}");
     }
     assert_found(&records, &sealed[..100]);
+
     // Add the row of another digest with the same first bytes.
     let digest = sealed[50].records[0].digest();
     let same_prefix = (crate::records::digest_prefix(&digest), 90, 0);
@@ -459,9 +488,11 @@ fn digests_are_written_gradually_and_deleted_after_pruning() {
     // Readers see the row after the next checkpoint.
     records.set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
     assert_found(&records, &sealed[50..51]);
+
     drop(records);
     let records = open();
     assert_found(&records, &sealed[..100]);
+
     while records.prune(None, Some(91)).unwrap() {}
     for batch in &sealed[100..] {
         records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
@@ -488,6 +519,7 @@ fn short_runs_write_the_collected_digests() {
         most = most.max(table.iter().unwrap().count());
     }
     assert!((20..60).contains(&most), "up to {most} batches are not indexed");
+
     let records = open_with_buffer(&disk, 20);
     for batch in &sealed {
         assert_eq!(records.by_digest(&batch.records[0].digest()).unwrap(), Some((batch.clone(), 0)));
@@ -518,9 +550,11 @@ fn the_oldest_batches_are_pruned_and_do_not_count_as_missing() {
         (whole.records, whole.batches, whole.first_sequence, whole.last_sequence),
         (200, 200, Some(1), Some(200))
     );
+
     assert!(!records.prune(None, None).unwrap());
     assert!(!records.prune(Some(whole.bytes), Some(1)).unwrap());
     assert_eq!(records.totals().unwrap(), whole);
+
     // Prune by time, over several calls.
     let mut calls = 1;
     while records.prune(None, Some(151)).unwrap() {
@@ -531,21 +565,25 @@ fn the_oldest_batches_are_pruned_and_do_not_count_as_missing() {
     assert_eq!(totals.complete_to, LogIndex(200));
     assert_eq!(records.by_digest(&sealed[149].records[0].digest()).unwrap(), None);
     assert_eq!(records.after(LogIndex(0), 1 << 30, 1_000).unwrap(), sealed[150..]);
+
     assert_eq!(
         records.seal(&sealed[100..152], KEEP_SIGNED_ROOTS).unwrap()[49..],
         [SealResult::Pruned, SealResult::AlreadyStored, SealResult::AlreadyStored]
     );
     assert_eq!(records.totals().unwrap(), totals);
+
     // Prune by size. The newest batch is never deleted.
     assert!(!records.prune(Some(totals.bytes / 2), None).unwrap());
     let half = records.totals().unwrap();
     assert!(half.bytes <= totals.bytes / 2 && half.bytes > totals.bytes / 3, "{half:?}");
     assert!(!records.prune(Some(0), Some(u64::MAX)).unwrap());
+
     drop(records);
     let records = open(&disk);
     let totals = records.totals().unwrap();
     assert_eq!((totals.batches, totals.first_sequence, totals.last_sequence), (1, Some(200), Some(200)));
     assert_eq!(records.complete_to().unwrap(), LogIndex(200));
+
     // A gap that is older than the pruned batches does not count.
     let later = [consecutive_batches(210..=211), consecutive_batches(220..=220)].concat();
     records.seal(&later, KEEP_SIGNED_ROOTS).unwrap();
@@ -569,7 +607,10 @@ fn a_damaged_row_is_an_error() {
     let all_batches = random_batches(5, 2);
     records.seal(&all_batches, KEEP_SIGNED_ROOTS).unwrap();
     records.persist_pending(9, 0, root(1), &contents(&all_batches[0])).unwrap();
-    let (at, number, first) = (all_batches[0].log_index, all_batches[0].number(), all_batches[0].first_sequence());
+
+    let at = all_batches[0].log_index;
+    let number = all_batches[0].number();
+    let first = all_batches[0].first_sequence();
     let digest = all_batches[0].records[0].digest();
     let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
     let other = all_batches[1].records[0].digest();
@@ -578,6 +619,7 @@ fn a_damaged_row_is_an_error() {
     let wrong = (crate::records::digest_prefix(&other), all_batches[1].log_index.0, 99);
     transaction.open_table(DIGESTS).unwrap().insert(wrong, ()).unwrap();
     transaction.commit().unwrap();
+
     let write_wrong_rows = |change: &mut Change<'_>| {
         let wrong = change.append(&[1, 2])?;
         change.insert(Table::SealedByBatch.key(number), &[1]);
@@ -587,6 +629,7 @@ fn a_damaged_row_is_an_error() {
         change.put(Table::PendingLocations.key(9), &wrong)
     };
     records.change(write_wrong_rows).unwrap();
+
     let damaged = |error: Option<StoreError>| assert!(matches!(error, Some(StoreError::Damaged { .. })), "{error:?}");
     damaged(records.sealed_at(at).err());
     damaged(records.by_digest(&digest).err());
@@ -597,6 +640,7 @@ fn a_damaged_row_is_an_error() {
     damaged(records.contents(9).err());
     damaged(records.persist_pending(9, 0, root(1), &contents(&all_batches[0])).err());
     damaged(records.seal(&all_batches, KEEP_SIGNED_ROOTS).err());
+
     let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
     transaction
         .open_table(crate::tables::RECORDS_META)

@@ -26,19 +26,23 @@ struct Story {
 impl Story {
     fn new() -> Self {
         let (player, steps) = Player::with_members(5, 10);
-        let (keys, owner) = ([0, 81, 82].map(|member| player.member_key(member)), player.member_key(80));
+        let keys = [0, 81, 82].map(|member| player.member_key(member));
+        let owner = player.member_key(80);
         let mut story = Self { player, steps, keys, replaced_at: Vec::new() };
         (0..150).for_each(|_| story.steps.push(story.player.step()));
+
         let first = keys[0];
         story.accept(|player| {
             player.signed(OWNER_TYPE, &format!(r#""node":"{first}","owner":"{owner}""#), &[first, owner])
         });
+
         for (at, node) in keys.into_iter().enumerate() {
             let payment = Compensation { node, points: Points(50), round: RoundId(1), reason: "outage".into() };
             story.accept(|player| player.operation(Operation::Compensate(vec![payment])));
             story.accept(|player| player.claim_of(node, Amount::Exactly(7), node));
             story.accept(|player| player.operation(Operation::Ban { node, rounds: 100 }));
             story.accept(|player| player.operation(Operation::LiftNodes(vec![node])));
+
             if let Some(&new) = keys.get(at + 1) {
                 let fields = format!(r#""node":"{node}","new_key":"{new}""#);
                 story.accept(|player| player.signed(KEY_REPLACEMENT_TYPE, &fields, &[owner, new]));
@@ -64,6 +68,7 @@ impl Story {
             let commands = vec![(entry.index, Arc::new(entry.command.clone()))];
             queued.queue(commands, writes.clone(), &LastApplied { applied, ..LastApplied::default() }, 0).unwrap();
         }
+
         let (last, snapshot) = queued.snapshot(&SpoolLocation::memory()).unwrap();
         installed.install(&snapshot, &self.player.state.meta.cluster, last.applied).unwrap();
         [stored(&self.steps, PLENTY, StatementLimits::default()), queued, installed]
@@ -77,16 +82,24 @@ impl Story {
 #[test]
 fn a_new_key_has_the_account_the_moves_and_the_bans_of_the_old_ones() {
     let story = Story::new();
-    let (keys @ [first, second, last], state) = (story.keys, &story.player.state);
-    let (member, mut moves, mut bans) = (&state.members[&last], Vec::new(), Vec::new());
+    let keys @ [first, second, last] = story.keys;
+    let state = &story.player.state;
+    let member = &state.members[&last];
+    let mut moves = Vec::new();
+    let mut bans = Vec::new();
     for write in story.writes() {
-        if let RowWrite::Move(row) = write {
-            moves.extend(keys.contains(&row.node).then(|| (**row).clone()));
-        } else if let RowWrite::Ban(row) = write {
-            bans.extend(keys.contains(&row.moved.node).then(|| (**row).clone()));
+        if let RowWrite::Move(row) = write
+            && keys.contains(&row.node)
+        {
+            moves.push((**row).clone());
+        } else if let RowWrite::Ban(row) = write
+            && keys.contains(&row.moved.node)
+        {
+            bans.push((**row).clone());
         }
     }
     assert!(keys.iter().all(|key| bans.iter().any(|ban| ban.moved.node == *key)));
+
     for store in story.stores() {
         assert_eq!(store.load().unwrap(), *state);
         assert_eq!(read_all_pages(BEFORE_ALL_MOVES, |seek| store.moves(Some(last), seek, 2).unwrap()), moves);
@@ -100,12 +113,15 @@ fn a_new_key_has_the_account_the_moves_and_the_bans_of_the_old_ones() {
         assert_eq!(super::earnings::sum(&income), member.hot.earned.0 + state.wallets[&last].balance.0);
         let moved_wallet = (Account::Wallet(first), Account::Wallet(second));
         assert_eq!(lines.iter().filter(|item| (item.line.from, item.line.to) == moved_wallet).count(), 1);
-        let (mut backwards, mut seek) = (Vec::new(), Some(LineKey { index: LogIndex(u64::MAX), part: 0 }));
+
+        let mut backwards = Vec::new();
+        let mut seek = Some(LineKey { index: LogIndex(u64::MAX), part: 0 });
         while let Some(before) = seek {
             let page = store.lines(last, Some(member.profile.number), Some(Seek::Before(before)), 2).unwrap();
             (backwards, seek) = ([page.items, backwards].concat(), page.previous);
         }
         assert_eq!(backwards, lines);
+
         let of_old_key = account(&store, &story.player, first);
         assert!(of_old_key.iter().all(|item| item.line.kind != LineKind::Reward), "no reward is in two accounts");
 
@@ -123,8 +139,10 @@ fn later_lines_of_an_old_key_are_not_in_the_account_of_the_new_one() {
     let mut story = Story::new();
     let [first, _, last] = story.keys;
     story.accept(|player| player.claim_of(last, Amount::Exactly(20), player.member_key(80)));
-    let (owner, fields) = (story.player.member_key(80), format!(r#""to":"{first}","amount":9"#));
+    let owner = story.player.member_key(80);
+    let fields = format!(r#""to":"{first}","amount":9"#);
     story.accept(|player| player.signed(TRANSFER_TYPE, &fields, &[owner]));
+
     let store = stored(&story.steps, PLENTY, StatementLimits::default());
     let has_gift =
         |node| account(&store, &story.player, node).iter().any(|item| item.line.from == Account::Wallet(owner));

@@ -38,6 +38,7 @@ fn every_past_state_is_replayed_from_the_keyframe_before_it() {
             assert_eq!(store.store_keyframe().unwrap(), stored, "a keyframe is stored once");
         }
     }
+
     for (index, expected) in past.iter().filter(|(index, _)| index.0 % seeds(97, 7, 7) == 0 || index.0 % 90 < 2) {
         assert_state_at(&store, *index, expected);
     }
@@ -54,6 +55,7 @@ fn states_from_before_the_stored_history_are_unavailable() {
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(1, 40);
     commit(&store, &steps).unwrap();
+
     let mut last = player.state.clone();
     for at in 1..=600 {
         commit(&store, &[player.step(), player.settle()]).unwrap();
@@ -64,10 +66,12 @@ fn states_from_before_the_stored_history_are_unavailable() {
             last = player.state.clone();
         }
     }
+
     assert_eq!(store.entry(LogIndex(1)).unwrap(), None, "the oldest entry was deleted");
     assert_eq!(store.state_at(LogIndex(1)).unwrap(), None);
     assert_state_at(&store, last.meta.applied, &last);
     assert_state_at(&store, player.state.meta.applied, &player.state);
+
     // States are available from the oldest remaining keyframe on, and none before it.
     let oldest = (1..).find(|at| store.entry(LogIndex(*at)).unwrap().is_some()).unwrap();
     let is_available = |at: u64| store.state_at(LogIndex(at)).unwrap().is_some();
@@ -108,6 +112,7 @@ fn opening_a_file_creates_its_missing_tables() {
             }
             transaction.commit().unwrap();
         }
+
         let store = Store::open(&disk, PLENTY).unwrap();
         assert_state_at(&store, player.state.meta.applied, &player.state);
         assert!(store.store_keyframe().unwrap().is_some());

@@ -29,6 +29,7 @@ fn a_lowered_limit_of_history_returns_the_disk_space() {
     let mut store = Store::open(&disk, PLENTY).unwrap();
     let (mut player, steps) = Player::with_members(1, 300);
     commit(&store, &steps).unwrap();
+
     // Random bytes fill history much faster than rounds do.
     let bytes = (0..1_000).flat_map(|_| player.draw.digest().0).collect();
     let filler = Command::Chunk(Chunk { component: player.draw.digest(), size: 0, offset: 0, bytes });
@@ -37,6 +38,7 @@ fn a_lowered_limit_of_history_returns_the_disk_space() {
         steps.extend((0..seeds(1, 50, 50)).map(|_| player.settle()));
         commit(&store, &steps).unwrap();
     }
+
     let oldest = store.oldest_round().unwrap();
     store.shrink().unwrap();
     assert_eq!(store.oldest_round().unwrap(), oldest, "nothing within the limit is deleted");
@@ -47,6 +49,7 @@ fn a_lowered_limit_of_history_returns_the_disk_space() {
     assert!(store.shrink().unwrap() > before / 2 && disk.occupied_bytes() < before / 3, "of {before}");
     assert!(store.history_bytes().unwrap() <= LIMIT);
     assert_eq!(store.shrink().unwrap(), 0);
+
     commit(&store, &[player.settle()]).unwrap();
     drop(store);
     assert_eq!(Store::open(&disk, LIMIT).unwrap().load().unwrap(), player.state);
@@ -57,11 +60,13 @@ fn a_lowered_limit_of_records_returns_the_disk_space() {
     let folder = tempfile::tempdir().unwrap();
     let disk = Disk::file(folder.path().join("records.redb"));
     fill_records(&disk);
+
     let mut records = Records::open(&disk, GENESIS).unwrap();
     let before = records.occupied_bytes().unwrap();
     assert!(records.shrink(Some(LIMIT), None).unwrap() > before / 2);
     let after = records.occupied_bytes().unwrap();
     assert!(after < 3 * LIMIT, "{after} of {before}");
+
     let last = batches_of(200, 120..=120).remove(0);
     assert_eq!(records.by_digest(&last.records[7].digest()).unwrap(), Some((last, 7)));
 }
@@ -72,15 +77,19 @@ fn a_power_cut_during_compaction_loses_nothing_and_the_next_start_continues() {
     let full = LossyDisk::new(&power);
     fill_records(&Disk::lossy(&full));
     let shrink = |disk: &Disk| Records::open(disk, GENESIS)?.shrink(Some(LIMIT), None);
+
     let start = power.operations();
     assert!(shrink(&Disk::lossy(&full.copy())).unwrap() > 0);
-    let (operations, draw) = (power.operations() - start, &mut Draw::new(1));
+    let operations = power.operations() - start;
+    let draw = &mut Draw::new(1);
+
     for at in seeds(6..=6, 1..=8, 1..=8).map(|eighth| operations * eighth / 9) {
         let lossy = full.copy();
         let disk = Disk::lossy(&lossy);
         power.fail_at(at, Failure::PowerCut);
         let _interrupted = shrink(&disk);
         power.restart(&[&lossy], &mut |end| draw.below(end));
+
         shrink(&disk).unwrap();
         let records = Records::open(&disk, GENESIS).unwrap();
         let occupied = records.occupied_bytes().unwrap();

@@ -76,6 +76,7 @@ fn the_player_writes_every_kind_of_row() {
         let text = format!("{write:?}");
         kinds.insert(text.split(['(', ' ']).next().unwrap().to_owned());
     }
+
     let all = [
         "Ban",
         "Batch",
@@ -106,14 +107,17 @@ fn a_log_index_is_stored_only_once() {
     let (mut player, steps) = Player::with_members(1, 3);
     commit(&store, &steps).unwrap();
     let before = store.load().unwrap();
+
     let again = commit(&store, &steps[2..3]);
     assert!(matches!(again, Err(StoreError::AlreadyApplied { .. })), "{again:?}");
+
     let step = player.settle();
     let twice = commit(&store, &[step.clone(), step.clone()]);
     assert!(matches!(twice, Err(StoreError::AlreadyApplied { .. })), "{twice:?}");
     let alone = store.commit(&[], &step.writes);
     assert!(matches!(alone, Err(StoreError::Mismatch { .. })), "{alone:?}");
     assert_eq!(store.load().unwrap(), before, "a rejected commit changes nothing");
+
     commit(&store, &[step]).unwrap();
     assert_eq!(store.load().unwrap(), player.state);
 }

@@ -60,6 +60,7 @@ fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
     let [full, small] = &*STORES;
     assert!(small.oldest_round().unwrap() > Some(RoundId(150)));
     assert_eq!(small.lines_since().unwrap(), full.lines_since().unwrap());
+
     let by_day = |lines: &[AccountLine]| {
         let mut sums = std::collections::BTreeMap::new();
         for AccountLine { line, .. } in lines {
@@ -67,6 +68,7 @@ fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
         }
         sums
     };
+
     let mut sums = 0;
     for (node, member) in player.state.members.iter().step_by(seeds(20, 5, 5)) {
         let lines = account(small, &player, *node);
@@ -85,13 +87,17 @@ fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
 fn a_position_from_before_rounds_were_added_up_expires_or_gives_the_right_sum() {
     let (player, _) = nine_days();
     let [before, after] = &*STORES;
-    let (mut expired_at_claims, mut continued) = (0, 0);
+
+    let mut expired_at_claims = 0;
+    let mut continued = 0;
     for (node, member) in player.state.members.iter().step_by(seeds(20, 5, 5)) {
         let page = |store: &Store, position, limit| {
             let read = |seek| store.lines(*node, Some(member.profile.number), seek, limit);
             store.continue_account(Some(Seek::After(position)), read).unwrap()
         };
-        let (mut position, mut sum) = (BEFORE_ALL_LINES, 0);
+
+        let mut position = BEFORE_ALL_LINES;
+        let mut sum = 0;
         while let Some(crate::Page { items, next: Some(next), .. }) = page(before, position, 1) {
             (position, sum) = (next, sum + earned(&items, *node));
             if let Some(rest) = page(after, position, 1_000) {
@@ -111,10 +117,12 @@ fn old_days_are_deleted_by_age_and_by_size() {
     let defaults = StatementLimits::default();
     let age = |store: &Store| (player.state.meta.stamp_ms - store.lines_since().unwrap().unwrap().now_ms) / DAY_MS;
     let [full, all] = &*STORES;
+
     let three = stored(&steps, SMALL, StatementLimits { days: 3, ..defaults });
     let last_deleted = RoundId(three.lines_since().unwrap().unwrap().round.unwrap().0 - 1);
     let last_deleted = full.round(last_deleted).unwrap().unwrap();
     assert!(age(&three) < 4 && player.state.meta.stamp_ms - last_deleted.now_ms >= 3 * DAY_MS);
+
     let bytes = |store: &Store| {
         let reader = redb::ReadableDatabase::begin_read(&store.database).unwrap();
         crate::rows::file_format::read_history_size(&reader).unwrap().statements.unwrap()
@@ -124,6 +132,7 @@ fn old_days_are_deleted_by_age_and_by_size() {
     let part = stored(&steps, SMALL, StatementLimits { max_bytes, ..defaults });
     assert!((max_bytes / 2..=max_bytes).contains(&bytes(&part)), "{} of {max_bytes}", bytes(&part));
     assert!(age(&part) < age(all));
+
     let none = stored(&steps, SMALL, StatementLimits { days: 0, ..defaults });
     assert_eq!(none.lines_since().unwrap(), none.rounds_since().unwrap());
     assert_eq!(bytes(&none), 0);
@@ -134,14 +143,17 @@ fn a_removed_member_keeps_its_rewards() {
     let (mut player, mut steps) = nine_days();
     let node = richest(&player);
     let number = player.state.members[&node].profile.number;
+
     steps.push(player.apply(Command::Leave(Leave { node, now_ms: 0 })));
     let lift = player.operation(Operation::LiftNodes(vec![node]));
     steps.push(player.apply(lift));
     steps.push(player.settle());
+
     let claim = player.claim_of(node, kernel::Amount::All, node);
     steps.push(player.apply(claim));
     player.now_ms += DAY_MS;
     steps.extend((0..10).map(|_| player.settle()));
+
     let remove = player.operation(Operation::RemoveMember(node));
     steps.push(player.apply(remove));
     assert!(!player.state.members.contains_key(&node));
@@ -165,10 +177,12 @@ fn a_dropped_policy_outlives_its_rounds_and_its_component_does_not() {
     let (mut player, steps) = nine_days();
     let store = stored(&steps, SMALL, StatementLimits::default());
     let (digest, row) = player.state.policies.iter().map(|(digest, row)| (*digest, row.clone())).next().unwrap();
+
     let mut step = player.settle();
     step.writes.extend([RowWrite::Policy(digest, None), RowWrite::Component(row.component, None)]);
     commit(&store, &[step]).unwrap();
     assert_eq!(store.past_component(row.component).unwrap().as_ref(), Some(&player.state.components[&row.component]));
+
     (0..100).for_each(|_| commit(&store, &[player.settle()]).unwrap());
     assert_eq!(store.past_component(row.component).unwrap(), None);
     assert_eq!(store.past_policy(digest).unwrap().map(|past| past.config), Some(row.config));

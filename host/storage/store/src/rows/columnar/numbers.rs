@@ -33,7 +33,8 @@ impl Numbers {
 
     /// `None` unless this is a valid list of `len` numbers.
     pub(super) fn unpack(&self, len: usize) -> Option<Vec<i64>> {
-        let (mut numbers, mut lowest_bit) = (Vec::new(), self.shift);
+        let mut numbers = Vec::new();
+        let mut lowest_bit = self.shift;
         for plane in &self.planes {
             let plane = pack::unpack(super::TABLE, "", plane).ok().filter(|plane| plane.len() == len)?;
             let weight = 1_i64.checked_shl(lowest_bit)?;

@@ -17,7 +17,8 @@ fn write(mut table: Table, len: usize, mut is_related: impl FnMut() -> bool) -> 
 
 fn any_table(draw: &mut Draw, len: usize) -> Table {
     let any_column = |draw: &mut Draw| {
-        let (values, step) = (draw.one_of(&[1, 2, 8, 9, 300, u64::MAX]), draw.one_of(&[1, -1, 64, i64::MIN]));
+        let values = draw.one_of(&[1, 2, 8, 9, 300, u64::MAX]);
+        let step = draw.one_of(&[1, -1, 64, i64::MIN]);
         let len = len + usize::from(draw.below(8) == 0);
         (0..len).map(|_| (draw.below(values) as i64).wrapping_mul(step)).collect()
     };

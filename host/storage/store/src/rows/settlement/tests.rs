@@ -10,12 +10,14 @@ use crate::tests::player::Player;
 /// after the base, and as many have entered it.
 fn settlement(members: usize, changes: usize) -> Settle {
     // Partial reports contain their level, and the fixed encoding must not change with each release.
-    let (draw, mut settle) = (&mut Draw::new(3), Player::at_level(kernel::FeatureLevel(0), 1).settlement());
+    let draw = &mut Draw::new(3);
+    let mut settle = Player::at_level(kernel::FeatureLevel(0), 1).settlement();
     let mut positions: Vec<_> = (0..members).map(Some).collect();
     for _ in 0..changes {
         positions.remove(draw.below(members as u64) as usize);
         positions.insert(draw.below(members as u64) as usize, None);
     }
+
     let current = |column: &[u16]| positions.iter().map(|at| at.map_or(0, |at| column[at])).collect::<Vec<_>>();
     let checks = |durations: Vec<u16>| CheckColumns {
         ipv6: None,
@@ -25,7 +27,9 @@ fn settlement(members: usize, changes: usize) -> Settle {
         durations,
         addresses: None,
     };
-    let (signed, row) = (settle.partials.remove(0), settle.report.seats.remove(0));
+
+    let signed = settle.partials.remove(0);
+    let row = settle.report.seats.remove(0);
     let mut report_checks = CheckReport::default();
     for seat in 0..3 {
         let mut partial: PartialReport = minicbor::decode(&signed.payload).unwrap();
@@ -43,11 +47,13 @@ fn settlement(members: usize, changes: usize) -> Settle {
             fault: None,
             unconfirmed: Vec::new(),
         });
+
         let durations = current(&partial.checks.as_ref().unwrap().columns.durations);
         report_checks.seats.push((partial.seat, checks(durations)));
         settle.report.seats.push(SeatReport { seat: partial.seat, rtt: current(&partial.rtt), ..row.clone() });
         settle.partials.push(SignedPartialReport { payload: partial.payload(), ..signed.clone() });
     }
+
     (settle.report.presence, settle.report.checks) = (vec![1; members], Some(Box::new(report_checks)));
     settle.ban.answer = Answer::Columns(BanColumns { strikes: vec![2; members], ..BanColumns::default() });
     settle.reward.answer = Answer::Columns(RewardColumns { points: vec![-3; members], ..RewardColumns::default() });

@@ -52,6 +52,7 @@ impl ExpectedRecords {
             root: root(0xee),
             contents: &none,
         };
+
         let totals = records.totals().map_err(describe)?;
         let conflicting: Vec<_> = self.signed.keys().map(with_other_root).collect();
         for (answer, (key, root)) in
@@ -60,6 +61,7 @@ impl ExpectedRecords {
             if answer != SignPermission::ConflictingRoot(*root) {
                 return Err(format!("{key:?} was signed with {root}, but the answer to another root is {answer:?}"));
             }
+
             let batch = self.batch(key.0);
             let stored = records.contents(key.0).map_err(describe)?;
             let pruned = batch.log_index <= totals.pruned_to;
@@ -69,13 +71,16 @@ impl ExpectedRecords {
                 return Err(format!("batch {} was signed, but is not stored", key.0));
             }
         }
+
         if totals.complete_to < self.complete {
             return Err(format!("`complete_to` has decreased from {} to {}", self.complete, totals.complete_to));
         }
         if records.lost_attempts().map_err(describe)?.map(|lost| lost.last_batch) < self.abstain {
             return Err("the last lost batch has decreased".into());
         }
-        let (mut batches, mut stored_records) = (0, 0);
+
+        let mut batches = 0;
+        let mut stored_records = 0;
         for batch in &self.all_batches {
             let stored_batch = records.sealed_at(batch.log_index).map_err(describe)?;
             if stored_batch.as_ref().is_some_and(|stored_batch| stored_batch != batch) {
@@ -87,15 +92,18 @@ impl ExpectedRecords {
             {
                 return Err(format!("batch {} was sealed, and is missing", batch.number()));
             }
+
             for (record, position) in stored_batch.iter().flat_map(|stored_batch| &stored_batch.records).zip(0..) {
                 let by_digest = records.by_digest(&record.digest()).map_err(describe)?;
                 if by_digest != Some((batch.clone(), position)) {
                     return Err(format!("a record of batch {} is not found", batch.number()));
                 }
             }
+
             batches += u64::from(stored_batch.is_some());
             stored_records += stored_batch.map_or(0, |stored_batch| stored_batch.records.len() as u64);
         }
+
         if (totals.batches, totals.records) != (batches, stored_records) {
             return Err(format!("{totals:?}, expected {batches} batches with {stored_records} records"));
         }
@@ -109,6 +117,7 @@ impl ExpectedRecords {
         let near = self.sealed.len() as u64;
         let nearby_batch =
             |draw: &mut Draw| near.saturating_sub(4).saturating_add(draw.below(9)).min(BATCHES - 1) as usize;
+
         match draw.below(10) {
             0..5 => {
                 let drawn =
@@ -126,6 +135,7 @@ impl ExpectedRecords {
                         contents,
                     })
                     .collect();
+
                 let answers = records.persist_pending_many(&pending)?;
                 for (answer, request) in answers.into_iter().zip(&pending) {
                     let known = self.signed.get(&(request.batch, request.attempt)).copied();
@@ -156,6 +166,7 @@ impl ExpectedRecords {
                 for batch in &batches {
                     self.sealed.entry(batch.log_index).or_insert(false);
                 }
+
                 for (result, batch) in records.seal(&batches, KEEP_SIGNED_ROOTS)?.into_iter().zip(&batches) {
                     if result == SealResult::Conflict {
                         return Ok(Err(format!("batch {} was rejected as contradicting", batch.number())));
@@ -189,11 +200,13 @@ fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usiz
         complete: LogIndex(0),
         abstain: None,
     };
+
     let power = Arc::new(Power::default());
     let lossy = LossyDisk::new(&power);
     let disk = Disk::lossy(&lossy);
     // With a small buffer, digests are written often and each seal makes a checkpoint. Otherwise tails are longer.
     let tuning = Tuning { buffer_records: if seed.is_multiple_of(3) { 5 } else { SMALL.buffer_records }, ..SMALL };
+
     for run in 0..runs {
         match ending {
             Ending::Always(failure) => power.fail_at(1 + draw.below(70), failure),
@@ -206,6 +219,7 @@ fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usiz
                 power.fail_at(300, Failure::PowerCut);
             }
         }
+
         let has_failed = || power.has_failed() || matches!(ending, Ending::FullDisk);
         match Records::open_with(&disk, GENESIS, tuning) {
             Ok(records) => {
@@ -221,10 +235,12 @@ fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usiz
             Err(StoreError::MustReopen { .. }) if has_failed() => {}
             Err(error) => return Err(format!("run {run}: {error:?}")),
         }
+
         assert!(has_failed());
         power.set_free_bytes(None);
         power.restart(&[&lossy], &mut |end| draw.below(end));
     }
+
     let records = Records::open_with(&disk, GENESIS, tuning).map_err(|error| format!("{error:?}"))?;
     expected.check(&records)?;
     Ok((expected.signed.len(), expected.sealed.values().filter(|is_acknowledged| **is_acknowledged).count()))
@@ -232,12 +248,16 @@ fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usiz
 
 #[test]
 fn acknowledged_data_survives_every_power_cut() {
-    let (mut cuts, mut signed, mut sealed) = (0, 0, 0);
+    let mut cuts = 0;
+    let mut signed = 0;
+    let mut sealed = 0;
     for seed in 0..seeds(2, 32, 160) {
         let runs = 12 + u64::from(seed % 2 == 0);
         let counts = crash_repeatedly(seed, Ending::Always(Failure::PowerCut), runs)
             .unwrap_or_else(|what| panic!("seed {seed}: {what}"));
-        (cuts, signed, sealed) = (cuts + runs, signed + counts.0, sealed + counts.1);
+        cuts += runs;
+        signed += counts.0;
+        sealed += counts.1;
     }
     assert!(signed as u64 > cuts * 4 / 5 && sealed as u64 > cuts / 3, "{cuts} cuts, {signed} signed, {sealed} sealed");
 }

@@ -51,6 +51,7 @@ impl Model {
             None if sealed => return SignPermission::AlreadySealed,
             Some(_) | None => {}
         }
+
         if !sealed {
             self.signed.insert((batch, attempt), root);
             self.pending_contents.entry(batch).or_insert_with(|| contents.clone());
@@ -73,16 +74,19 @@ impl Model {
                 results.push(SealResult::AlreadyStored);
                 continue;
             }
+
             self.stored_bytes.insert(batch.log_index, stored_bytes(batch, self.pending_contents.get(&batch.number())));
             self.mark_sealed(batch.number());
             if batch.log_index <= self.pruned {
                 results.push(SealResult::Pruned);
                 continue;
             }
+
             self.newest = self.newest.max(batch.number());
             self.sealed.insert(batch.log_index, batch.clone());
             results.push(SealResult::New);
         }
+
         self.advance();
         if results.contains(&SealResult::New) || before != (self.pending_contents.len(), self.expiring_roots.len()) {
             let below = self.newest.saturating_sub(KEEP_BATCHES);
@@ -120,6 +124,7 @@ impl Model {
             self.sealed.remove(&at);
             self.pruned = at;
         }
+
         self.complete = self.complete.max(self.pruned);
         self.advance();
     }
@@ -129,6 +134,7 @@ impl Model {
         let all: BTreeSet<u64> = self.sealed.values().flat_map(SealedBatch::sequences).collect();
         let stored: RecordSet = self.sealed.values().map(|batch| (GENESIS, batch.sequences())).collect();
         assert_eq!(records.holdings().unwrap().stored, stored);
+
         let totals = RecordTotals {
             records: all.len() as u64,
             batches: self.sealed.len() as u64,
@@ -140,6 +146,7 @@ impl Model {
         };
         assert_eq!(records.totals().unwrap(), totals);
         assert_eq!(records.complete_to().unwrap(), self.complete);
+
         let batch = &all_batches[draw.below(BATCHES) as usize];
         assert_eq!(records.contents(batch.number()).unwrap().as_ref(), self.pending_contents.get(&batch.number()));
         let sealed = self.sealed.get(&batch.log_index);
@@ -148,14 +155,18 @@ impl Model {
         let position = draw.below(batch.records.len() as u64) as usize;
         let by_digest = records.by_digest(&batch.records[position].digest()).unwrap();
         assert_eq!(by_digest, sealed.map(|batch| (batch.clone(), position as u32)));
-        let (after, limit) = (draw.below(90), 1 + draw.below(9) as usize);
+
+        let after = draw.below(90);
+        let limit = 1 + draw.below(9) as usize;
         let expected: Vec<_> = all.range(after + 1..).take(limit).copied().collect();
         assert_eq!(found(records, &RecordFilter::default(), Seek::After(after), limit).unwrap(), expected);
         let expected: Vec<_> = all.range(..after).rev().take(limit).copied().collect();
         assert_eq!(found(records, &RecordFilter::default(), Seek::Before(after), limit).unwrap(), expected);
         let first = self.sealed.values().min_by_key(|batch| batch.first_sequence());
         assert_eq!(records.oldest_ms().unwrap(), first.map(|batch| batch.ordered_ms));
-        let (after, max_bytes) = (LogIndex(draw.below(batch.log_index.0 + 2)), draw.below(4_000) as usize);
+
+        let after = LogIndex(draw.below(batch.log_index.0 + 2));
+        let max_bytes = draw.below(4_000) as usize;
         let mut expected = Vec::new();
         let mut took = 0;
         for (_, batch) in self.sealed.range(LogIndex(after.0 + 1)..).filter(|(at, _)| **at <= self.complete) {
@@ -179,10 +190,13 @@ proptest! {
         checkpoint_rows in 1..200_usize,
         segment_bytes in 500..10_000_u64,
     ) {
-        let (all_batches, draw) = (random_batches(seed, BATCHES), &mut Draw::new(seed));
-        let (disk, mut model) = (Disk::memory(), Model::default());
+        let all_batches = random_batches(seed, BATCHES);
+        let draw = &mut Draw::new(seed);
+        let disk = Disk::memory();
+        let mut model = Model::default();
         let open = || Records::open_with(&disk, GENESIS, Tuning { buffer_records, checkpoint_rows, segment_bytes }).unwrap();
         let mut records = open();
+
         for step in 0..120 {
             // Most steps use batches that are close to each other.
             let nearby_batch = |draw: &mut Draw| ((step / 4 + draw.below(12)).min(BATCHES - 1)) as usize;
@@ -196,6 +210,7 @@ proptest! {
                         let root = if draw.below(5) == 0 { root(9) } else { root(1 + attempt as u8) };
                         pending.push(PendingBatch { batch: batch.number(), attempt, root, contents });
                     }
+
                     let expected: Vec<_> = pending
                         .iter()
                         .map(|row| model.persist_pending(row.batch, row.attempt, row.root, row.contents))
@@ -223,6 +238,7 @@ proptest! {
                     records = open();
                 }
             }
+
             model.assert_matches_store(&records, &all_batches, draw);
         }
         assert!(!model.sealed.is_empty() && model.pruned > LogIndex(0) || model.sealed.len() > 10);

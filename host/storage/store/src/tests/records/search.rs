@@ -29,9 +29,11 @@ fn scan(batches: &[SealedBatch], filter: &RecordFilter) -> Vec<u64> {
 pub(super) fn assert_searchable(records: &Records, batches: &[SealedBatch]) {
     let stored: RecordSet = batches.iter().map(|batch| (GENESIS, batch.sequences())).collect();
     assert_eq!(records.holdings().unwrap().stored, stored);
+
     while records.index_more().unwrap() {}
     records.drop_refused_bodies(0, u64::MAX).unwrap();
     assert_eq!(records.after(LogIndex(0), usize::MAX, 1_000).unwrap(), batches, "its refused bodies stay");
+
     for batch in batches.iter().step_by(5) {
         let record = batch.records[0].whole().unwrap();
         for filter in [
@@ -46,7 +48,8 @@ pub(super) fn assert_searchable(records: &Records, batches: &[SealedBatch]) {
 
 /// One of three keys. Two of them differ only in a byte that is not in the index.
 fn author(draw: &mut Draw) -> NodeId {
-    let (number, mut key) = (draw.below(3) as u8, [0; 32]);
+    let number = draw.below(3) as u8;
+    let mut key = [0; 32];
     (key[0], key[31]) = (number / 2, number % 2);
     NodeId(key)
 }
@@ -57,7 +60,8 @@ proptest! {
     /// Batches arrive in any order, with gaps, and the cluster's time is sometimes set back.
     #[test]
     fn a_search_finds_what_a_scan_finds(seed in any::<u64>()) {
-        let (mut waiting, draw) = (random_batches(seed, 50), &mut Draw::new(seed));
+        let mut waiting = random_batches(seed, 50);
+        let draw = &mut Draw::new(seed);
         let rewinds = [draw.below(60), draw.below(60)];
         for batch in &mut waiting {
             let rewound = rewinds.iter().filter(|at| batch.number() > **at).count() as u64;
@@ -66,9 +70,11 @@ proptest! {
                 *record = Record::new(author(draw), format!("{sequence}\n{}", draw.below(4)).into(), None).into();
             }
         }
+
         let disk = Disk::memory();
         let open = || Records::open_with(&disk, GENESIS, SMALL).unwrap();
-        let (mut records, mut stored) = (open(), Vec::new());
+        let mut records = open();
+        let mut stored = Vec::new();
         while !waiting.is_empty() {
             stored.push(waiting.remove(draw.below(waiting.len().min(15) as u64) as usize));
             records.seal(&stored[stored.len() - 1..], KEEP_SIGNED_ROOTS).unwrap();
@@ -81,6 +87,7 @@ proptest! {
                 2 => while records.prune(Some(records.totals().unwrap().bytes.min(20_000)), None).unwrap() {},
                 _ => {}
             }
+
             let pruned_to = records.totals().unwrap().pruned_to;
             stored.retain(|batch| batch.log_index > pruned_to);
             for _ in 0..6 {
@@ -90,7 +97,10 @@ proptest! {
                     from_ms: draw.maybe(|draw| draw.below(40)),
                     to_ms: draw.maybe(|draw| 10 + draw.below(40)),
                 };
-                let (all, from, limit) = (scan(&stored, &filter), draw.below(110), 1 + draw.below(40) as usize);
+
+                let all = scan(&stored, &filter);
+                let from = draw.below(110);
+                let limit = 1 + draw.below(40) as usize;
                 let after: Vec<u64> = all.iter().copied().filter(|at| *at > from).take(limit).collect();
                 assert_eq!(found(&records, &filter, Seek::After(from), limit).unwrap(), after, "{filter:?}");
                 let before: Vec<u64> = all.iter().rev().copied().filter(|at| *at < from).take(limit).collect();
@@ -102,15 +112,19 @@ proptest! {
 
 #[test]
 fn the_holdings_show_gaps_and_deleted_records_apart() {
-    let (records, batches) = (open(&Disk::memory()), batches_of(2, 1..=6));
+    let records = open(&Disk::memory());
+    let batches = batches_of(2, 1..=6);
     let set = |ranges: &[(u64, u64)]| ranges.iter().map(|(first, last)| (GENESIS, *first..=*last)).collect();
     let holdings = || records.holdings().map(|all| (all.stored, all.deleted)).unwrap();
+
     records.seal(&[&batches[..2], &batches[4..]].concat(), KEEP_SIGNED_ROOTS).unwrap();
     records.skip_to(LogIndex(6)).unwrap();
     assert_eq!(holdings(), (set(&[(1, 4), (9, 12)]), set(&[])));
+
     records.prune(None, Some(2)).unwrap();
     records.seal(&batches[..4], KEEP_SIGNED_ROOTS).unwrap();
     assert_eq!(holdings(), (set(&[(3, 12)]), set(&[(1, 2)])));
+
     records.forget_pruning().unwrap();
     assert_eq!(holdings(), (set(&[(3, 12)]), set(&[])));
     records.seal(&batches, KEEP_SIGNED_ROOTS).unwrap();
@@ -128,13 +142,16 @@ fn refused_bodies_push_out_no_signed_record_and_return_their_space() {
         batch.verdicts = vec![Verdict::Signed, Verdict::Refused("no".into())];
         records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
     }
+
     records.prune(Some(200_000), None).unwrap();
     let stored = || records.after(LogIndex(0), usize::MAX, 100).unwrap();
     assert_eq!(stored(), batches);
+
     let segments = crate::segments_folder(&folder.path().join("records.redb"), GENESIS);
     let disk_bytes =
         || test_support::files(&segments, "").iter().map(|file| file.metadata().unwrap().len()).sum::<u64>();
     assert!(disk_bytes() > 800_000);
+
     records.drop_refused_bodies(3 * 20_003, 0).unwrap();
     batches[..37].iter_mut().for_each(SealedBatch::withhold_refused);
     assert_eq!(stored(), batches, "the oldest bodies go first");

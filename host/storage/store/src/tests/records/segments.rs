@@ -71,7 +71,8 @@ impl Files {
 /// `format-2` has the files of [`Files::filled`] as the first release with segments wrote them, compressed with zlib.
 #[test]
 fn the_files_of_format_2_are_readable() {
-    let (files, stored) = (Files::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tests/records/format-2"));
+    let files = Files::new();
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tests/records/format-2");
     let segments = segments_folder(&files.index, GENESIS);
     std::fs::create_dir(&segments).unwrap();
     for path in test_support::files(&stored, ".z") {
@@ -80,7 +81,9 @@ fn the_files_of_format_2_are_readable() {
         let bytes = miniz_oxide::inflate::decompress_to_vec_zlib(&std::fs::read(&path).unwrap()).unwrap();
         std::fs::write(to, bytes).unwrap();
     }
-    let (records, batches) = (files.open().unwrap(), batches_of(5, 1..=13));
+
+    let records = files.open().unwrap();
+    let batches = batches_of(5, 1..=13);
     assert_eq!(records.after(LogIndex(0), usize::MAX, 100).unwrap(), batches[..12]);
     assert_eq!(records.contents(13).unwrap(), Some(contents(&batches[12])));
     super::search::assert_searchable(&records, &batches[..12]);
@@ -102,14 +105,17 @@ fn a_write_is_one_append_one_flush_and_the_note() {
 
 #[test]
 fn a_validator_writes_the_records_once_unless_others_are_sealed() {
-    let (files, batches) = (Files::new(), batches_of(200, 1..=2));
+    let files = Files::new();
+    let batches = batches_of(200, 1..=2);
     let records = files.open().unwrap();
     sign_and_seal(&records, &batches[0]);
+
     let author = &batches[0].records[0].author().0;
     let bytes: Vec<u8> = files.segments().into_values().flatten().collect();
     let signed = minicbor::to_vec(contents(&batches[0])).unwrap();
     let count = |bytes: &[u8]| bytes.windows(author.len()).filter(|window| window == author).count();
     assert!(count(&signed) > 0 && count(&bytes) == count(&signed));
+
     records.persist_pending(2, 0, root(1), &contents(&batches[0])).unwrap();
     records.seal(&batches[1..], KEEP_SIGNED_ROOTS).unwrap();
     assert_eq!(records.after(LogIndex(0), usize::MAX, 9).unwrap(), batches);
@@ -121,6 +127,7 @@ fn pruning_returns_disk_space_although_batches_stay_pending() {
     let files = Files::new();
     let records = files.open().unwrap();
     let unsealed = batches_of(1, 1_001..=1_020);
+
     for (number, batch) in batches_of(5, 1..=200).iter().enumerate() {
         if number % 10 == 0 {
             sign(&records, &unsealed[number / 10]);
@@ -129,6 +136,7 @@ fn pruning_returns_disk_space_although_batches_stay_pending() {
         while records.prune(Some(LIMIT), None).unwrap() {}
         assert!(files.segment_bytes() < 2 * LIMIT as usize, "{} after batch {number}", files.segment_bytes());
     }
+
     drop(records);
     let records = files.open().unwrap();
     assert!(unsealed.iter().all(|batch| records.contents(batch.number()).unwrap() == Some(contents(batch))));
@@ -136,13 +144,15 @@ fn pruning_returns_disk_space_although_batches_stay_pending() {
 
 #[test]
 fn a_reader_does_not_miss_a_segment_that_is_being_deleted() {
-    let (records, is_done) = (Records::open_with(&Disk::memory(), GENESIS, SMALL).unwrap(), AtomicBool::new(false));
+    let records = Records::open_with(&Disk::memory(), GENESIS, SMALL).unwrap();
+    let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 records.after(LogIndex(0), usize::MAX, 100).unwrap();
             }
         });
+
         let written = batches_of(20, 1..=100).chunks(1).try_for_each(|batch| {
             records.seal(batch, KEEP_SIGNED_ROOTS)?;
             records.prune(Some(30_000), None).map(drop)
@@ -154,7 +164,8 @@ fn a_reader_does_not_miss_a_segment_that_is_being_deleted() {
 
 #[test]
 fn flips_in_a_segment_are_refused_at_a_start() {
-    let (files, draw) = (Files::filled(), &mut Draw::new(1));
+    let files = Files::filled();
+    let draw = &mut Draw::new(1);
     let flips = seeds(2, 15, 300);
     for (path, bytes) in files.segments() {
         let offsets: Vec<usize> = (0..flips).map(|_| draw.below(bytes.len() as u64) as usize).collect();
@@ -171,15 +182,20 @@ fn flips_in_a_segment_are_refused_at_a_start() {
 
 #[test]
 fn flips_in_a_segment_are_refused_or_harmless_while_it_is_open() {
-    let (files, draw, mut refused) = (Files::filled(), &mut Draw::new(1), 0);
-    let (records, segments) = (files.open().unwrap(), Vec::from_iter(files.segments()));
+    let files = Files::filled();
+    let draw = &mut Draw::new(1);
+    let mut refused = 0;
+    let records = files.open().unwrap();
+    let segments = Vec::from_iter(files.segments());
     let expected = (batches_of(5, 1..=12), Some(contents(&batches_of(5, 13..=13)[0])));
     let flips = seeds(12, 60, 60);
+
     for _ in 0..flips {
         let (path, bytes) = &segments[draw.below(segments.len() as u64) as usize];
         let mut flipped = bytes.clone();
         flipped[draw.below(bytes.len() as u64) as usize] ^= 1 << draw.below(8);
         std::fs::write(path, flipped).unwrap();
+
         match records.after(LogIndex(0), usize::MAX, 100).and_then(|sealed| Ok((sealed, records.contents(13)?))) {
             Ok(read) => assert_eq!(read, expected),
             Err(error) => {
@@ -189,6 +205,7 @@ fn flips_in_a_segment_are_refused_or_harmless_while_it_is_open() {
                 assert!(records.persist_pending(50, 0, root(1), &draw.contents()).is_err());
             }
         }
+
         std::fs::write(path, bytes).unwrap();
         records.reopen().unwrap();
     }
@@ -206,6 +223,7 @@ fn a_segment_that_is_short_blank_swapped_or_missing_is_refused() {
             std::fs::write(path, &wrong).unwrap();
             files.assert_refused(path, &format!("{} wrong bytes", wrong.len()));
         }
+
         std::fs::remove_file(path).unwrap();
         files.assert_refused(path, "the loss");
         std::fs::write(path, bytes).unwrap();
@@ -231,6 +249,7 @@ fn a_torn_write_is_dropped_by_a_start_and_left_alone_by_an_inspection() {
     let next = &batches_of(5, 14..=14)[0];
     sign(&open(&Disk::file(&files.index)), next);
     let frame = std::fs::read(&path).unwrap().split_off(before.len());
+
     for len in [1, 32, frame.len() - 1] {
         let torn = [&before[..], &frame[..len]].concat();
         std::fs::write(&path, &torn).unwrap();
