@@ -156,14 +156,17 @@ impl Directory {
             address: row.holder.address.clone(),
             seat: row.seat.0,
         });
+
         let validators = &state.validators;
         let set = validators.set.iter().map(|validator| ValidatorEntry {
             node: validator.node.to_string(),
             name: validator.name.clone(),
             address: validator.address.clone(),
         });
+
         let cluster = |genesis| ClusterId { genesis, ..state.meta.cluster.clone() }.to_string();
         let earlier = validators.earlier.iter().flatten();
+
         Self {
             cluster: state.meta.cluster.to_string(),
             version: state.meta.applied.0,
@@ -198,10 +201,12 @@ impl Directory {
         if bytes.len() > BYTES {
             return Err(malformed("it is too long"));
         }
+
         let envelope: Envelope = serde_json::from_slice(bytes).map_err(|error| malformed(&error.to_string()))?;
         let [signature] = envelope.signatures.as_slice() else {
             return Err(malformed("it must have exactly one signature"));
         };
+
         let payload = from_base64(&envelope.payload).ok_or_else(|| malformed("its payload is not base64"))?;
         let sig = from_base64(&signature.sig).and_then(|sig| sig.try_into().ok());
         let sig: [u8; 64] = sig.ok_or_else(|| malformed("its signature is not 64 bytes in base64"))?;
@@ -209,6 +214,7 @@ impl Directory {
         if envelope.payload_type != DIRECTORY_TYPE || !verify(&signer, DIRECTORY_TYPE, &payload, &Signature(sig)) {
             return Err(DirectoryError::Forged);
         }
+
         let directory: Self = serde_json::from_slice(&payload).map_err(|error| malformed(&error.to_string()))?;
         Ok((directory, signer))
     }
@@ -227,13 +233,16 @@ impl Directory {
         if named != cluster {
             return Err(DirectoryError::OtherCluster { found: self.cluster.clone(), expected: cluster.to_owned() });
         }
+
         if !trusted_keys.contains(&signer) {
             return Err(DirectoryError::UnknownSigner(signer));
         }
+
         let off_ms = now_ms.abs_diff(self.time_ms);
         if off_ms > VALID_MS {
             return Err(DirectoryError::Stale(off_ms / 3_600_000));
         }
+
         Ok(())
     }
 
@@ -278,6 +287,7 @@ impl Directory {
             Some(EarlierSets { genesis: parse_genesis(cluster)?, sets })
         };
         let sets = earlier.chain([(&self.cluster, &self.validators.sets)]).filter_map(sets_of).collect();
+
         let given_up = RecordRange::to_set(&self.validators.given_up);
         let sealed = RecordRange::to_set(&self.validators.sealed).union(&given_up);
         RecordFacts { sets, past: PastRecords { supers: self.super_keys(), sealed, given_up } }

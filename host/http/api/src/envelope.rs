@@ -56,6 +56,7 @@ impl Envelope {
             let detail = format!("payloadType is `{}`, this route expects `{payload_type}`", self.payload_type);
             return Err(Problem::new(Code::WrongType, detail).with("payload_type", payload_type));
         }
+
         let payload = from_base64(&self.payload).ok_or_else(|| bad_envelope("payload: not valid base64"))?;
         let signatures = self.signatures.iter().enumerate().map(|(at, signature)| signature.decode(at));
         Ok(Proof::new(payload, signatures.collect::<Result<_, _>>()?))
@@ -68,6 +69,7 @@ impl EnvelopeSignature {
         let invalid = |why: &str| bad_envelope(format!("signatures[{at}].{why}"));
         let bytes = from_base64(&self.sig).ok_or_else(|| invalid("sig: not valid base64"))?;
         let bytes = bytes.try_into().map_err(|_| invalid("sig: an ed25519 signature has 64 bytes"))?;
+
         if self.keyid.is_empty() {
             return Err(invalid(
                 "keyid is missing: it must be the signer's public key, because other nodes do not know who signed",
@@ -77,6 +79,7 @@ impl EnvelopeSignature {
             let code = if error == ParseIdError::WeakKey { Code::WeakKey } else { Code::BadEnvelope };
             Problem::new(code, format!("signatures[{at}].keyid: {error}"))
         })?;
+
         Ok((signer, Signature(bytes)))
     }
 }

@@ -86,6 +86,7 @@ fn parse(line: &[u8]) -> Result<Header, BadRecord> {
     if line.trim_ascii_start().first() != Some(&b'{') {
         return Err(BadRecord::BadHeader("expected a JSON object".into()));
     }
+
     let header: Header = serde_json::from_slice(line).map_err(|error| BadRecord::BadHeader(error.to_string()))?;
     if header.nonce.chars().count() > NONCE_CHARS {
         return Err(BadRecord::BadHeader(format!("nonce: at most {NONCE_CHARS} characters")));
@@ -147,10 +148,13 @@ mod tests {
         assert!(read_payload(format!("{good}\n").as_bytes()).is_ok());
         assert_eq!(read_payload(good.as_bytes()), Err(BadRecord::NoHeader));
         assert_eq!(read_payload(&[b' '; 600]), Err(BadRecord::NoHeader));
+
         let other_cluster = good.replace("lab", "other");
         assert!(matches!(read_payload(format!("{other_cluster}\n").as_bytes()), Err(BadRecord::OtherCluster(_))));
+
         let long = [format!("{good}\n").into_bytes(), vec![0; RECORD_BODY + 1]].concat();
         assert_eq!(read_payload(&long), Err(BadRecord::BodyTooLong(RECORD_BODY + 1)));
+
         let long_nonce = good.replace("\"a\"", &format!("\"{}\"", "a".repeat(65)));
         for line in ["[\"a\",\"b\",1]", "{}", "", &good.replace("nonce", "once"), &long_nonce] {
             assert!(matches!(read_payload(format!("{line}\n").as_bytes()), Err(BadRecord::BadHeader(_))), "{line}");

@@ -63,12 +63,14 @@ impl KeyToken {
         if !is_signed {
             return Err(refuse("is damaged, or was signed for another cluster"));
         }
+
         if token.expires_ms <= now_ms {
             return Err(refuse(&format!("expired at {}", format_utc(token.expires_ms))));
         }
         if token.expires_ms - now_ms > SIGNED_EXPIRY_MS {
             return Err(refuse("is valid for more than 24 hours"));
         }
+
         Ok(token)
     }
 

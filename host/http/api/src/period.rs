@@ -55,6 +55,7 @@ pub fn parse_time(parameter: &str, text: &str, zone: &TimeZone, is_end: bool) ->
         let (time, offset) = text.rsplit_once(' ')?;
         format!("{time}+{offset}").parse().ok()
     });
+
     time.or_else(|| parse_date(text, zone, is_end))
         .map(|time| u64::try_from(time.as_millisecond()).unwrap_or(0))
         .ok_or_else(|| {
@@ -80,12 +81,14 @@ mod tests {
     fn a_period_has_dates_or_times() {
         let period = |from, to| Period::parse(from, to).map(|period| (period.from_ms, period.to_ms));
         let day = 86_400_000;
+
         assert_eq!(Period::parse(None, None).unwrap(), Period::ALL);
         assert_eq!(period(Some("1970-01-02"), Some("1970-01-03")).unwrap(), (day, 3 * day), "with the whole last day");
         assert_eq!(period(Some("1970-02"), Some("1970-02")).unwrap(), (31 * day, 59 * day), "a month");
         assert_eq!(period(Some("1970-01-01T01:00:00Z"), None).unwrap(), (3_600_000, u64::MAX));
         assert_eq!(period(Some("1970-01-01T02:00:00+01:00"), None).unwrap().0, 3_600_000);
         assert_eq!(period(Some("1970-01-01T02:00:00 01:00"), None).unwrap().0, 3_600_000, "a `+` in a URL");
+
         for (from, to) in [
             (Some("yesterday"), None),
             (Some("2026-13-01"), None),

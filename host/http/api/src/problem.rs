@@ -80,6 +80,7 @@ impl Problem {
         } else {
             return reject.into();
         };
+
         let problem = Self::from(reject);
         Self { detail: format!("{deviation}: {}", problem.detail), ..problem }
     }
@@ -140,6 +141,7 @@ impl Problem {
         let mut view = self.view(instance);
         view.status = status.as_u16();
         let mut response = (status, Json(view)).into_response();
+
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
         if self.status() == StatusCode::UNAUTHORIZED {
@@ -149,10 +151,12 @@ impl Problem {
             let wait_s = self.more.get("retry_ms").and_then(Value::as_u64).map_or(1, |ms| ms.div_ceil(1_000).max(1));
             headers.insert(header::RETRY_AFTER, HeaderValue::from(wait_s));
         }
+
         let tag = self.more.get("etag").and_then(Value::as_str).and_then(|tag| HeaderValue::from_str(tag).ok());
         if let Some(tag) = tag {
             headers.insert(header::ETAG, tag);
         }
+
         response.extensions_mut().insert(self);
         response
     }
@@ -196,6 +200,7 @@ mod tests {
             for text in [row.title, row.cause, row.hint] {
                 assert!(text.len() > 5 && !text.ends_with('.'), "{}: {text}", row.code);
             }
+
             let view = Problem::of(*code).view(Some("7"));
             assert_eq!((view.status, view.code.as_str(), view.hint.as_str()), (row.status, row.code, row.hint));
             assert_eq!(view.kind, format!("/v1/problems#{}", row.code));
@@ -222,6 +227,7 @@ mod tests {
             HelloRejection::SameKey { from: "10.0.0.1:7".into() },
             HelloRejection::Malformed { what: "the name".into() },
         ];
+
         for refusal in &refusals {
             assert_eq!(Problem::from(refusal).code.row().code, refusal.code());
         }

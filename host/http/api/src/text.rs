@@ -34,15 +34,18 @@ pub fn capture_hint(slot: Slot, round: RoundId) -> String {
 
 /// The text by which a name sorts, so that `home-2` comes before `home-10`.
 pub fn sort_text(name: &str) -> String {
-    let (mut text, mut rest) = (String::new(), name);
+    let mut text = String::new();
+    let mut rest = name;
     while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
         let (before, number) = rest.split_at(start);
         let (digits, after) = number.split_at(number.find(|c: char| !c.is_ascii_digit()).unwrap_or(number.len()));
         let digits = digits.trim_start_matches('0');
+
         // With its length in front, a longer number sorts after a shorter one. Writing to a string cannot fail.
         _ = write!(text, "{before}{:02}{digits}", digits.len());
         rest = after;
     }
+
     text + rest
 }
 

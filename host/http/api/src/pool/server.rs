@@ -42,17 +42,22 @@ impl Server {
             (Err(_), None) => (Host::Name(dns_name(&entry.host).ok()?), None),
             (Err(_), Some(ip)) => (Host::Name(dns_name(&entry.host).ok()?), Some(ip.parse().ok()?)),
         };
+
         let ip = ip.map(|ip| ip.to_canonical());
         // HAProxy reads the address or port 0 as "that of the client's connection".
         if ip.is_some_and(|ip| ip.is_unspecified()) {
             return None;
         }
+
         let spelling =
             entry.url.as_ref().map(|url| Spelling { has_final_slash: url.ends_with('/'), has_final_dot: false });
         Some(Self {
             node: NodeId::parse(&entry.node).ok()?,
             title: title(entry),
-            scheme: entry.scheme.as_deref().map_or(Some(check), Transport::parse)?,
+            scheme: match entry.scheme.as_deref() {
+                Some(scheme) => Transport::parse(scheme)?,
+                None => check,
+            },
             host,
             ip,
             service: Service { spelling, ..Service::new(entry.port, path, name).ok()? },
@@ -122,6 +127,7 @@ mod tests {
         let node = kernel::members::list::key_of("list", "a").to_string();
         let entry =
             PoolEntryView { node, host: "a.org".into(), port: 80, path: Some("/x".into()), ..Default::default() };
+
         for (url, template, line) in [
             (None, "{url}", "http://a.org/x/"),
             (Some("http://a.org/x/"), "{url}", "http://a.org/x/"),

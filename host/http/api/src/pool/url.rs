@@ -16,6 +16,7 @@ pub fn url_of(member: &Member, cluster: &State) -> Option<String> {
     if has_unchecked_name(scheme, &endpoint.host, &endpoint.service) {
         return None;
     }
+
     let is_as_written = endpoint.service.spelling.is_some() && checks_url_itself(cluster);
     Some(whole(scheme, &endpoint.host, &endpoint.service, is_as_written))
 }

@@ -12,7 +12,8 @@ impl From<MaintenanceError> for Problem {
     fn from(error: MaintenanceError) -> Self {
         match error {
             MaintenanceError::Start { earliest_ms, latest_ms } => {
-                let (earliest, latest) = (format_utc(earliest_ms), format_utc(latest_ms));
+                let earliest = format_utc(earliest_ms);
+                let latest = format_utc(latest_ms);
                 Self::new(Code::BadWindow, format!("the start must be after {earliest} and before {latest}"))
                     .hint("choose another start, or leave it out to start one round from now")
                     .with("earliest_ms", earliest_ms)
@@ -23,7 +24,8 @@ impl From<MaintenanceError> for Problem {
                 Self::new(Code::BadWindow, detail).with("min_ms", min_ms)
             }
             MaintenanceError::Overlap(other) => {
-                let (start, end) = (format_utc(other.start_ms), format_utc(other.end_ms));
+                let start = format_utc(other.start_ms);
+                let end = format_utc(other.end_ms);
                 Self::new(Code::BadWindow, format!("the node has maintenance from {start} to {end} already"))
                     .hint("to extend that window, declare another one that starts at its end")
                     .with("start_ms", other.start_ms)
@@ -34,7 +36,8 @@ impl From<MaintenanceError> for Problem {
                     .hint("ask the operator to raise guardrails.maintenance_minutes")
             }
             MaintenanceError::Quota { quota_ms, available_ms } => {
-                let (quota, available) = (format_duration(quota_ms), format_duration(available_ms));
+                let quota = format_duration(quota_ms);
+                let available = format_duration(available_ms);
                 let detail =
                     format!("the quota is {quota} in any 30 days, and {available} of it is left at this start");
                 Self::new(Code::MaintenanceQuota, detail).with("quota_ms", quota_ms).with("available_ms", available_ms)

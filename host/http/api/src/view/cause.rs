@@ -180,12 +180,14 @@ impl Cause {
         // A banned member gets no checks.
         let recorded = member.lasting_outage().and_then(|outage| outage.cause.check_text());
         let check = checks.and_then(MemberChecks::failure).or(recorded.as_deref());
+
         if !Self::concerns(node, member, state) {
             return None;
         }
         if let Some(cause) = Self::of_return(member, state) {
             return Some(cause);
         }
+
         if hot.standing == Standing::Banned {
             let was_down = member.profile.decided_by.is_some() && hot.last_up < hot.excluded_at;
             let kind = match member.lasting_outage() {
@@ -195,12 +197,14 @@ impl Cause {
             };
             return was_down.then(|| Self::new(kind, check));
         }
+
         let facts = state.facts_of(member);
         let mut kind = CauseKind::of_observation(facts.observation)?;
         // Below feature level 7, the state does not tell one kind of silence from another.
         if kind == CauseKind::NoConnection && hot.queue_state.is_queued() && hot.last_seen.is_none() {
             kind = CauseKind::Silent;
         }
+
         Some(Self::new(kind, check).fitted_to(facts, member.is_listed()))
     }
 
@@ -228,6 +232,7 @@ impl Cause {
         } else {
             "The supers may be the cause. Check that the node runs, and tell the operator if it cannot reach them."
         };
+
         self.cure = cure.into();
         self
     }

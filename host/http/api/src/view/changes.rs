@@ -119,6 +119,7 @@ impl ChangeContext {
     pub fn read(changes: &[ChangeLogEntry], state: &State) -> Self {
         let words = || changes.iter().flat_map(words_of);
         let keys = words().filter_map(key_in).chain(changes.iter().filter_map(|change| change.via));
+
         let named = |key: NodeId| {
             let node = state.latest_key(&key);
             let validator = state.validators.get(&node);
@@ -128,6 +129,7 @@ impl ChangeContext {
             let is_known = state.members.contains_key(&node) || validator.is_some() || is_super;
             is_known.then(|| (key, NamedNode { node: node.to_string(), name, label }))
         };
+
         let digests: BTreeSet<Digest> = words().filter_map(digest_in).collect();
         Self {
             settings: state.meta.settings.clone(),
@@ -154,25 +156,31 @@ impl ChangeContext {
             if let Some(key) = key_in(word) {
                 return Some(self.nodes.get(&key).map_or_else(|| key.short(), |node| node.label.clone()));
             }
+
             let short = digest_in(word).and_then(|_| word.strip_prefix("sha256:")?.get(..8))?;
             Some(self.policy(word).map_or_else(|| short.into(), |row| format!("{} ({short})", row.description.name)))
         };
+
         let replace = |word: &str| {
             let bare = word.trim_end_matches(PUNCTUATION);
             label(bare).map_or_else(|| word.into(), |label| word.replacen(bare, &label, 1))
         };
+
         text.split(' ').map(replace).collect::<Vec<String>>().join(" ")
     }
 
     fn diff(&self, change: &ChangeLogEntry, subject: Option<&ChangeSubject>) -> Vec<Difference> {
-        let (from, to) = (change.from.as_str(), change.to.as_str());
+        let from = change.from.as_str();
+        let to = change.to.as_str();
         // Rows of earlier releases lack the interval of their time.
         let interval_ms = change.interval_ms.unwrap_or(self.settings.interval_ms);
         if let Some(ChangeSubject::Setting(key)) = subject {
             let others = Settings { interval_ms, ..self.settings.clone() };
             return vec![Difference::of_setting(key, (from, &others), (to, &others))];
         }
-        let (old, new) = (self.policy(from), self.policy(to));
+
+        let old = self.policy(from);
+        let new = self.policy(to);
         // A policy that is no longer stored must not look like an empty slot.
         let is_complete = old.is_some() && (new.is_some() || to == NEUTRAL);
         let replaces_policy =
@@ -180,6 +188,7 @@ impl ChangeContext {
         if !is_complete || !replaces_policy {
             return Vec::new();
         }
+
         Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), interval_ms)
     }
 }
@@ -205,12 +214,14 @@ impl ChangeView {
         let subject = change.about();
         let Sentence { topic, kind, text } = Sentence::of(subject.as_ref(), change);
         let diff = context.diff(change, subject.as_ref());
+
         let policy = if let Some(ChangeSubject::Policy(slot, step)) = subject { Some((slot, step)) } else { None };
         let (slot, step) = policy.unzip();
-        let text = match diff.first().filter(|_| matches!(subject, Some(ChangeSubject::Setting(_)))) {
-            Some(difference) => format!("set {}", difference.text),
-            None => context.with_labels(&text),
+        let text = match (&subject, diff.first()) {
+            (Some(ChangeSubject::Setting(_)), Some(difference)) => format!("set {}", difference.text),
+            _ => context.with_labels(&text),
         };
+
         let keys: BTreeSet<NodeId> = words_of(change).filter_map(key_in).collect();
         let method = change.by.map_or("cluster", |by| match by {
             AuthMethod::Token => "admin token",
@@ -218,6 +229,7 @@ impl ChangeView {
             AuthMethod::File => "config file",
             AuthMethod::Console => "console",
         });
+
         Self {
             index: change.index.0,
             part: change.part,

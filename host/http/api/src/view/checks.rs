@@ -111,6 +111,7 @@ impl MemberChecks {
     ) -> Self {
         let outcome = CheckOutcome::merge(results.iter().map(|(_, result)| result.verdict.outcome));
         let supers = results.iter().map(|(seat, result)| CheckView::of(*seat, name(*seat), *result, reasons)).collect();
+
         Self {
             round: round.0,
             spot_ms: None,
@@ -253,7 +254,8 @@ pub struct ServiceView {
 
 impl From<&Service> for ServiceView {
     fn from(service: &Service) -> Self {
-        let (path, name) = (non_empty(&service.path), non_empty(&service.name));
+        let path = non_empty(&service.path);
+        let name = non_empty(&service.name);
         Self { port: service.port, path, name, tls: service.scheme.is_some() }
     }
 }

@@ -58,11 +58,13 @@ impl Side {
 
 impl Difference {
     fn new(key: &str, old: Side, new: Side, meaning: Option<&str>) -> Self {
-        let (from, to) = (old.text(), new.text());
+        let from = old.text();
+        let to = new.text();
         let readable = match (old.readable, new.readable) {
             (None, None) => String::new(),
             (old, new) => format!(" ({} → {})", old.as_ref().unwrap_or(&from), new.as_ref().unwrap_or(&to)),
         };
+
         let text = format!("{}: {from} → {to}{readable}", plain::shortened(key, VALUE_BYTES));
         Self { key: key.into(), old: old.value, new: new.value, text, meaning: meaning.map(Into::into) }
     }
@@ -93,6 +95,7 @@ impl Difference {
     pub fn of_policies(old: Option<PolicyParts<'_>>, new: Option<PolicyParts<'_>>, interval_ms: u64) -> Vec<Self> {
         let name = |policy: Option<PolicyParts<'_>>| policy.map(|policy| policy.description.name.clone());
         let is_same_name = name(old) == name(new);
+
         let mut differences = Vec::new();
         if old.map(|old| old.component) != new.map(|new| new.component) {
             let side = |policy: Option<PolicyParts<'_>>| Side {
@@ -102,17 +105,21 @@ impl Difference {
             };
             differences.push(Self::new("(component)", side(old), side(new), Some("the code of the policy")));
         }
+
         let Some(new) = new else { return differences };
         let old = old.map(|old| Config::of(old, interval_ms)).unwrap_or_default();
         let new = Config::of(new, interval_ms);
+
         // A key that only another kind of policy has does not return to a default: it no longer exists.
         let missing = if is_same_name { "default" } else { "none" };
         for key in old.values.keys().chain(new.values.keys()).collect::<BTreeSet<_>>() {
-            let (before, after) = (old.side(key, missing, interval_ms), new.side(key, missing, interval_ms));
+            let before = old.side(key, missing, interval_ms);
+            let after = new.side(key, missing, interval_ms);
             if before.value != after.value {
                 differences.push(Self::new(key, before, after, new.meaning(key).or_else(|| old.meaning(key))));
             }
         }
+
         differences
     }
 }
@@ -155,8 +162,9 @@ struct Config {
 impl Config {
     fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
         let name = &policy.description.name;
-        let (docs, texts) =
-            (builtin_docs::of(name, &policy.component), builtin_docs::of_any_version(name, &policy.component));
+        let docs = builtin_docs::of(name, &policy.component);
+        let texts = builtin_docs::of_any_version(name, &policy.component);
+
         let mut config = Self { values: Map::new(), docs, texts };
         for key in config.docs.iter().flat_map(|docs| docs.keys) {
             config.values.insert(key.key.into(), key.default_at(interval_ms));
@@ -238,6 +246,7 @@ impl PolicyAbout {
     pub fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
         let config = Config::of(policy, interval_ms);
         let written: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();
+
         let view = |key: &str, default: Value, example: &str| ConfigKey {
             key: key.into(),
             value: written.get(key).unwrap_or(&default).clone(),
@@ -247,6 +256,7 @@ impl PolicyAbout {
             unit: config.unit(key).map(|unit| unit.name().into()),
             meaning: config.meaning(key).map(Into::into),
         };
+
         Self {
             summary: config.texts.map(|docs| docs.summary.into()),
             reasons: policy.description.reasons.iter().take(MAX_REASONS).cloned().collect(),
@@ -268,9 +278,11 @@ mod tests {
 
     fn texts(old: (&[u8], &str, &str), new: (&[u8], &str, &str)) -> Vec<String> {
         let describe = |name: &str| Description { name: name.into(), version: "1".into(), ..Description::default() };
-        let (before, after) = (describe(old.1), describe(new.1));
+        let before = describe(old.1);
+        let after = describe(new.1);
         let old = PolicyParts { component: Digest::of(old.0), config: old.2, description: &before };
         let new = PolicyParts { component: Digest::of(new.0), config: new.2, description: &after };
+
         Difference::of_policies(Some(old), Some(new), 10_000).into_iter().map(|difference| difference.text).collect()
     }
 
@@ -336,6 +348,7 @@ mod tests {
             ban_rounds_max: 360,
             ..before.clone()
         };
+
         let texts: Vec<_> = Difference::of_settings(&before, &after).into_iter().map(|found| found.text).collect();
         assert_eq!(
             texts,

@@ -78,6 +78,7 @@ impl MembersByActivity {
         if !state.may_return(node, member) {
             return;
         }
+
         let condition = state.facts_of(member).condition;
         if state.is_active(node, member, condition, state.meta.settled_ms) {
             self.active.add(condition, 1);
@@ -161,6 +162,7 @@ impl NetworkHealth {
     ) -> Self {
         let MembersByActivity { active, inactive } = *members;
         let enforced_pool = pool.filter(|pool| pool.is_enforced);
+
         let (state, text, caveat) = if let Some(trouble) = trouble {
             let were = if active.up == 1 { "was" } else { "were" };
             let caveat = format!("In its last round, {} {were} up.", of_expected(active.up, &active));
@@ -170,18 +172,9 @@ impl NetworkHealth {
             (state, with_stoppages(text, stoppages), None)
         } else {
             let (state, text) = judge_active(&active, enforced_pool, is_suspect, stoppages);
-            let old = enforced_pool.and_then(|pool| pool.old);
-            let notes = [
-                old.map(|old| format!("The pool is not renewed, because {}.", old.text())),
-                doubt(&active, is_suspect),
-                (inactive.total() > 0).then(|| {
-                    let nodes = pluralize(&inactive.total(), "node that has", "nodes that have");
-                    format!("This leaves out {nodes} not served in the last 24 hours.")
-                }),
-            ];
-            let notes: Vec<String> = notes.into_iter().flatten().collect();
-            (state, text, (!notes.is_empty()).then(|| notes.join(" ")))
+            (state, text, caveat_of_active(members, enforced_pool, is_suspect))
         };
+
         Self {
             state,
             text,
@@ -220,8 +213,24 @@ fn doubt(active: &ConditionCounts, is_suspect: bool) -> Option<String> {
             "For the doubtful nodes, the fault may lie with the supers, or with something that they share.".into(),
         );
     }
+
     let matters = 100 * active.unobserved > (100 - HEALTHY_PERCENT) * expected(active);
     matters.then(|| format!("The last round has no result for {}.", of_expected(active.unobserved, active)))
+}
+
+/// Says what the verdict on the active members leaves out, and why it may be wrong.
+fn caveat_of_active(members: &MembersByActivity, pool: Option<PoolHealth>, is_suspect: bool) -> Option<String> {
+    let mut notes = Vec::new();
+    if let Some(old) = pool.and_then(|pool| pool.old) {
+        notes.push(format!("The pool is not renewed, because {}.", old.text()));
+    }
+    notes.extend(doubt(&members.active, is_suspect));
+    if members.inactive.total() > 0 {
+        let nodes = pluralize(&members.inactive.total(), "node that has", "nodes that have");
+        notes.push(format!("This leaves out {nodes} not served in the last 24 hours."));
+    }
+
+    if notes.is_empty() { None } else { Some(notes.join(" ")) }
 }
 
 /// The verdict if no node has served within a day.
@@ -229,6 +238,7 @@ fn judge_inactive(inactive: &ConditionCounts) -> (HealthState, String) {
     if inactive.total() == 0 {
         return (HealthState::Empty, "The network has no nodes.".into());
     }
+
     let nodes = pluralize(&inactive.total(), "node", "nodes");
     if inactive.counted() == 0 {
         return (
@@ -236,6 +246,7 @@ fn judge_inactive(inactive: &ConditionCounts) -> (HealthState, String) {
             format!("The state of the network is unknown: it has {nodes}, but no result yet."),
         );
     }
+
     let is = if inactive.doubtful > 0 { "seems to be" } else { "is" };
     (HealthState::Down, format!("The network {is} down: it has {nodes}, but none has served in the last 24 hours."))
 }
@@ -254,7 +265,8 @@ fn judge_active(
     is_suspect: bool,
     stoppages: &[Stoppage],
 ) -> (HealthState, String) {
-    let (up, nodes) = (active.up, expected(active));
+    let up = active.up;
+    let nodes = expected(active);
     if nodes == 0 {
         let text = format!(
             "The network is in maintenance: no node is up, and {}.",
@@ -262,6 +274,7 @@ fn judge_active(
         );
         return (HealthState::Unknown, with_stoppages(text, stoppages));
     }
+
     let is_surely_down = 100 * (up + active.unobserved) < DEGRADED_PERCENT * nodes;
     if 4 * active.unobserved > nodes && !is_surely_down {
         let unobserved = of_expected(active.unobserved, active);
@@ -343,7 +356,9 @@ mod tests {
             NetworkHealth::of(&members, pool, trouble, false, &[]).text
         };
         let pool = |size, old, is_enforced| Some(PoolHealth { size, old, is_enforced });
-        let (no_leader, unchecked) = (Some(OldReason::NoLeader), Some(OldReason::Unchecked));
+        let no_leader = Some(OldReason::NoLeader);
+        let unchecked = Some(OldReason::Unchecked);
+
         for (found, end) in [
             (text(&[(Up, 9), (Out, 1)], None, None), "is healthy: 9 of 10 nodes are up."),
             (
@@ -411,9 +426,11 @@ mod tests {
             let members = MembersByActivity { active: counts(active), inactive: counts(inactive) };
             NetworkHealth::of(&members, None, None, false, &[])
         };
+
         let beside = health(&[(Up, 4)], &[(Out, 2)]);
         assert_eq!((beside.state, beside.nodes), (HealthState::Healthy, 6));
         assert_eq!(beside.caveat.unwrap(), "This leaves out 2 nodes that have not served in the last 24 hours.");
+
         assert_eq!(health(&[], &[(Out, 2)]).state, HealthState::Down);
         assert!(health(&[], &[(Doubtful, 2)]).text.starts_with("The network seems to be down: it has 2 nodes"));
         assert_eq!(health(&[], &[(Unobserved, 2)]).state, HealthState::Unknown);

@@ -87,6 +87,7 @@ impl RoundSummary {
             part.and_then(|part| part.policy).map(|digest| digest.to_string())
         };
         let (up, down, unknown) = record.counts;
+
         Self {
             round: record.round.0,
             term: record.term.0,
@@ -232,6 +233,7 @@ impl RoundMember {
     pub fn at(record: &RoundRecord, at: usize, checks: Option<MemberChecks>, state: &State) -> Option<Self> {
         let number = record.members.get(at)?;
         let node = state.numbers.get(number);
+
         Some(Self {
             number: number.0,
             node: node.map(ToString::to_string),
@@ -286,6 +288,7 @@ impl MoveView {
             MoveCause::Host => (AutomaticMove::Host.name(), None),
             MoveCause::Operator(by) => (operator_name(by), None),
         };
+
         Self {
             index: moved.index.0,
             node: moved.node.to_string(),

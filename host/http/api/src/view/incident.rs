@@ -30,7 +30,8 @@ pub struct IncidentView {
 impl From<Incident> for IncidentView {
     fn from(incident: Incident) -> Self {
         let Incident { standing, reason, round, time_ms, by_operator, began_ms, ended_ms } = incident;
-        let (standing, reason) = (standing.name().into(), non_empty(&reason));
+        let standing = standing.name().into();
+        let reason = non_empty(&reason);
         Self { standing, reason, round: round.0, time_ms, by_operator, began_ms, ended_ms }
     }
 }

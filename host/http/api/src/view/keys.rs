@@ -59,8 +59,10 @@ impl KeyView {
     /// Describes a key; `None` if it has no status.
     pub fn of(key: &NodeId, state: &State) -> Option<Self> {
         let status = state.key_status(key)?;
-        let (name, status_name) = (name_of(state, key), Self::status_name(status).into());
+        let name = name_of(state, key);
+        let status_name = Self::status_name(status).into();
         let view = Self { key: key.to_string(), name, status: status_name, ..Self::default() };
+
         Some(match status {
             KeyStatus::Admitted(terms) => Self { terms: terms.into(), ..view },
             KeyStatus::Expelled { time_ms, reason } => {

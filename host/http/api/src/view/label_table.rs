@@ -116,6 +116,7 @@ impl LabelsSet {
             from: map(before),
             to: map(after),
         };
+
         Self {
             changed: plan.changes.len() as u64,
             unchanged: plan.unchanged,

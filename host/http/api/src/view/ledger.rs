@@ -79,13 +79,16 @@ pub struct AccountView {
 impl AccountView {
     /// The balances of a key; `None` if the cluster does not know the key.
     pub fn of(key: &NodeId, state: &State) -> Option<Self> {
-        let (member, wallet) = (state.members.get(key), state.wallets.get(key));
+        let member = state.members.get(key);
+        let wallet = state.wallets.get(key);
         if member.is_none() && wallet.is_none() {
             return None;
         }
+
         let next = |member: &Member| member.profile.claim.as_ref().map_or(1, |last| last.sequence.saturating_add(1));
         let next_transfer =
             |wallet: &Wallet| wallet.transfer.as_ref().map_or(1, |last| last.sequence.saturating_add(1));
+
         Some(Self {
             key: key.to_string(),
             name: name_of(state, key),
@@ -161,11 +164,16 @@ impl EntryView {
             Some(key) => account == Account::Earned(key) || account == Account::Wallet(key),
             None => account == Account::Treasury,
         };
-        let (line, code) = (&item.line, item.code);
+
+        let line = &item.line;
+        let code = item.code;
         let sum = item.first_round.map(|first| format!("sum of rounds {first} to {}", line.round));
         let row = line.policy.and_then(|digest| state.policies.get(&digest));
-        let policy_reason =
-            (code != 0).then(|| row.and_then(|row| row.description.reasons.get(usize::from(code) - 1)).cloned());
+        let policy_reason = match row {
+            Some(row) if code != 0 => row.description.reasons.get(usize::from(code) - 1).cloned(),
+            _ => None,
+        };
+
         Self {
             index: line.index.0,
             part: line.part,
@@ -178,7 +186,7 @@ impl EntryView {
             points: line.points.0,
             amount: signed_points(line, is_own),
             policy: line.policy.map(|digest| digest.to_string()),
-            reason: non_empty(&line.reason).or(sum).or_else(|| policy_reason.flatten()),
+            reason: non_empty(&line.reason).or(sum).or(policy_reason),
         }
     }
 }

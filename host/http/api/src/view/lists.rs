@@ -51,6 +51,7 @@ impl Lists {
                 list.claimed += u64::from(member.is_claimed());
             }
         }
+
         Self { lists: lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect() }
     }
 }
@@ -194,6 +195,7 @@ impl SkippedRows {
     pub fn all_of<S: Ord + ToString>(skipped: &[(usize, S)], code: impl Fn(&S) -> &'static str) -> Vec<Self> {
         let mut groups = BTreeMap::<&S, Vec<u64>>::new();
         skipped.iter().for_each(|(at, skip)| groups.entry(skip).or_default().push(*at as u64));
+
         let view = |(skip, rows): (&S, Vec<u64>)| Self {
             reason: code(skip).into(),
             text: skip.to_string(),
@@ -225,7 +227,8 @@ impl ListSynced {
     /// Describes a sync by its numbers alone.
     pub fn of_summary(list: &str, summary: &SyncSummary) -> Self {
         let SyncSummary { members, added, returned, changed, dropped, unchanged, digest } = *summary;
-        let (list, preview_digest) = (list.into(), digest.to_string());
+        let list = list.into();
+        let preview_digest = digest.to_string();
         Self { list, members, added, returned, changed, dropped, unchanged, preview_digest, ..Self::default() }
     }
 }

@@ -120,12 +120,15 @@ impl NodeDetail {
         warning: Option<Warning>,
         state: &State,
     ) -> Self {
-        let (profile, hot) = (&member.profile, &member.hot);
+        let profile = &member.profile;
+        let hot = &member.hot;
         let earlier_objections = profile.owner.iter().flat_map(|owner| owner.earlier_objections.iter().flatten());
-        let until = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
+
+        let until = if hot.standing.is_excluded() { nonzero_round(hot.until) } else { None };
         let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
         let reason = non_empty(&profile.reason);
         let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
+
         let ban = member.imposed_ban(state.meta.settled).map(|ban| BanNow {
             until_round: ban.until.0,
             until_ms: estimated_ms(ban.until, state),
@@ -134,6 +137,7 @@ impl NodeDetail {
             missing: member.is_missing_despite_ban(&state.meta),
         });
         let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint(member));
+
         Self {
             node: NodeView::of(node, member, observation, state),
             strikes: Some(hot.strikes),

@@ -192,12 +192,15 @@ pub const fn points_of(member: &Member) -> i64 {
 impl NodeView {
     /// Describes a member.
     pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
-        let (profile, hot) = (&member.profile, &member.hot);
+        let profile = &member.profile;
+        let hot = &member.hot;
         let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
         let facts = state.facts_of(member);
+
         // A member has neither an address nor a version until its first hello.
         let has_said_hello = member.has_said_hello();
         let shows_source = observation.shows_addresses && has_said_hello;
+
         Self {
             node: node.to_string(),
             name: non_empty(&profile.name),
@@ -259,12 +262,14 @@ pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &St
     if member.is_listed() {
         return None;
     }
+
     let round = match member.profile.without_service_since {
         None => member.hot.last_up,
         Some(_) if member.has_answered() => state.meta.settled,
         // It answered until it left the queue, although its checks failed.
         Some(_) => member.hot.left_at,
     };
+
     // An estimate from the number of rounds would miss the time in which the supers were down.
     let stored_ms = member.hot.last_seen.map(|seen| seen.served_ms).filter(|ms| *ms > 0 && !member.lacks_service());
     observation.last_pong_ms.or(stored_ms).or_else(|| nonzero_round(round).map(|_| estimated_ms(round, state)))
@@ -293,14 +298,12 @@ pub struct OtherNode<'a> {
 pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation) -> NodeView {
     let (host, port) = other.address.rsplit_once(':').unwrap_or((other.address, ""));
     let reported = |text: fn(&NodeInfo) -> &str| other.info.map(text).and_then(non_empty);
+
     NodeView {
         node: node.to_string(),
         name: non_empty(other.name),
         role: other.role.name().into(),
-        ip: observation
-            .shows_addresses
-            .then(|| host.trim_matches(['[', ']']).to_string())
-            .filter(|host| !host.is_empty()),
+        ip: if observation.shows_addresses { non_empty(host.trim_matches(['[', ']'])) } else { None },
         port: port.parse().ok().filter(|_| observation.shows_addresses),
         rest: reported(|info| &info.rest).filter(|_| observation.shows_addresses),
         address: non_empty(other.address).filter(|_| observation.shows_addresses),

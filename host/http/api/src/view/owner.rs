@@ -78,6 +78,7 @@ impl MaintenanceView {
     pub fn of(node: &NodeId, member: &Member, now_ms: u64, state: &State) -> Self {
         let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(&state.meta, now_ms));
         let quota_ms = state.meta.settings.maintenance_quota_ms();
+
         Self {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
@@ -145,8 +146,10 @@ pub struct ObjectionView {
 impl ObjectionView {
     /// Converts an objection.
     pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
-        let (contested, member) = (objection.contested.as_ref(), state.members.get(node));
+        let contested = objection.contested.as_ref();
+        let member = state.members.get(node);
         let reason = contested.map(|contested| contested.reason.clone());
+
         Self {
             node: node.to_string(),
             name: name_of(state, node),
@@ -198,7 +201,11 @@ pub struct OwnerEvent {
 impl OwnerEvent {
     /// Converts an event of the cluster.
     pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
-        let (mut owner, mut next_key, mut former_key, mut payout_address) = (None, None, None, None);
+        let mut owner = None;
+        let mut next_key = None;
+        let mut former_key = None;
+        let mut payout_address = None;
+
         let (what, window, reason) = match change {
             OwnerChange::MaintenanceDeclared(window) => (OwnerEventKind::Maintenance, Some(window), ""),
             OwnerChange::MaintenanceEnded(window) => (OwnerEventKind::MaintenanceEnded, Some(window), ""),
@@ -225,6 +232,7 @@ impl OwnerEvent {
                 (OwnerEventKind::KeyReplaced, None, "")
             }
         };
+
         let (start_ms, end_ms) = window.map(|window| (window.start_ms, window.end_ms)).unzip();
         Self {
             time_ms,

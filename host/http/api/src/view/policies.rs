@@ -204,6 +204,7 @@ pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
             why,
         }
     };
+
     state.meta.seats.iter().map(replica).collect()
 }
 
@@ -212,6 +213,7 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
     if row.slot != Slot::Signing {
         return Vec::new();
     }
+
     let validator = |validator: &Validator| {
         let why =
             row.unready_validators.iter().find(|(unready, _)| *unready == validator.node).map(|(_, why)| why.clone());
@@ -222,6 +224,7 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
             why,
         }
     };
+
     state.validators.set.iter().map(validator).collect()
 }
 
@@ -271,6 +274,7 @@ impl FailureView {
         } else {
             stored_fault(slot, failure.round, rounds).map(|fault| fault.message.clone())
         };
+
         Self {
             digest: failure.policy.to_string(),
             name: non_empty(&failure.name),
@@ -291,10 +295,12 @@ impl FailureView {
     pub fn summary(&self, slot: Slot) -> String {
         let digits: String = self.digest.trim_start_matches("sha256:").chars().take(8).collect();
         let name = self.name.as_deref().unwrap_or("without a name");
-        let (round, time) = (self.round, format_utc(self.time_ms));
+        let round = self.round;
+        let time = format_utc(self.time_ms);
         let replaced = if self.replaced { " and was replaced automatically" } else { "" };
         let cause: String =
             [self.kind.as_deref(), self.message.as_deref()].iter().flatten().map(|text| format!(": {text}")).collect();
+
         format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{cause}")
     }
 
@@ -307,6 +313,7 @@ impl FailureView {
         } else {
             format!("run `pingward policy rollback {slot}`")
         };
+
         format!(
             "`pingward policy list` shows the fault; {raise}correct the policy, or {last}. Any activation clears this \
              report, also that of the active policy"
@@ -344,11 +351,13 @@ impl SlotView {
             let (digest, policy) = digest.and_then(|digest| state.policies.get_key_value(&digest))?;
             Some(PolicyView::of(digest, policy, place, state))
         };
+
         let scheduled = row.scheduled.and_then(|scheduled| scheduled.policy);
         let shadow = row.shadow.map(|shadow| shadow.policy);
         let used = [row.active, row.previous, scheduled, shadow];
         let staged =
             state.policies.iter().filter(|(digest, policy)| policy.slot == slot && !used.contains(&Some(**digest)));
+
         Self {
             active: view(row.active, PolicyState::Active),
             previous: view(row.previous, PolicyState::Previous),

@@ -62,6 +62,7 @@ impl HistoryReach {
                 format!("{}, {count} since {}", format_duration(self.duration_ms), format_utc(since.time_ms))
             }
         };
+
         let capacity = self.capacity_ms.map(|ms| format!("; the limit holds about {}", format_duration(ms)));
         stored + &capacity.unwrap_or_default()
     }
@@ -101,6 +102,7 @@ fn warning(reach: &Reach, shortfall: &Shortfall) -> Alert {
         };
         needs.iter().map(stake).collect::<Vec<_>>().join("; ")
     };
+
     match shortfall {
         Shortfall::LimitTooLow(needs) => {
             let capacity = match reach.capacity_rounds {
@@ -111,6 +113,7 @@ fn warning(reach: &Reach, shortfall: &Shortfall) -> Alert {
                 Some(bytes) => format!("set history.max_bytes = {bytes} ({})", Unit::Bytes.readable(bytes, 0)),
                 None => "raise history.max_bytes".into(),
             };
+
             Alert::new(
                 HistoryReach::ALERT_CODE,
                 format!("at the present rate, history.max_bytes holds {capacity}: {}", stakes(needs)),
@@ -159,6 +162,7 @@ mod tests {
     fn a_warning_names_what_is_at_stake_and_a_sufficient_limit() {
         let view = HistoryReach::from(&reach(Shortfall::LimitTooLow(NEEDS.into())));
         assert_eq!(view.text(), "10 h, 600 rounds since 2025-11-25 09:55:02Z; the limit holds about 10 h 5 min");
+
         let expected = Alert::new(
             "history_short",
             "at the present rate, history.max_bytes holds only about 10 h 5 min of rounds: a payout period needs \

@@ -104,6 +104,7 @@ impl ReliabilityColumns {
         if member.retirement().is_some() {
             return Self::default();
         }
+
         let [uptime_hour_percent, uptime_day_percent, uptime_month_percent] =
             state.uptimes(member).map(|uptime| uptime.millionths().map(Percent));
         Self {
@@ -184,12 +185,14 @@ impl fmt::Display for UptimeShare {
         if self.suspect > 0 {
             write!(f, ", doubtful in {}", self.suspect)?;
         }
+
         let left_out = [(self.maintenance, "in maintenance"), (self.unknown, "without a result")];
         let left_out = left_out.iter().filter(|(count, _)| *count > 0).map(|(count, why)| format!("{count} {why}"));
         let left_out: Vec<String> = left_out.collect();
         if !left_out.is_empty() {
             write!(f, "; not counting {}", left_out.join(" and "))?;
         }
+
         f.write_str(")")
     }
 }
@@ -222,6 +225,7 @@ impl ReliabilityView {
             percent: uptime.millionths().map(Percent),
             median_percent: median.map(Percent),
         });
+
         Self {
             uptime: uptime.collect(),
             with_bans,
@@ -233,6 +237,7 @@ impl ReliabilityView {
     /// The figures in words, for the node's owner. They mention the forecast only if there is one.
     pub fn sentences(&self) -> Vec<String> {
         let mut sentences = Vec::from_iter(self.with_bans.map(|share| format!("Its uptime is {share}.")));
+
         let ForecastColumns { down_1h_percent, down_6h_percent, down_24h_percent, .. } = self.forecast;
         let chances = [down_1h_percent, down_6h_percent, down_24h_percent];
         if let [Some(hour), Some(six_hours), Some(day)] = chances.map(|chance| chance.map(Percent::chance_text)) {
@@ -242,6 +247,7 @@ impl ReliabilityView {
             ));
             sentences.push("This estimate follows from the node's own past, and affects neither pay nor bans.".into());
         }
+
         sentences
     }
 }
@@ -282,7 +288,8 @@ pub struct NetworkForecast {
 impl NetworkForecast {
     /// Sums up the nodes of the queue.
     pub fn of(state: &State) -> Self {
-        let (mut forecasts, mut sums) = (0, [(0_u64, 0); 3]);
+        let mut forecasts = 0;
+        let mut sums = [(0_u64, 0); 3];
         for chances in state.queued().filter_map(|(_, member)| state.forecast(member).ok()) {
             forecasts += 1;
             for ((sum, at_risk), chance) in sums.iter_mut().zip(chances) {
@@ -290,14 +297,17 @@ impl NetworkForecast {
                 *at_risk += u32::from(chance >= MILLION / 2);
             }
         }
+
         let horizons = HORIZON_HOURS.into_iter().zip(sums).map(|(hours, (sum, at_risk))| HorizonView {
             hours,
             expected_failures: sum as f64 / f64::from(MILLION),
             at_risk,
         });
+
         let medians = PERIODS.into_iter().zip(state.median_uptimes());
         let uptime =
             medians.map(|(period, median)| MedianUptime { period: period.into(), median_percent: median.map(Percent) });
+
         let hours_until_forecasts = state.hours_until_forecasts();
         let horizons = if hours_until_forecasts == 0 { horizons.collect() } else { Vec::new() };
         Self { hours_until_forecasts, forecasts, horizons, uptime: uptime.collect() }

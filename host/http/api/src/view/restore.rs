@@ -87,6 +87,7 @@ fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesA
     for difference in state.restore_differences().filter(|it| it.is_applied == is_applied) {
         let Difference { subject, name, detail, points, .. } = difference;
         let member = difference.node().and_then(|node| state.members.get(&state.latest_key(&node)));
+
         let (count, changes) = kinds.entry(*subject).or_default();
         *count += 1;
         changes.push(ChangeAfterBackup {
@@ -96,10 +97,12 @@ fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesA
             points: points.map(|points| points.0),
         });
     }
+
     for Finding { subject, count, examples, .. } in report.findings.iter().filter(|it| it.is_applied == is_applied) {
         let change = |name: &String| ChangeAfterBackup { subject: name.clone(), ..ChangeAfterBackup::default() };
         kinds.insert(*subject, (*count, examples.iter().map(change).collect()));
     }
+
     let view = |(subject, (count, changes)): (Subject, (u32, Vec<ChangeAfterBackup>))| ChangesAfterBackup {
         kind: subject.name().into(),
         count,

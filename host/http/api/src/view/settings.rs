@@ -62,12 +62,15 @@ impl SettingsView {
             changed.retain(|key, value| settings.get(key) != Some(value));
             SettingsNext { round: round.0, settings: changed, diff: Difference::of_settings(active, next) }
         });
+
         let versions = state.meta.versions_next.as_ref();
         let next_versions =
             versions.map(|(round, range)| VersionsNext { round: round.0, accept_versions: range.to_string() });
+
         let in_words =
             |key: &SettingKey| Some((key.name.into(), readable(key.name, active.number(key.name)?, active)?));
         let readable = Settings::KEYS.iter().filter_map(in_words).collect();
+
         Self { version: state.meta.settings_version, settings, readable, next, next_versions }
     }
 }
@@ -97,6 +100,7 @@ pub(super) fn readable(key: &str, number: u64, others: &Settings) -> Option<Stri
         }
         _ => number,
     };
+
     Some(unit.readable(effective, others.interval_ms))
 }
 

@@ -167,6 +167,7 @@ impl ShadowView {
             let points = row.real_points.minus(row.simulated_points).0;
             (row.real == row.simulated, core::cmp::Reverse(points.unsigned_abs()))
         });
+
         Self {
             policy,
             since_round: tally.since.0,

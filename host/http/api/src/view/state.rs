@@ -62,6 +62,7 @@ impl NodeState {
         if member.is_dropped() {
             return Self::Dropped;
         }
+
         // After the last round of a ban, the standing stays `banned` until the member connects again. A listed member is
         // still checked during its ban, and its failure matters more.
         let is_failing = member.hot.serves_ban && cluster.facts_of(member).condition != Condition::Up;
@@ -71,6 +72,7 @@ impl NodeState {
         if matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated) {
             return Self::Outdated;
         }
+
         let expects_traffic = || cluster.running_check().is_some() && member.profile.service.is_some();
         match cluster.facts_of(member).condition {
             Condition::Up if member.hot.standing == Standing::Suspended => Self::Suspended,
@@ -86,6 +88,7 @@ impl NodeState {
         if view.state.state.is_some() {
             return view.state.state;
         }
+
         let flags = [
             (view.expelled, Self::Expelled),
             (view.retired, Self::Retired),
@@ -95,6 +98,7 @@ impl NodeState {
         if let Some((_, state)) = flags.into_iter().find(|(is_set, _)| *is_set) {
             return Some(state);
         }
+
         Condition::parse(view.condition.as_deref()?).map(Self::of_condition)
     }
 
@@ -212,6 +216,7 @@ impl StateView {
         // This runs for every follower in every round, and only a cause needs the checks.
         let checks = if state == NodeState::Up { None } else { MemberChecks::latest(node, checked, cluster) };
         let subject = Subject { node, member, checks: checks.as_ref(), cluster };
+
         Some(StateReport {
             word: state.name().into(),
             cause: subject.cause(state).unwrap_or_default(),
@@ -248,6 +253,7 @@ impl Subject<'_> {
         let Self { node, member, checks, cluster } = *self;
         let failure = || Cause::of_member(node, member, checks, cluster).map(|cause| cause.text);
         let reason = |standing: Standing| after_standing(standing.name(), Some(&member.profile.reason));
+
         Some(match state {
             NodeState::Up => return None,
             NodeState::NoTraffic => self.why_no_traffic(),
@@ -274,6 +280,7 @@ impl Subject<'_> {
         if let Some(check) = checks.and_then(MemberChecks::failure) {
             return Cause::new(CauseKind::FailedCheck, Some(check)).text;
         }
+
         if member.is_drained() {
             return "works, but has the weight 0".into();
         }
@@ -283,6 +290,7 @@ impl Subject<'_> {
         if cluster.expects_maintenance(member, 1) {
             return "works, but its owner has declared maintenance".into();
         }
+
         match cluster.pool_return_round(member) {
             Some(round) => format!("has failed repeatedly, and must keep working until round {round} to get traffic"),
             None => "must pass its next check to get traffic".into(),
@@ -293,10 +301,12 @@ impl Subject<'_> {
         if let Some(cause) = Cause::of_return(self.member, self.cluster) {
             return cause.text;
         }
+
         let outage = self.member.lasting_outage().map(|outage| &outage.cause);
         if self.member.hot.standing == Standing::Banned || outage == Some(&OutageCause::Banned) {
             return "has not returned since its ban ended".into();
         }
+
         let kind = if outage == Some(&OutageCause::Stopped) { CauseKind::Stopped } else { CauseKind::NoConnection };
         Cause::new(kind, None).text
     }
@@ -315,6 +325,7 @@ impl Subject<'_> {
     fn since_ms(&self, state: NodeState) -> Option<u64> {
         let Self { member, cluster, .. } = *self;
         let profile = &member.profile;
+
         match state {
             NodeState::Up | NodeState::NoTraffic | NodeState::Suspended => {
                 profile.outages.as_ref().map(|outages| outages.ended_ms).max(profile.restriction_changed_ms)

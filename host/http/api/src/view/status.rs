@@ -86,6 +86,7 @@ impl Status {
             time_ms: Option<u64>,
             record_fee: Option<RecordFeeView>,
         }
+
         let CommonFields {
             node,
             name,
@@ -100,11 +101,13 @@ impl Status {
             time_ms,
             record_fee,
         } = CommonFields::deserialize(json)?;
+
         let is = |wanted: Role| role == wanted.name();
         let group = is(Role::Super).then(|| GroupStatus::deserialize(json)).transpose()?;
         let own = is(Role::Follower).then(|| OwnStatus::deserialize(json)).transpose()?;
         let validator = is(Role::Validator).then(|| ValidatorStatus::deserialize(json)).transpose()?;
         let kept = (own.is_some() || validator.is_some()).then(|| RecordsStatus::deserialize(json)).transpose()?;
+
         Ok(Self {
             node,
             name,

@@ -56,12 +56,14 @@ impl MemberSummary {
             let special = states.filter(|(state, _)| **state != heading);
             let special: Vec<String> = special.map(|(state, count)| format!("{count} {state}")).collect();
             let detail = if special.is_empty() { String::new() } else { format!(" ({})", special.join(", ")) };
+
             if heading == NodeState::Up {
                 parts.push(format!("{sum} of {total} up{detail}"));
             } else if sum > 0 {
                 parts.push(format!("{sum} {heading}{detail}"));
             }
         }
+
         parts.join(", ")
     }
 }
@@ -161,6 +163,7 @@ impl MemberCounts {
             self.retired += 1;
             return "retired";
         }
+
         let count = if member.hot.standing == Standing::Banned {
             &mut self.banned
         } else {
@@ -174,6 +177,7 @@ impl MemberCounts {
             }
         };
         *count += 1;
+
         member.hot.standing.name()
     }
 }

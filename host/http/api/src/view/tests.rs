@@ -42,6 +42,7 @@ fn the_answers_of_the_first_release_can_be_read() {
     read_old::<Submitted>("Submitted");
     read_old::<TransferDone>("TransferDone");
     read_old::<ValidatorsView>("ValidatorsView");
+
     assert_eq!(read_old::<EffectiveFrom>("From").strikes_reset, 0);
     assert_eq!(read_old::<SettingsChanged>("From").applies_in_ms, None);
 }
@@ -57,6 +58,7 @@ fn a_status_has_the_parts_of_its_role() {
         let Status { group, own, validator, kept, .. } = read_old(role);
         assert_eq!([group.is_some(), own.is_some(), validator.is_some(), kept.is_some()], parts, "{role}");
     }
+
     let group = read_old::<Status>("super").group.unwrap();
     assert_eq!((group.voters, group.validators_connected, group.alerts.len()), (None, None, 0));
 }

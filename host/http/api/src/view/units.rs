@@ -36,12 +36,12 @@ impl Unit {
     /// The unit that a key names in its last word, as `ban_rounds` and `round.interval_ms` do.
     pub fn of_key(key: &str) -> Option<Self> {
         let last = key.strip_suffix("_max").unwrap_or(key).rsplit(['.', '_']).next()?;
-        WORDS.into_iter().find_map(|(unit, word)| (word == last).then_some(unit))
+        WORDS.into_iter().find(|(_, word)| *word == last).map(|(unit, _)| unit)
     }
 
     /// The name in the API.
     pub fn name(self) -> &'static str {
-        WORDS.into_iter().find_map(|(unit, word)| (unit == self).then_some(word)).unwrap_or_default()
+        WORDS.into_iter().find(|(unit, _)| *unit == self).map(|(_, word)| word).unwrap_or_default()
     }
 
     /// A number of this unit in words. It is never rounded, because two different values must not look the same.
@@ -56,8 +56,10 @@ impl Unit {
             Self::Thousandths => decimal(number, 3),
             Self::Bytes => {
                 let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-                let unit = units.into_iter().find(|(size, _)| number > 0 && number.is_multiple_of(*size));
-                unit.map_or_else(|| format!("{number} bytes"), |(size, name)| format!("{} {name}", number / size))
+                match units.into_iter().find(|(size, _)| number > 0 && number.is_multiple_of(*size)) {
+                    Some((size, name)) => format!("{} {name}", number / size),
+                    None => format!("{number} bytes"),
+                }
             }
         }
     }

@@ -18,11 +18,13 @@ fn check<P: Policy + Debug>(name: &'static str) -> &'static str {
         // The debug text of a config has the keys that were read, and those that are left.
         (format!("{policy:?}"), format!("{config:?}"))
     };
+
     // A default that depends on the interval differs from the same number in a config.
     let with_defaults =
         docs.keys.iter().filter(|key| key.default_max_ms.is_none()).map(|key| (key.key.into(), default(key)));
     let (policy, config) = configured(with_defaults.filter(|(_, value)| !value.is_null()).collect());
     assert_eq!(policy, configured(Map::new()).0, "the defaults of {name}");
+
     let keys: Vec<&str> = docs.keys.iter().map(|key| key.key).collect();
     assert_eq!(config, format!("Config {{ rest: [], known: {keys:?} }}"), "the keys of {name}");
     assert!(docs.keys.iter().all(|key| key.default != "null" || key.example != "null"), "a form needs the type");
@@ -56,6 +58,7 @@ fn every_builtin_has_the_documented_keys_and_defaults() {
         check::<rpc_ban::RpcBan>("rpc-ban"),
         check::<check_dns::Dns>("check-dns"),
     ];
+
     for builtin in &builtin::ALL {
         assert!(checked.contains(&builtin.name), "{} is not checked", builtin.name);
     }

@@ -19,11 +19,15 @@ impl Sentence {
 
         let about = |topic| move |kind, text| Self { topic, kind, text };
         let [policies, settings, nodes, points, access, cluster] = super::CHANGE_TOPICS.map(about);
-        let (what, from, to) = (&change.subject, &change.from, &change.to);
+
+        let what = &change.subject;
+        let from = &change.from;
+        let to = &change.to;
         let Some(subject) = subject else {
             let text = if from.is_empty() { format!("{what}: {to}") } else { format!("{what}: {from} → {to}") };
             return cluster("other", text);
         };
+
         match subject {
             S::Policy(slot, step) => {
                 let (kind, text) = of_policy(*slot, *step, change);
@@ -93,9 +97,11 @@ impl Sentence {
 
 /// The kind and the text of a change of policies.
 fn of_policy(slot: Slot, step: PolicyStep, change: &ChangeLogEntry) -> (&'static str, String) {
-    let (from, to) = (change.from.as_str(), change.to.as_str());
+    let from = change.from.as_str();
+    let to = change.to.as_str();
     let noun = if slot == Slot::Check { "check".to_owned() } else { format!("{slot} policy") };
     let [old, new] = [from, to].map(|policy| if policy == NEUTRAL { "none" } else { policy });
+
     match step {
         PolicyStep::Staged => ("staged", format!("staged the {noun} {new}")),
         PolicyStep::Approved => ("approved", format!("approved the {noun} {new}")),
@@ -177,6 +183,7 @@ mod tests {
             something new|1|2|other|something new: 1 → 2";
         let rows = rows.replace('N', &NodeId([7; 32]).to_string()).replace('D', &Digest([8; 32]).to_string());
         let context = ChangeContext::read(&[], &State::default());
+
         for row in rows.lines() {
             let [subject, from, to, kind, text] = row.trim().split('|').collect::<Vec<_>>()[..] else {
                 panic!("{row}")
@@ -185,6 +192,7 @@ mod tests {
                 ChangeLogEntry { subject: subject.into(), from: from.into(), to: to.into(), ..Default::default() };
             let sentence = Sentence::of(untyped.about().as_ref(), &untyped);
             assert_eq!((sentence.kind, sentence.text.as_str()), (kind, text));
+
             if let Some(subject) = untyped.about() {
                 let typed = ChangeLogEntry::new(subject, from.into(), to.into());
                 assert_eq!(ChangeView::of(&typed, &context), ChangeView::of(&untyped, &context));

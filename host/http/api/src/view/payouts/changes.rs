@@ -127,10 +127,12 @@ impl PayoutPreview {
             let address_change = previous.map(|previous| AddressChange { previous });
             PayoutRowView { address_change, ..PayoutRowView::of(payout, position, row) }
         };
+
         let (waiting, largest): (Vec<_>, Vec<_>) =
             largest_first(rows.iter().enumerate()).into_iter().partition(|(position, _)| payout.is_returned(*position));
         let mut changed: Vec<_> = largest.iter().copied().filter(|(at, _)| before.contains_key(at)).collect();
         changed.sort_by_key(|(position, _)| before.get(position).is_some_and(Option::is_none));
+
         let limit = if has_all_rows { rows.len() } else { PREVIEW_ROWS };
         Self {
             name: payout.name.clone(),
