@@ -113,6 +113,7 @@ impl OperatorAuth {
         if let Some(known) = parts.extensions.get::<Self>() {
             return Ok(Some(known.clone()));
         }
+
         let operator = match Self::by_token(app, &parts.headers, token_level(parts)).await {
             // The hint for reads names `read=local`, which does not help a change.
             Err(problem) if problem.code == Code::NoLeader && !parts.method.is_safe() => {
@@ -120,6 +121,7 @@ impl OperatorAuth {
             }
             checked => checked,
         }?;
+
         if let Some(operator) = &operator {
             parts.extensions.insert(operator.clone());
         }
@@ -187,11 +189,13 @@ impl Caller {
         if let Some(known) = parts.extensions.get::<Self>() {
             return Ok(*known);
         }
+
         let role = OperatorAuth::of(app, parts).await?.map(|operator| operator.role());
         let key_token = match role {
             Some(_) => None,
             None => verify_key_token(app, parts).await?.map(|token| (token.key, token.expires_ms)),
         };
+
         parts.extensions.insert(Self { role, key_token });
         Ok(Self { role, key_token })
     }
@@ -280,5 +284,6 @@ fn unknown_token(app: &App) -> Problem {
             "use the socket data_dir/admin.sock; only supers accept the tokens of named operators",
         ),
     };
+
     Problem::new(Code::BadToken, detail).hint(hint)
 }

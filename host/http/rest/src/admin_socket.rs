@@ -67,6 +67,7 @@ pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
     if bytes > PATH_BYTES {
         return Err(SocketError::TooLong { path, bytes });
     }
+
     let failed = |source| SocketError::Io { path: path.clone(), source };
     match std::fs::symlink_metadata(&path) {
         Ok(metadata) if !metadata.file_type().is_socket() => return Err(SocketError::NotASocket { path }),
@@ -74,6 +75,7 @@ pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(failed(error)),
     }
+
     // The socket gets its final name only after its mode is set. Otherwise, other users could connect in between. If
     // the temporary name is too long for a socket, the final name is used from the start.
     let temporary = data_dir.join(format!("{SOCKET_FILE}~"));
@@ -81,11 +83,13 @@ pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
     if temporary != path && temporary.exists() {
         std::fs::remove_file(&temporary).map_err(failed)?;
     }
+
     let listener = UnixListener::bind(&temporary).map_err(failed)?;
     std::fs::set_permissions(&temporary, std::fs::Permissions::from_mode(0o600)).map_err(failed)?;
     if temporary != path {
         std::fs::rename(&temporary, &path).map_err(failed)?;
     }
+
     Ok(AdminSocket { listener, path })
 }
 
@@ -110,6 +114,7 @@ impl AdminSocket {
     async fn accept(self, router: Router, stop: CancellationToken) {
         let capacity = Arc::new(Semaphore::new(CONNECTIONS));
         let mut connections = tokio::task::JoinSet::new();
+
         loop {
             tokio::select! {
                 biased;
@@ -118,7 +123,8 @@ impl AdminSocket {
                 accepted = self.listener.accept() => match accepted {
                     Ok((socket, _)) => {
                         let Ok(permit) = Arc::clone(&capacity).try_acquire_owned() else { continue };
-                        let (router, stop) = (router.clone(), stop.clone());
+                        let router = router.clone();
+                        let stop = stop.clone();
                         connections.spawn(async move {
                             serve_http_connection(socket, None, router, &Limits::HTTP, stop).await;
                             drop(permit);
@@ -131,6 +137,7 @@ impl AdminSocket {
                 },
             }
         }
+
         let all_closed = async { while connections.join_next().await.is_some() {} };
         let _timed_out = tokio::time::timeout(CLOSE_WITHIN, all_closed).await;
     }

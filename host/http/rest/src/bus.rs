@@ -119,12 +119,14 @@ impl Events {
         inner.number += 1;
         let id = EventId { run: self.run, number: inner.number };
         let event = Arc::new(Event { id, kind, time_ms, data: LazyLock::new(write) });
+
         if inner.stored.len() == STORED_EVENTS
             && let Some(oldest) = inner.stored.pop_front()
         {
             inner.dropped.insert(oldest.kind, oldest.id.number);
         }
         inner.stored.push_back(event);
+
         if let Some(last) = &inner.last {
             last.send_replace(inner.number);
         }

@@ -95,6 +95,7 @@ impl ReadLimiter {
             let Ok(Ok(permit)) = permit else {
                 return Err(Problem::new(Code::Busy, "this node is processing its maximum number of reads"));
             };
+
             // The read counts until it ends, even if its client has disconnected.
             let work = move || {
                 let done = work();

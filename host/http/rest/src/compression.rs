@@ -27,6 +27,7 @@ fn is_compressible(_: StatusCode, _: Version, headers: &HeaderMap, _: &Extension
         "text/css",
         "text/javascript",
     ];
+
     let content_type = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
     kinds.iter().any(|kind| content_type.starts_with(kind.as_bytes()))
 }

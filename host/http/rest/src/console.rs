@@ -162,15 +162,18 @@ pub async fn index(
     // to the page are right.
     let prefix = forwarded.map(|Extension(request)| request.prefix).filter(|prefix| !prefix.is_empty());
     let prefix = prefix.as_deref().unwrap_or(".");
+
     let link = |path: &&str| format!("<li><a href=\"{prefix}{path}\">{path}</a></li>");
     let links: Vec<String> = app.context().part.links().iter().map(link).collect();
     let preloads = PRELOADED.map(|path| format!("<link rel=\"modulepreload\" href=\"{prefix}/console/{path}\">"));
+
     // This route needs no token, so it must not show the texts of a private network.
     let texts = if app.context().public_reads {
         Arc::clone(&app.context().part).page(&app).await.unwrap_or_default()
     } else {
         PageView::default()
     };
+
     // Names and prefixes are checked where they are read, and have no character that HTML interprets.
     let page = PAGE
         .replace("{name}", &app.context().name)
@@ -201,6 +204,7 @@ pub async fn file(uri: Uri, known: IfNoneMatch) -> Result<Response, Problem> {
     let (text, tag) = found.ok_or_else(|| {
         Problem::new(Code::UnknownRoute, format!("the console has no file {path}")).hint("the console is at /")
     })?;
+
     let content_type = match path.rsplit('.').next() {
         Some("js") => "text/javascript; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",

@@ -32,11 +32,13 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
     if origins.is_empty() {
         return routes;
     }
+
     let allowed = if origins.iter().any(|origin| origin == "*") {
         AllowOrigin::any()
     } else {
         AllowOrigin::list(origins.iter().filter_map(|origin| origin.parse().ok()))
     };
+
     let layer = CorsLayer::new()
         .allow_origin(allowed)
         .allow_methods([Method::GET, Method::HEAD])
@@ -57,6 +59,7 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
             REQUEST_ID,
         ])
         .max_age(MAX_AGE);
+
     routes.layer((from_fn_with_state(Arc::<[String]>::from(origins), allow_submission), layer))
 }
 
@@ -67,10 +70,12 @@ async fn allow_submission(State(origins): State<Arc<[String]>>, mut request: Req
     {
         return next.run(request).await;
     }
+
     if request.method() == Method::POST {
         request.extensions_mut().insert(SubmissionOfAllowedPage);
     }
     let mut response = next.run(request).await;
+
     // Only the answer to a preflight has this header.
     if let Some(methods) = response.headers_mut().get_mut(header::ACCESS_CONTROL_ALLOW_METHODS) {
         *methods = HeaderValue::from_static("GET,HEAD,POST");

@@ -66,6 +66,7 @@ pub async fn events(
             .map_err(|()| Problem::new(Code::BadQuery, format!("after: `{text}` is not the id of an event")))
     };
     let after = query.after.as_deref().map(parse).transpose()?;
+
     let start = match (event_stream::last_event_id(&headers), after, query.recent) {
         (_, Some(_), Some(_)) => return Err(Problem::new(Code::BadQuery, "recent: not valid with `after`")),
         // An id in another format matches no event, so the client receives `lagged`.
@@ -74,10 +75,12 @@ pub async fn events(
         (None, None, Some(recent)) => Start::Recent(recent.into()),
         (None, None, None) => Start::Now,
     };
+
     let Ok(permit) = app.capacity.event_streams.clone().try_acquire_owned() else {
         return Err(Problem::of(Code::TooManyStreams));
     };
     let subscription = app.context().events.subscribe(start, &kinds).ok_or_else(|| Problem::of(Code::Stopping))?;
+
     let (sender, lines, mut abort) = AbortGuard::channel(BUFFERED_EVENTS, event_stream::aborted());
     let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _permit: permit };
     let follow = query.follow.unwrap_or(true);
@@ -86,6 +89,7 @@ pub async fn events(
             abort.disarm();
         }
     });
+
     Ok(event_stream::respond(ReceiverStream::new(lines)))
 }
 
@@ -121,6 +125,7 @@ impl EventWriter {
             None => first,
         })
         .await?;
+
         loop {
             let next = if follow {
                 tokio::select! {
@@ -130,6 +135,7 @@ impl EventWriter {
             } else {
                 Ok(subscription.try_next())
             };
+
             let position = subscription.position();
             let line = Line::default().id(position.to_string());
             let line = match next {
@@ -141,6 +147,7 @@ impl EventWriter {
                 // reconnects.
                 Err(_) => line,
             };
+
             self.send(line).await?;
             sent = position;
         }
@@ -174,12 +181,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_does_not_read_frees_its_capacity() {
-        let (events, (sender, _unread)) = (Events::new(7), mpsc::channel(1));
+        let events = Events::new(7);
+        let (sender, _unread) = mpsc::channel(1);
         let capacity = Arc::new(Semaphore::new(1));
         let permit = Arc::clone(&capacity).try_acquire_owned().unwrap();
         let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _permit: permit };
         let subscription = events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
         events.publish(EventKind::Round, 1, serde_json::json!({}));
+
         let began = tokio::time::Instant::now();
         assert!(writer.run(subscription, true).await.is_err());
         assert_eq!((began.elapsed(), capacity.available_permits()), (READ_TIMEOUT, 1));
@@ -188,10 +197,12 @@ mod tests {
     /// Skipped events move the client's position, at most once per interval.
     #[tokio::test(start_paused = true)]
     async fn a_stream_without_wanted_events_sends_its_position() {
-        let (events, (sender, lines)) = (Events::new(7), mpsc::channel(BUFFERED_EVENTS));
+        let events = Events::new(7);
+        let (sender, lines) = mpsc::channel(BUFFERED_EVENTS);
         let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
         let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _permit: permit };
         let subscription = events.subscribe(Start::Now, &[EventKind::Ban]).unwrap();
+
         let publishing = async {
             for _ in 0..3 {
                 events.publish(EventKind::Round, 1, serde_json::json!({}));
@@ -201,6 +212,7 @@ mod tests {
             events.close();
         };
         assert!(tokio::join!(writer.run(subscription, true), publishing).0.is_ok());
+
         let lines = ReceiverStream::new(lines).collect::<Vec<_>>().await;
         let body = event_stream::respond(tokio_stream::iter(lines)).into_body();
         let text = String::from_utf8(to_bytes(body, 1_000).await.unwrap().to_vec()).unwrap();

@@ -29,15 +29,15 @@ impl IdempotencyKey {
     pub fn read(headers: &HeaderMap) -> Result<Option<Self>, Problem> {
         let mut values = headers.get_all(HEADER).iter();
         let Some(first) = values.next() else { return Ok(None) };
-        let text = first.to_str().ok().filter(|text| (1..=KEY_CHARS).contains(&text.len()) && values.next().is_none());
-        let wrong = || {
-            Problem::new(
-                Code::BadQuery,
-                format!("Idempotency-Key: expected one key of 1 to {KEY_CHARS} ASCII characters"),
-            )
-            .hint("use a new UUID for each change, and the same one only to repeat a request")
-        };
-        text.map(|text| Some(Self(text.into()))).ok_or_else(wrong)
+
+        match first.to_str() {
+            Ok(text) if (1..=KEY_CHARS).contains(&text.len()) && values.next().is_none() => Ok(Some(Self(text.into()))),
+            _ => {
+                let detail = format!("Idempotency-Key: expected one key of 1 to {KEY_CHARS} ASCII characters");
+                Err(Problem::new(Code::BadQuery, detail)
+                    .hint("use a new UUID for each change, and the same one only to repeat a request"))
+            }
+        }
     }
 
     /// The digest by which the cluster stores the key.
@@ -61,6 +61,7 @@ pub fn describe(operation: &mut Operation) {
     if parameters.iter().any(is_key) {
         return;
     }
+
     let schema = ObjectBuilder::new().schema_type(Type::String).min_length(Some(1)).max_length(Some(KEY_CHARS)).build();
     let description =
         "A repeated request with the same key gets the first answer and has no second effect, for 24 hours";
@@ -91,10 +92,12 @@ mod tests {
     #[test]
     fn a_key_is_one_short_ascii_text() {
         assert_eq!(read(&[]), Ok(None));
+
         let longest = "k".repeat(255);
         for key in ["k", "8e03978e-40d5-43e8-bc93-6894a57f9324", &longest] {
             assert_eq!(read(&[key]), Ok(Some(IdempotencyKey(key.into()))));
         }
+
         let too_long = "k".repeat(256);
         for wrong in [&[""][..], &["a", "a"], &["schlüssel"], &[too_long.as_str()]] {
             assert_eq!(read(wrong), Err(Code::BadQuery), "{wrong:?}");
@@ -105,7 +108,9 @@ mod tests {
     fn a_long_key_becomes_a_nonce_of_64_characters() {
         let key = |text: &str| IdempotencyKey(text.into());
         assert_eq!(key("short").nonce(64), "short");
-        let (one, other) = (key(&"a".repeat(65)).nonce(64), key(&"a".repeat(66)).nonce(64));
+
+        let one = key(&"a".repeat(65)).nonce(64);
+        let other = key(&"a".repeat(66)).nonce(64);
         assert_eq!((one.len(), other.len()), (64, 64));
         assert_ne!(one, other);
     }

@@ -71,6 +71,7 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
     if content_length.and_then(|text| text.parse::<u64>().ok()).is_some_and(|bytes| bytes > limit as u64) {
         return Err(too_large());
     }
+
     let permit = request.extensions().get::<RequestPermit>().cloned();
     let mut body = request.into_body();
     let read_all = async {
@@ -86,7 +87,10 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
         Ok(bytes)
     };
     let bytes = tokio::time::timeout(timeout, read_all).await.map_err(|_| Problem::of(Code::BodyTimeout))??;
-    permit.map_or(Ok(()), |permit| permit.acquire())?;
+
+    if let Some(permit) = permit {
+        permit.acquire()?;
+    }
     Ok(bytes.into())
 }
 

@@ -77,8 +77,10 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
     let route = matched.as_ref().map_or("none", MatchedPath::as_str);
     let client = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(client)| client.ip());
     let may_have_password = leaves_authorization_to_proxy(request.headers());
+
     compression::adapt_request(&mut request);
     let mut response = next.run(request).await;
+
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
         if needs_warning(problem.code) {
             tracing::warn!(
@@ -90,6 +92,7 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
                 "request failed"
             );
         }
+
         // The new response has none of the old headers. Only Allow is needed, which the router has set.
         let allow = response.headers_mut().remove(header::ALLOW);
         response = match problem.status() {
@@ -101,17 +104,20 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
             response.headers_mut().insert(header::ALLOW, allow);
         }
     }
+
     let headers = response.headers_mut();
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, id);
     }
+
     let metrics = &context.metrics;
     metrics.count_request(method, route, response.status().as_u16());
     if ![super::events::ROUTE, super::watch::ROUTE].contains(&route) {
         metrics.request_seconds.observe(began.elapsed().as_secs_f64());
     }
+
     response
 }
 
@@ -129,11 +135,14 @@ async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: 
     {
         return cross_site.into_response();
     }
+
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let permit = RequestPermit::new(&app.capacity.requests);
     let is_limited = !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
-    let (is_read, client) = (request.method().is_safe(), Client::of(&request));
+    let is_read = request.method().is_safe();
+    let client = Client::of(&request);
     let compile_time = Duration::from_secs(if route == Some(STAGE_ROUTE) && !is_read { STAGE_S } else { 0 });
+
     if is_limited {
         // Requests with a body acquire the permit in `input::body`, when the body is complete.
         if is_read && let Err(busy) = permit.acquire() {
@@ -141,6 +150,7 @@ async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: 
         }
         request.extensions_mut().insert(permit.clone());
     }
+
     let wants_end_mark = end_mark::is_requested(&request);
     let response = match tokio::time::timeout(app.response_timeout + compile_time, next.run(request)).await {
         // The response to a change is always sent, because the change has happened.
@@ -148,6 +158,7 @@ async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: 
         Ok(response) => response,
         Err(_) => Problem::of(Code::OutcomeUnknown).into_response(),
     };
+
     if wants_end_mark { end_mark::append(response) } else { response }
 }
 
@@ -176,9 +187,11 @@ fn generate_request_id() -> String {
     let mut bytes = [0_u8; 16];
     // Without randomness, ids repeat. That only makes logs harder to read.
     let _ = getrandom::fill(&mut bytes);
+
     let [_, _, _, _, _, _, version, _, variant, ..] = &mut bytes;
     *version = (*version & 0x0f) | 0x40;
     *variant = (*variant & 0x3f) | 0x80;
+
     let hex = hex(&bytes).to_string();
     let part = |range| hex.get(range).unwrap_or_default();
     format!("{}-{}-{}-{}-{}", part(0..8), part(8..12), part(12..16), part(16..20), part(20..32))

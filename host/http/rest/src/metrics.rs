@@ -102,18 +102,21 @@ impl Metrics {
         let mut series = Series::default();
         process::add_process(&mut series.process);
         process::add_build(&mut series, role);
+
         series.add("requests", "REST requests by route and status", self.requests.clone());
         let help = "Duration of REST requests, without event streams";
         series.add_seconds("request", help, self.request_seconds.clone());
         let help = "Connections rejected at a limit or closed after a timeout";
         series.add("connections_refused", help, self.connections_refused.clone());
         series.add("events_lagged", "Clients of the event stream that were too slow", self.events_lagged.clone());
+
         let certificate = self.certificate.as_ref();
         let end = certificate.and_then(|served| i64::try_from(served.validity()?.until_ms / 1_000).ok());
         series.add_gauge("certificate_expiry_timestamp_seconds", "When the served TLS certificate expires", end);
         let is_expiring = certificate.and_then(ServedCertificate::expiry_warning).is_some();
         let help = "Whether the node serves a TLS certificate that expires soon, or has expired";
         series.add_gauge("certificate_expiring", help, Some(i64::from(is_expiring)));
+
         series
     }
 }

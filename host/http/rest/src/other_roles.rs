@@ -41,7 +41,9 @@ struct Described {
 pub(crate) fn add_refusals(served: Routes, app: &App) -> Routes {
     static ALL: LazyLock<Description> =
         LazyLock::new(|| serde_json::from_str(DESCRIPTION).expect("openapi.json is generated from the routes"));
-    let (mut router, mut operations) = (Router::new(), Vec::new());
+
+    let mut router = Router::new();
+    let mut operations = Vec::new();
     for (path, described) in &ALL.paths {
         for (method, Described { right }) in described {
             let (method, filter) = match method {
@@ -50,12 +52,14 @@ pub(crate) fn add_refusals(served: Routes, app: &App) -> Routes {
                 Method::Post => (http::Method::POST, MethodFilter::POST),
                 Method::Delete => (http::Method::DELETE, MethodFilter::DELETE),
             };
+
             if !served.operations.iter().any(|served| (&served.path, &served.method) == (path, &method)) {
                 router = router.route(path, on(filter, refuse));
                 operations.push(Operation { path: path.clone(), method, right: *right });
             }
         }
     }
+
     served.merge(Routes { router: router.with_state(app.clone()), operations })
 }
 

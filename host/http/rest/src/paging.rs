@@ -97,6 +97,7 @@ pub fn seek<T: Cursor>(after: Option<&str>, before: Option<&str>) -> Result<Opti
         let detail = || format!("{name}: `{text}` is not a position in this list");
         T::read(text).ok_or_else(|| Problem::new(Code::BadQuery, detail()))
     };
+
     match (after, before) {
         (None, None) => Ok(None),
         (Some(after), None) => Ok(Some(Seek::After(read("after", after)?))),
@@ -120,6 +121,7 @@ pub fn history_links<T, K: HistoryCursor>(
     let PageLinks { next, previous } = page_links(page);
     let end = K::end(state);
     let is_beyond = matches!(seek, Some(Seek::After(after)) if after.is_beyond(&end));
+
     HistoryLinks {
         next,
         previous,
@@ -262,8 +264,10 @@ impl Cursor for MoveKey {
         if text == "0" {
             return Some(Self { round: RoundId(0), index: LogIndex(0), node: NodeId([0; 32]) });
         }
+
         let mut parts = text.splitn(3, '-');
-        let (round, index) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let round = parts.next()?.parse().ok()?;
+        let index = parts.next()?.parse().ok()?;
         Some(Self { round: RoundId(round), index: LogIndex(index), node: NodeId::parse(parts.next()?).ok()? })
     }
     fn write(&self) -> String {

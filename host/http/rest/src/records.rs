@@ -180,12 +180,14 @@ pub async fn list(
         from_ms: from.map(|_| period.from_ms),
         to_ms: to.map(|_| period.to_ms),
     };
+
     let request = PageRequest {
         incarnation: cluster.map(|text| parse_genesis(&text).ok_or_else(|| unreadable(&text))).transpose()?,
         filter,
         limit: paging::limit(limit, HISTORY_PAGE)?,
         seek: paging::seek(after.as_deref(), before.as_deref())?,
     };
+
     Ok(Json(app.context.part.records()?.page(request).await?).into_response())
 }
 
@@ -221,6 +223,7 @@ async fn matching_digests(records: &dyn RecordReader, text: &str) -> Result<BTre
         Ok(digest) => return Ok(BTreeSet::from([digest])),
         Err(error) => error,
     };
+
     let prefix = IdPrefix::parse(text);
     let prefix = prefix.ok_or_else(|| {
         Problem::new(Code::BadPath, format!("the digest: {error}"))

@@ -68,6 +68,7 @@ impl<S> Route<S> {
         for tag in (self.tags)() {
             described.tags.get_or_insert_default().push(tag.into());
         }
+
         described.extensions.get_or_insert_default().insert("x-right".into(), json!(self.right));
         if self.right == Right::Own {
             described.extensions.get_or_insert_default().insert("x-key-token".into(), json!(true));
@@ -75,9 +76,11 @@ impl<S> Route<S> {
         if self.right.role(true).is_some() {
             described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
         }
+
         if (self.methods)() != [HttpMethod::Get] {
             describe_if_match(&(self.path)(), &mut described);
         }
+
         described
     }
 }
@@ -117,6 +120,7 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
                 operations.push(Operation { path: path(), method, right });
             }
         }
+
         Self { router, operations }
     }
 

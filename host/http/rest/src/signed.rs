@@ -63,6 +63,7 @@ mod tests {
             envelope.to_string()
         };
         let signer = |body: &str| read_envelope(body.as_bytes()).map(|read| read.map(|payload| payload.signer));
+
         for body in [
             good.to_string(),
             with(|envelope| envelope["comment"] = json!("further fields are allowed")),
@@ -70,6 +71,7 @@ mod tests {
         ] {
             assert_eq!(signer(&body), Some(Ok(key.id())), "{body}");
         }
+
         for (body, reason) in [
             (
                 with(|envelope| _ = envelope["signatures"][0].as_object_mut().unwrap().remove("keyid")),
@@ -85,6 +87,7 @@ mod tests {
             assert_eq!(problem.code, Code::BadEnvelope, "{body}");
             assert!(problem.detail.contains(reason), "{body}: {}", problem.detail);
         }
+
         for body in ["{}", "{\"payload\": 5}", "{\"reason\": \"x\"", "text", "", "\u{1}\0"] {
             assert_eq!(signer(body), None, "{body:?}");
         }

@@ -64,6 +64,7 @@ impl StartupRouter {
                 _ => {}
             }
         }
+
         match timeout(RESPONSE_TIMEOUT, self.inner.routes.wait()).await {
             Ok(routes) => {
                 let is_head = request.method() == Method::HEAD;
@@ -103,6 +104,7 @@ mod tests {
             .route("/known", get(|| async { "abc" }))
             .route("/unknown", get(|| async { Body::from_stream(Body::from("abc").into_data_stream()) }));
         router.set_routes(Routers { tcp: routes.clone(), grpc: Router::new(), socket: routes });
+
         for (path, length) in [("/known", Some("3")), ("/unknown", None)] {
             let response = router.tcp().oneshot(Request::head(path).body(Body::empty()).unwrap()).await.unwrap();
             assert_eq!(response.headers().get("content-length").map(|value| value.to_str().unwrap()), length, "{path}");
@@ -120,6 +122,7 @@ mod tests {
             StatusCode::SERVICE_UNAVAILABLE,
             "times out while the node is starting"
         );
+
         let waiting = tokio::spawn({
             let router = router.clone();
             async move { ask(&router, "/v1/status").await }

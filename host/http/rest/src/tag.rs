@@ -76,6 +76,7 @@ impl Tag {
         }
         // A 304 must repeat this header of its 200, but compression adds it only to a response with a large body.
         headers.append(header::VARY, header::ACCEPT_ENCODING.into());
+
         if known.has(self) {
             headers.remove(header::CONTENT_TYPE);
             headers.remove(header::CONTENT_LENGTH);
@@ -112,6 +113,7 @@ impl TagList {
                 value.to_str().map_err(|_| Problem::new(Code::BadIfMatch, format!("{name} is not plain text")))?;
             tags.extend(text.split(',').map(str::trim).filter(|tag| !tag.is_empty()));
         }
+
         if tags.contains(&"*") {
             return Ok(Some(Self::Any));
         }
@@ -119,6 +121,7 @@ impl TagList {
             let is_missing = !headers.contains_key(name);
             return if is_missing { Ok(None) } else { Err(Problem::new(Code::BadIfMatch, format!("{name} is empty"))) };
         }
+
         let tags = tags.into_iter().map(|tag| tag.trim_start_matches("W/").trim_matches('"').to_owned());
         Ok(Some(Self::Of(tags.collect())))
     }
@@ -163,6 +166,7 @@ pub(crate) fn describe_if_match(route: &str, change: &mut Operation) {
     if !IF_MATCH_ROUTES.contains(&route) {
         return;
     }
+
     let schema = ObjectBuilder::new().schema_type(SchemaType::Array(vec![Type::String, Type::Null])).build();
     let parameter = ParameterBuilder::new()
         .name("If-Match")

@@ -46,8 +46,10 @@ impl UnsentResponses {
         if response.body().size_hint().exact().is_none_or(|bytes| bytes <= SMALL_BYTES as u64) {
             return Ok(response);
         }
+
         let (head, body) = response.into_parts();
         let bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| Problem::of(Code::Internal))?;
+
         let mut clients = self.lock();
         if clients.get(&client).is_some_and(|unsent| *unsent >= CLIENT_BYTES) {
             let detail = format!("this address has not yet read {} MiB of earlier responses", CLIENT_BYTES >> 20);
@@ -57,6 +59,7 @@ impl UnsentResponses {
             let detail = format!("clients have not yet read {} MiB of earlier responses", TOTAL_BYTES >> 20);
             return Err(Problem::new(Code::Busy, detail));
         }
+
         *clients.entry(client).or_default() += bytes.len();
         // The server drops a body as soon as it has taken the bytes, so the bytes themselves must end the count.
         let counted = CountedBytes { bytes, client, responses: self.clone() };

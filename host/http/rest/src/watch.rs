@@ -181,14 +181,17 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
     let Ok(permit) = app.capacity.record_streams.clone().try_acquire_owned() else {
         return Err(Problem::of(Code::TooManyStreams));
     };
+
     let WatchParams { after, author, follow } = params;
     let end = source.end();
     let ends_at = end.filter(|end| after.is_some_and(|after| after.is_after(*end)));
+
     let (sender, items, mut abort) = AbortGuard::channel(BUFFERED_RECORDS, T::aborted());
     let closed = CancellationToken::new();
     let stream = Stream { ends_at, items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
     let read_timeout = app.response_timeout * 2 / 3;
     let writer = StreamWriter { sender, read_timeout, author, source };
+
     tokio::spawn(async move {
         // The permit is held until the stream is closed, because unread records use memory.
         let _permit = permit;
@@ -196,6 +199,7 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
             result = writer.run(after, end, follow) => result,
             () = node_stopped => Err(EndReason::NodeStopped),
         };
+
         // A stream of new records has no end that it could miss.
         if result.is_ok() || follow && result != Err(EndReason::ReadFailed) {
             abort.disarm();
@@ -211,6 +215,7 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
             closed.cancelled().await;
         }
     });
+
     Ok(stream)
 }
 
@@ -352,14 +357,18 @@ impl<T: StreamItem> StreamWriter<T> {
     async fn send_records(&mut self, start: RecordPosition, follow: bool) -> Result<(), EndReason> {
         let author = self.author.map(|author| author.to_string());
         // The stream is complete up to `position`, and the client knows this up to `sent`.
-        let (mut position, mut sent) = (start, start);
+        let mut position = start;
+        let mut sent = start;
         let mut reported_gap = None;
         let mut position_due = Instant::now() + POSITION_INTERVAL;
+
         loop {
             if sent != position && position_due <= Instant::now() {
                 self.send_if_some(T::position(position)).await?;
-                (sent, position_due) = (position, Instant::now() + POSITION_INTERVAL);
+                sent = position;
+                position_due = Instant::now() + POSITION_INTERVAL;
             }
+
             let page = self.source.page(position).await;
             if let Some(Page { has_gap, records, last }) = self.or_fail(page).await? {
                 // An export names its gaps at its end, with their causes.
@@ -370,12 +379,14 @@ impl<T: StreamItem> StreamWriter<T> {
                     let is_wanted = author.as_ref().is_none_or(|author| *author == view.author);
                     if is_wanted {
                         self.send(T::record(at, &view)).await?;
-                        (sent, position_due) = (at, Instant::now() + POSITION_INTERVAL);
+                        sent = at;
+                        position_due = Instant::now() + POSITION_INTERVAL;
                     }
                 }
                 position = last;
                 continue;
             }
+
             if !follow {
                 return Ok(());
             }
@@ -463,7 +474,8 @@ mod tests {
         let (result, first) = tokio::join!(known.run(None, Some(end), false), next_text(&mut items));
         assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 7-4294967295\n\n"));
 
-        let ((node, source), (sender, mut items)) = (new_node(), mpsc::channel(2));
+        let (node, source) = new_node();
+        let (sender, mut items) = mpsc::channel(2);
         let starting = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source };
         let reading = async {
             assert_eq!(next_text(&mut items).await, ": pingward\nretry: 1000\n\n");
@@ -471,6 +483,7 @@ mod tests {
             assert_eq!(next_text(&mut items).await, "id: 40-4294967295\n\n");
             drop(items);
         };
+
         let (result, ()) = tokio::join!(starting.run(None, None, true), reading);
         assert_eq!(result, Err(EndReason::Disconnected));
     }
@@ -478,8 +491,10 @@ mod tests {
     #[tokio::test]
     async fn a_position_beyond_the_end_is_reported() {
         let (mut writer, mut items) = writer(3);
-        let (after, end) = (end_of_batch(LogIndex(9)), end_of_batch(LogIndex(7)));
+        let after = end_of_batch(LogIndex(9));
+        let end = end_of_batch(LogIndex(7));
         writer.source = Box::new(EmptySource(watch::channel(Some(end)).1));
+
         let reading = async { (next_text(&mut items).await, next_text(&mut items).await) };
         let (result, (first, second)) = tokio::join!(writer.run(Some(after), Some(end), false), reading);
         assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 9-4294967295\n\n"));
@@ -503,6 +518,7 @@ mod tests {
             assert_eq!(writer.send_gap(end_of_batch(LogIndex(at)), &mut reported).await, Ok(()));
         }
         drop(writer);
+
         for _ in [7, 8] {
             assert!(next_text(&mut items).await.starts_with("event: lagged\n"));
         }
@@ -514,11 +530,14 @@ mod tests {
         let (writer, mut items) = writer(1);
         let line = || Ok(Line::default());
         assert_eq!(writer.send(line()).await, Ok(()));
+
         let began = tokio::time::Instant::now();
         assert_eq!(writer.send(line()).await, Err(EndReason::StoppedReading));
         assert_eq!(began.elapsed(), writer.read_timeout);
+
         assert!(items.recv().await.is_some());
         assert_eq!(writer.send(line()).await, Ok(()));
+
         drop(items);
         assert_eq!(writer.send(line()).await, Err(EndReason::Disconnected));
     }

@@ -68,24 +68,9 @@ impl AdminAuth {
     pub fn load_or_create(data_dir: &Path) -> Result<Self, TokenError> {
         let path = data_dir.join(TOKEN_FILE);
         let failed = |source| TokenError::File { path: path.clone(), source };
+
         match File::open(&path) {
-            Ok(file) => {
-                let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
-                if mode & 0o077 != 0 {
-                    return Err(TokenError::Open { path, mode });
-                }
-                let bytes = match Limited::new(file, "the file", 1_024).into_bytes() {
-                    Err(error) if is_too_large(&error) => return Err(TokenError::Malformed { path }),
-                    read => read.map_err(failed)?,
-                };
-                // An editor may have added a byte-order mark.
-                let text = decode(&bytes).unwrap_or_default();
-                let token = text.trim();
-                if token.len() != 64 || !token.bytes().all(|b| b.is_ascii_hexdigit()) {
-                    return Err(TokenError::Malformed { path });
-                }
-                Ok(Self::with_token(token))
-            }
+            Ok(file) => Self::read_file(file, path),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let token = generate_token()?;
                 write_new(&path, format!("{token}\n").as_bytes()).map_err(failed)?;
@@ -93,6 +78,29 @@ impl AdminAuth {
             }
             Err(error) => Err(failed(error)),
         }
+    }
+
+    /// Refuses a file that other users can access, or that has no valid token.
+    fn read_file(file: File, path: PathBuf) -> Result<Self, TokenError> {
+        let failed = |source| TokenError::File { path: path.clone(), source };
+        let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
+        if mode & 0o077 != 0 {
+            return Err(TokenError::Open { path, mode });
+        }
+
+        let bytes = match Limited::new(file, "the file", 1_024).into_bytes() {
+            Err(error) if is_too_large(&error) => return Err(TokenError::Malformed { path }),
+            read => read.map_err(failed)?,
+        };
+
+        // An editor may have added a byte-order mark.
+        let text = decode(&bytes).unwrap_or_default();
+        let token = text.trim();
+        if token.len() != 64 || !token.bytes().all(|b| b.is_ascii_hexdigit()) {
+            return Err(TokenError::Malformed { path });
+        }
+
+        Ok(Self::with_token(token))
     }
 
     /// Accepts the token of `new` from now on. Returns whether that is a change.
@@ -155,9 +163,11 @@ mod tests {
                     }
                 }
             });
+
             started.recv().unwrap();
             AdminAuth::load_or_create(dir.path()).unwrap();
             assert_eq!(observer.join().unwrap(), 65);
+
             let files: Vec<_> = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().file_name()).collect();
             assert_eq!(files, [TOKEN_FILE], "no temporary file remains");
         }

@@ -27,6 +27,7 @@ fn is_cross_site(method: &Method, headers: &HeaderMap, host: &str) -> bool {
     if method.is_safe() {
         return false;
     }
+
     let text = |name: header::HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     match (text(header::HeaderName::from_static("sec-fetch-site")), text(header::ORIGIN)) {
         (Some(site), _) => site != "same-origin" && site != "none",
@@ -67,6 +68,7 @@ mod tests {
         ] {
             assert_eq!(is_cross_site(&method, &headers(&pairs), host), cross, "{method} {pairs:?}");
         }
+
         for (origin, host, cross) in [
             ("https://ward.example.org", "ward.example.org:443", false),
             ("https://ward.example.org", "Ward.Example.org", false),

@@ -54,10 +54,13 @@ impl Guard {
 
 async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Result<Response, Problem> {
     reject_unused_if_match(&request)?;
-    let (app, right) = (&guard.app, guard.right_of(&request));
+
+    let app = &guard.app;
+    let right = guard.right_of(&request);
     if right.role(app.context.public_reads).is_none() {
         return Ok(next.run(request).await);
     }
+
     let (mut parts, body) = request.into_parts();
     if right == Right::Own && Caller::of(app, &mut parts).await?.key().is_some() {
         return Ok(next.run(Request::from_parts(parts, body)).await);
@@ -66,16 +69,20 @@ async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Ne
         // Only supers know named operators, so the command line must not advise their tokens elsewhere.
         problem.with("named_tokens", app.context.role == Role::Super)
     })?;
+
     let is_read = parts.method.is_safe();
     let response = next.run(Request::from_parts(parts, body)).await;
+
     // The state may have advanced since the check, for example on a super that catches up. For a change, `apply` checks
     // the token again.
-    if let Some(named) = operator.named().filter(|_| is_read) {
+    if is_read && let Some(named) = operator.named() {
         OperatorAuth::by_digest(app, named.digest, ReadLevel::Local).await?;
     }
+
     if response.body().size_hint().exact().is_some() {
         return Ok(response);
     }
+
     // The body ends with an error, so that a client does not take a part of a download for the whole.
     let cut = |why: Problem| Err(axum::Error::new(io::Error::other(why.detail)));
     Ok(response.map(|body| Body::from_stream(while_valid(app, operator, body.into_data_stream(), cut))))
@@ -105,6 +112,7 @@ pub(crate) fn require(operator: Option<OperatorAuth>, right: Right) -> Result<Op
         ),
         None => Problem::new(Code::NoToken, format!("this request needs the role {needed}, and has no token")),
     };
+
     Err(problem.with("needs", needed.name()))
 }
 
@@ -120,6 +128,7 @@ pub(crate) fn while_valid<S: Stream + Unpin, F: Fn(Problem) -> S::Item>(
         OperatorAuth::AdminToken(digest) => Some(digest),
         OperatorAuth::Named(named) => Some(named.digest),
     };
+
     // In a task, because nothing polls the stream while the client does not read.
     let watcher = token.map(|token| AbortOnDropHandle::new(tokio::spawn(wait_until_invalid(app.clone(), token))));
     let mut open = Some((items, watcher));
@@ -128,6 +137,7 @@ pub(crate) fn while_valid<S: Stream + Unpin, F: Fn(Problem) -> S::Item>(
         let Some(Poll::Ready(why)) = watcher.as_mut().map(|watcher| watcher.poll_unpin(context)) else {
             return items.poll_next_unpin(context);
         };
+
         open = None;
         Poll::Ready(Some(cut(why.unwrap_or_else(|_| Problem::of(Code::Stopping)))))
     })

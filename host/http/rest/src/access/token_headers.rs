@@ -24,6 +24,7 @@ pub(super) fn read_token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     if !headers.contains_key(header::AUTHORIZATION) || has_other_scheme(headers) {
         return Ok(None);
     }
+
     match authorization(headers) {
         Some((_, token)) => Ok(Some(token.trim())),
         None => Err(Problem::new(Code::BadToken, "the Authorization header must be `Bearer` and a token")),

@@ -43,12 +43,14 @@ pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Ide
     let (mut parts, _) = request.into_parts();
     let operator = OperatorAuth::of(&app, &mut parts).await?;
     let caller = Caller::of(&app, &mut parts).await?;
+
     let part = Arc::clone(&app.context.part);
     // In doubt, the client should sign its reads: otherwise a hidden address would look like a missing one.
     let hides_some = !app.context.public_reads || part.hides_payout_addresses(&app).await.unwrap_or(true);
     let named = operator.as_ref().and_then(OperatorAuth::named);
     let directory = Arc::clone(&app.context.part).directory(&app).await.unwrap_or_default();
     let time_ms = app.context.part.now_ms();
+
     Ok(Json(Identity {
         client: WhoAmI {
             name: named.map(|named| named.name.clone()),

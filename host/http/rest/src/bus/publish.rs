@@ -32,7 +32,9 @@ impl Events {
                     Ok(paid) => ("paid", Some(paid.paid.0), None, paid.earned.0, Some(paid.wallet.0)),
                     Err((penalty, earned)) => ("overclaim", None, Some(penalty.0), earned.0, None),
                 };
-                let (node, result) = (node.to_string(), result.into());
+
+                let node = node.to_string();
+                let result = result.into();
                 let data = ClaimEvent { time_ms: now_ms, node, name, result, paid, penalty, earned, wallet };
                 self.publish(EventKind::Claim, now_ms, data);
             }
@@ -41,6 +43,7 @@ impl Events {
                     policy.and_then(|digest| state.policies.get(&digest)).map(|row| row.description.name.clone());
                 let hint =
                     (*kind == PolicyEventKind::Fault && *slot != Slot::Check).then(|| capture_hint(*slot, *round));
+
                 let data = PolicyEvent {
                     time_ms: now_ms,
                     slot: slot.name().into(),

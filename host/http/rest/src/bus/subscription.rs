@@ -58,6 +58,7 @@ impl Events {
         let mut kinds = kinds.to_vec();
         kinds.sort_unstable();
         kinds.dedup();
+
         let inner = self.lock();
         let last = inner.last.as_ref()?.subscribe();
         let (number, is_lost) = match start {
@@ -69,6 +70,7 @@ impl Events {
                 (wanted.take(count).last().map_or(inner.number, |event| event.id.number - 1), false)
             }
         };
+
         Some(Subscription { events: self.clone(), kinds, number, is_lost, last })
     }
 }
@@ -101,6 +103,7 @@ impl Subscription {
             if let Some(update) = self.try_next() {
                 return Some(update);
             }
+
             let seen = self.number;
             if self.last.wait_for(|last| *last > seen).await.is_err() {
                 return None;
@@ -116,8 +119,13 @@ impl Inner {
         let before_stored = self.stored.front().map_or(self.number, |oldest| oldest.id.number - 1);
         let skipped = before_stored.saturating_sub(*number);
         *number += skipped;
+        if !missed_one {
+            return None;
+        }
+
         // The number of dropped events is only known for all kinds together.
-        missed_one.then(|| Gap { missed: (kinds.len() == EventKind::ALL.len()).then_some(skipped) })
+        let wants_all_kinds = kinds.len() == EventKind::ALL.len();
+        Some(Gap { missed: wants_all_kinds.then_some(skipped) })
     }
 
     /// The next update after `number`, which moves to it, or to the last event if there is no update.
@@ -184,10 +192,12 @@ mod tests {
             let mut reader = events.subscribe(after(unknown), ALL).unwrap();
             assert_eq!((reader.try_next(), reader.try_next()), (Some(GAP), None), "{unknown}");
         }
+
         let mut too_old = events.subscribe(after("7-4"), ALL).unwrap();
         assert_eq!(too_old.try_next(), Some(Update::Gap(Gap { missed: Some(6) })));
         assert_eq!(too_old.position().number, 10);
         assert!(matches!(too_old.try_next(), Some(Update::Event(event)) if event.id.number == 11));
+
         let oldest_stored = numbers(&events, after("7-10"), ALL);
         assert_eq!((oldest_stored[0], oldest_stored.len()), (11, STORED_EVENTS));
     }
@@ -198,11 +208,14 @@ mod tests {
         publish(&events, EventKind::Ban, 1);
         let mut reader = events.subscribe(after("7-2"), BANS).unwrap();
         publish(&events, EventKind::Leader, STORED_EVENTS * 2);
+
         // The ban is no longer stored. Only a reader that did not receive it has missed something.
         assert_eq!(numbers(&events, after("7-1"), BANS), [0]);
         assert!(numbers(&events, after("7-2"), BANS).is_empty());
+
         publish(&events, EventKind::Ban, 1);
         assert!(matches!(reader.try_next(), Some(Update::Event(event)) if event.kind == EventKind::Ban));
+
         // Skipped events move the position.
         publish(&events, EventKind::Leader, 3);
         assert_eq!(reader.try_next(), None);
@@ -215,10 +228,12 @@ mod tests {
         assert_eq!(numbers(&events, Start::Recent(2), ALL), [4, 5]);
         assert_eq!(numbers(&events, Start::Recent(99), ALL).len(), 5);
         assert!(numbers(&events, Start::Recent(0), ALL).is_empty());
+
         publish(&events, EventKind::Ban, 3);
         publish(&events, EventKind::Leader, 100);
         assert_eq!(numbers(&events, Start::Recent(2), BANS), [7, 8]);
         assert!(numbers(&events, Start::Recent(2), &[EventKind::Claim]).is_empty());
+
         events.close();
         assert!(events.subscribe(Start::Recent(2), ALL).is_none());
     }
@@ -230,10 +245,12 @@ mod tests {
         let stopped = events.closed().unwrap();
         publish(&events, EventKind::Leader, 1);
         events.close();
+
         for number in [2, 3] {
             let Some(Update::Event(event)) = reader.next().await else { panic!("no event {number}") };
             assert_eq!((event.id, event.data()), (EventId { run: 7, number }, "{\"time_ms\":9}"));
         }
+
         assert_eq!(reader.next().await, None);
         stopped.await;
         assert!(events.closed().is_none());
@@ -249,6 +266,7 @@ mod tests {
             tokio::task::yield_now().await;
             publish(&events, EventKind::Ban, 1);
         };
+
         let (update, ()) = tokio::join!(reader.next(), publishing);
         assert!(matches!(update, Some(Update::Event(event)) if event.id.number == 4));
     }

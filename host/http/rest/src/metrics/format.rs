@@ -26,19 +26,22 @@ impl Format {
 
     /// The format that a client prefers. Clients that name neither get OpenMetrics, as from the first release.
     pub fn preferred(headers: &HeaderMap) -> Self {
-        let (mut open_metrics, mut classic) = (None::<f32>, None::<f32>);
+        let mut open_metrics = None::<f32>;
+        let mut classic = None::<f32>;
         let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
         for range in values.flat_map(|value| value.split(',')) {
             let mut parts = range.split(';').map(str::trim);
             let media_type = parts.next().unwrap_or_default().to_ascii_lowercase();
             let quality = parts.find_map(|part| part.strip_prefix("q=").or_else(|| part.strip_prefix("Q=")));
             let quality = quality.map_or(1.0, |quality| quality.parse::<f32>().unwrap_or(0.0));
+
             match media_type.as_str() {
                 "application/openmetrics-text" => open_metrics = Some(open_metrics.unwrap_or(0.0).max(quality)),
                 "text/plain" => classic = Some(classic.unwrap_or(0.0).max(quality)),
                 _ => {}
             }
         }
+
         match (open_metrics, classic) {
             (None, None) => Self::OpenMetrics,
             (Some(open_metrics), classic) if open_metrics > 0.0 && open_metrics >= classic.unwrap_or(0.0) => {
@@ -78,6 +81,7 @@ fn to_classic(text: &str) -> String {
             classic.push('\n');
         }
     }
+
     classic
 }
 
@@ -105,6 +109,7 @@ mod tests {
             let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(accepted))]);
             assert_eq!(Format::preferred(&headers), format, "{accepted}");
         }
+
         assert_eq!(Format::preferred(&HeaderMap::new()), Format::OpenMetrics, "no header");
         let mut two = HeaderMap::new();
         two.append(ACCEPT, HeaderValue::from_static("*/*"));

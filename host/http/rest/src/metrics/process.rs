@@ -21,14 +21,17 @@ pub(super) fn add_process(registry: &mut Registry) {
         let ticks = clock_ticks_per_second().max(1) as f64;
         let cpu = ConstCounter::new(stat.cpu_ticks as f64 / ticks);
         registry.register_with_unit("process_cpu", "Processor time that this process has used", Unit::Seconds, cpu);
+
         let bytes = stat.resident_pages.saturating_mul(page_size() as u64);
         registry.register("process_resident_memory_bytes", "Memory that this process uses", ConstGauge::new(bytes));
+
         if let Some(boot) = boot_time(&read("/proc/stat")) {
             let start = boot as f64 + stat.start_ticks as f64 / ticks;
             let help = "Start of this process, seconds since 1970";
             registry.register("process_start_time_seconds", help, ConstGauge::new(start));
         }
     }
+
     if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
         // One of them is the folder that is read here.
         let open = ConstGauge::new(files.count().saturating_sub(1));

@@ -25,6 +25,7 @@ pub async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Respo
         blocking(move || DiskFigures::of(&folder)).await?.add_to(&mut series);
     }
     Arc::clone(&context.part).add_series(&app, &mut series).await?;
+
     let format = Format::preferred(&headers);
     let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")];
     Ok((headers, series.text(format)).into_response())

@@ -24,6 +24,7 @@ pub(super) async fn record(kind: ProfileKind, seconds: u64) -> Result<Response, 
         })
     })?;
     tracing::info!(?kind, seconds, "recording a profile");
+
     // The recording has a task of its own, so that it also ends if the client stops reading.
     let (mut sender, result) = oneshot::channel();
     tokio::spawn(async move {
@@ -31,6 +32,7 @@ pub(super) async fn record(kind: ProfileKind, seconds: u64) -> Result<Response, 
             tokio::task::spawn_blocking(move || sender.send(pprof::encode(&recording.finish())));
         }
     });
+
     // Proxies and clients close a connection that is silent for long.
     let progress = stream::iter(1..seconds).then(|second| async move {
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -103,13 +103,16 @@ impl WatchService {
 
     async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<WatchStream>, Status> {
         let operator = self.authorize(request.metadata().as_ref()).await.map_err(|problem| status(&problem))?;
+
         let pb::WatchRequest { after, author, no_follow } = request.get_ref();
         let after = Some(after.as_str()).filter(|text| !text.is_empty());
         let author = Some(author.as_str()).filter(|text| !text.is_empty());
         let params = WatchParams::parse(after, author, !no_follow).map_err(|problem| status(&problem))?;
+
         let closer = request.extensions().get::<ConnectionCloser>().cloned();
         let disconnect = Box::new(move || closer.iter().for_each(ConnectionCloser::close));
         let stream = open_stream(&self.app, params, disconnect).map_err(|problem| status(&problem))?;
+
         let ends_at = stream.ends_at.and_then(|end| end.to_string().parse().ok());
         let mut response = Response::new(match operator {
             Some(operator) => guard::while_valid(&self.app, operator, stream, |why| Err(status(&why))).boxed(),

@@ -68,9 +68,11 @@ mod tests {
         let position = RecordPosition { genesis: None, sealed_at: LogIndex(7), index: 3 };
         assert_eq!((position.to_string().as_str(), "7-3".parse()), ("7-3", Ok(position)));
         assert_eq!("7".parse(), Ok(end_of_batch(LogIndex(7))));
+
         let earlier = position.within(Genesis([1; 16]));
         assert_eq!(format!("{}:7-3", "01".repeat(16)).parse(), Ok(earlier));
         assert_eq!(earlier.to_string().parse(), Ok(earlier));
+
         for wrong in ["", "01:7-3", "-", "x", "7-", "7-x", "-3", "7-4294967296"] {
             assert_eq!(wrong.parse::<RecordPosition>(), Err(()), "{wrong}");
         }
