@@ -65,12 +65,14 @@ pub async fn add(
         return Err(wrong("its key differs from `node`"));
     }
     let address = PeerAddress { key: None, ..address }.to_string();
+
     let method = by.operator.method();
     let check = move |state: &kernel::State| {
         let moves = state.meta.seats.iter().any(|seat| seat.holder.node == node);
         if moves { Ok(()) } else { state.check_admits_supers(method) }
     };
     app.read(app.await_linearizable().await?, check).await?.body?;
+
     change_group(&app, by, StatusCode::CREATED, node, MembershipChange::Add { key: node, address }.into()).await
 }
 
@@ -150,10 +152,12 @@ async fn change_group(
         Some(key) => change_once(app, key, &by, change).await?,
         None => change_now(app, &by, change).await?,
     };
+
     // A super that does not lead may still have the voters from before the change.
     let is_current = !leaves && app.await_linearizable().await.is_ok();
     let members = app.part.group.members().ok().filter(|_| is_current);
     let failure_tolerance = members.and_then(|members| failure_tolerance(&members));
+
     Ok(ChangeResponse(status, MemberChanged { node: node.to_string(), replica, failure_tolerance }))
 }
 
@@ -173,6 +177,7 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
     require_key_support(app).await?;
     let request = Digest::of(describe_change(&change).as_bytes());
     let target_key = Digest::of(&[b"target".as_slice(), &key.0, &request.0].concat());
+
     let read_stored = move |state: &kernel::State| {
         (state.answered_request(&key).cloned(), state.answered_request(&target_key).cloned())
     };
@@ -183,18 +188,21 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
         }
         return stored_replica(&answered.reply);
     }
+
     let group = &app.part.group;
     let store = |key, replica| {
         let operation = Operation::StoreGroupChange { replica };
         let operate = by.decide(operation, String::new(), group.now_ms());
         group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate })))
     };
+
     let target = match (begun, group.change_target(&change.change)) {
         (Some(begun), _) => Some(stored_replica(&begun.reply)?),
         (None, Some(target)) => Some(stored_replica(&store(target_key, target).await??)?),
         (None, None) => None,
     };
     let replica = change_now(app, by, ChangeRequest { target, ..change }).await?;
+
     // The change was made. A super that has removed itself can no longer store the answer.
     if let Err(error) = store(key, replica).await {
         tracing::debug!(%error, "the answer to a change of the group is not stored");
@@ -221,6 +229,7 @@ async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Resu
     let group = &app.part.group;
     let current_index = group.members_with_index().ok().map(|(index, _)| index);
     let expected_index = by.if_match.log_index(current_index).map(|index| index.0);
+
     match group.change(ChangeRequest { expected_index, operator: by.operator.author().operator, ..change }).await {
         Ok(replica) => Ok(replica),
         Err(ChangeError::Refused { code: RefusalCode::Changed, .. }) => {
@@ -275,5 +284,6 @@ fn member_views(members: &[raft::Member], state: &kernel::State) -> Vec<MemberVi
         silent_ms: member.since_answer.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
         problem: member.problem.clone(),
     };
+
     members.iter().map(view).collect()
 }

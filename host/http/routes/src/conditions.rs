@@ -72,6 +72,7 @@ impl IfMatch {
         if others.is_empty() {
             return Ok(Some(first));
         }
+
         // A command has one tag. So choose the current one if the client accepts it.
         let operation = operation.clone();
         let current = app.read(app.await_linearizable().await?, move |state| state.tag_for(&operation)).await?.body;

@@ -50,6 +50,7 @@ pub fn lines<'a>(
         rows.into_iter().try_for_each(|row| writer.write_record(row))?;
         writer.into_inner().map_err(|error| error.into_error().into())
     };
+
     write().map(Bytes::from).map_err(|error| {
         tracing::error!(%error, "cannot write CSV");
         Problem::of(Code::Internal)

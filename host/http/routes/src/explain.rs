@@ -128,6 +128,50 @@ struct Background {
     needs_ethereum: bool,
 }
 
+impl Background {
+    fn of(
+        (node, member): (&NodeId, &Member),
+        stored: &StoredRound,
+        latest: RoundFacts,
+        latest_grounds: Option<&Grounds>,
+        outlook: &Outlook,
+        state: &State,
+    ) -> Self {
+        Self {
+            exceptions: stored.exceptions.clone(),
+            standing: member.hot.standing,
+            is_drained: member.is_drained(),
+            serves_ban: member.hot.serves_ban,
+            facts: stored.grounds.as_ref().map_or(0, |grounds| grounds.facts),
+            pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
+            causes: stored.record.as_ref().map_or(0, |record| record.guard_result.causes),
+            recent: stored.recent.clone(),
+            recent_excuses: stored.recent_excuses.clone(),
+            in_round: stored.facts,
+            latest,
+            fault: fault_of(member, latest, latest_grounds, stored.cause_grounds.as_ref()),
+            cause_grounds: stored.cause_grounds.clone(),
+            cluster_warning: state.cluster_warning(node).map(|warning| warning.text),
+            is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
+            is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
+            is_missing_despite_ban: member.is_missing_despite_ban(&state.meta) && !state.runs_again(member),
+            returned: Cause::of_return(member, state),
+            enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
+            check: state.running_check().cloned(),
+            // A round whose settlement is deleted has neither facts nor sightings.
+            was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
+                Some(grounds) => grounds.facts & fact::LISTED != 0,
+                None => member.is_listed(),
+            },
+            has_points: member.hot.earned.0 > 0,
+            lacks_payout_address: state.makes_payouts()
+                && !member.is_unclaimed()
+                && state.accepted_address(member).is_none(),
+            needs_ethereum: state.needs_ethereum(),
+        }
+    }
+}
+
 /// Explains a round for a member. Without `round`, this is the round in which it was warned, suspended or banned; for
 /// other members it is the last settled one. Blocks the thread.
 pub fn explain(
@@ -144,18 +188,22 @@ pub fn explain(
         Some((member.clone(), state.facts_of(member), state.meta.settled))
     });
     let (member, latest, settled) = found.ok_or(ExplainError::NoMember)?;
+
     let no_outlook = Outlook::default();
     let outlook = if delays_misses(latest) { &no_outlook } else { outlook };
     let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
+
     let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
     let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
     let (outages, outages_7d) = outages::read(&outage_reader, store)?;
     let claims = claims::read(store, node)?;
+
     // In a suspect round, the ban policy sees only the members that answered.
     let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
     let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
     let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
+
     let part = |slot, reason: Option<u16>| {
         let policy = stored.policy(slot).zip(reason);
         policy.map(|(digest, reason)| policy_part(store, &stored, (slot, digest), reason)).transpose()
@@ -163,6 +211,7 @@ pub fn explain(
     let ban_policy = part(Slot::Ban, stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason)))?;
     let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
     let check_policy = part(Slot::Check, Some(0))?;
+
     let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref(), shows_addresses)?;
     let latest_grounds = if stored.round == settled {
         stored.grounds.clone()
@@ -173,42 +222,15 @@ pub fn explain(
         Some(spot) => Some(spot),
         None => member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?,
     };
+
     // A member that has left the queue is not checked any more.
     let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
     let failure = [&latest_checks, &cause_checks, &checks].into_iter().flatten().find_map(MemberChecks::failure);
     let failure = failure.map(String::from);
-    let background = cluster.read_state(|state| Background {
-        exceptions: stored.exceptions.clone(),
-        standing: member.hot.standing,
-        is_drained: member.is_drained(),
-        serves_ban: member.hot.serves_ban,
-        facts: stored.grounds.as_ref().map_or(0, |grounds| grounds.facts),
-        pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
-        causes: stored.record.as_ref().map_or(0, |record| record.guard_result.causes),
-        recent: stored.recent.clone(),
-        recent_excuses: stored.recent_excuses.clone(),
-        in_round: stored.facts,
-        latest,
-        fault: fault_of(&member, latest, latest_grounds.as_ref(), stored.cause_grounds.as_ref()),
-        cause_grounds: stored.cause_grounds.clone(),
-        cluster_warning: state.cluster_warning(&node).map(|warning| warning.text),
-        is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
-        is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
-        is_missing_despite_ban: member.is_missing_despite_ban(&state.meta) && !state.runs_again(&member),
-        returned: Cause::of_return(&member, state),
-        enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
-        check: state.running_check().cloned(),
-        // A round whose settlement is deleted has neither facts nor sightings.
-        was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
-            Some(grounds) => grounds.facts & fact::LISTED != 0,
-            None => member.is_listed(),
-        },
-        has_points: member.hot.earned.0 > 0,
-        lacks_payout_address: state.makes_payouts()
-            && !member.is_unclaimed()
-            && state.accepted_address(&member).is_none(),
-        needs_ethereum: state.needs_ethereum(),
-    });
+
+    let background = cluster
+        .read_state(|state| Background::of((&node, &member), &stored, latest, latest_grounds.as_ref(), outlook, state));
+
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
@@ -217,6 +239,7 @@ pub fn explain(
         let shows_endpoint = member.is_listed() || in_pool.is_some_and(|in_pool| in_pool || shows_addresses);
         let endpoint = member.profile.endpoint().filter(|_| shows_endpoint);
         let pool_return = state.pool_return_round(&member).filter(|_| in_pool == Some(false));
+
         Explanation {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
@@ -270,12 +293,14 @@ pub fn explain(
             text: Vec::new(),
         }
     });
+
     if cluster.read_state(|state| Cause::concerns(&node, &member, state)) {
         let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
         let fault = background.fault.or(failed_check);
         let cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest, member.is_listed()));
         explanation.cause = background.returned.clone().or(cause);
     }
+
     explanation.advice = advice::all(&explanation, &background);
     explanation.sections = sentences::sections(&explanation, &background);
     explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
@@ -301,6 +326,7 @@ fn fault_of(
     if member.hot.standing == Standing::Banned && !is_queued {
         return CauseKind::of_miss(cause_grounds?);
     }
+
     let fault = CauseKind::of_observation(latest.observation)?;
     match latest_grounds {
         Some(grounds) if is_queued && fault != CauseKind::FailedCheck => Some(CauseKind::of_silence(grounds)),
@@ -334,6 +360,7 @@ fn policy_part(
     let row = store.past_policy(digest)?;
     let description = row.as_ref().map(|row| &row.description);
     let fault = part.and_then(|part| part.fault.as_ref());
+
     Ok(PolicyPart {
         policy: digest.to_string(),
         name: description.and_then(|description| non_empty(&description.name)),
@@ -355,20 +382,24 @@ fn member_checks(
     shows_addresses: bool,
 ) -> Result<Option<MemberChecks>, StoreError> {
     let Some(Grounds { checks: Some(checks), sightings, .. }) = grounds else { return Ok(None) };
+
     let reasons = reasons_of(store, checks.policy)?;
     let mut view = cluster.read_state(|state| {
         let name = |seat| name_of(state, &sightings.iter().find(|sighting| sighting.seat == seat)?.observer?);
         MemberChecks::of((round, checks.mode, checks.is_excused), &checks.results, name, &reasons)
     });
+
     // The record of a ban has the texts itself, because it can outlive the component's description.
     for (check, text) in view.supers.iter_mut().zip(&checks.texts) {
         check.text = non_empty(text);
     }
+
     for (seat, ip) in checks.addresses.iter().flatten().filter(|_| shows_addresses) {
         if let Some(check) = view.supers.iter_mut().find(|check| check.seat == Some(seat.0)) {
             check.text = Some(text_with_address(check.text.as_deref().unwrap_or_default(), Some(*ip)));
         }
     }
+
     Ok(Some(view))
 }
 
@@ -386,6 +417,7 @@ fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenV
         rtt_us: Some(sighting.rtt_us).filter(|us| *us > 0),
     };
     let facts = fact::NAMES.into_iter().enumerate().filter(|(bit, _)| grounds.facts & 1 << bit != 0);
+
     SeenView {
         presence: grounds.presence.name().map(Into::into),
         facts: facts.map(|(_, name)| name.into()).collect(),
@@ -408,16 +440,18 @@ fn situation_of(
     state: &State,
 ) -> Situation {
     let hot = &member.hot;
-    let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
+    let until_round = if hot.standing.is_excluded() { nonzero_round(hot.until) } else { None };
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
         standing: threshold.standing.name().into(),
         misses: threshold.misses,
         in_ms: threshold.in_ms,
     });
+
     let may_object = member.may_object(&state.meta);
     let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
     let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
     let with_value = |key: String| member.label(&key).map(|value| (key, value.to_owned()));
+
     Situation {
         state: StateView::default(),
         pays: state.pays_points(),

@@ -55,6 +55,7 @@ pub async fn node(
 ) -> Result<Tagged<NodeDetail>, Problem> {
     let observations = Observations::read(&app, caller)?;
     let warnings = app.part.warnings.borrow().clone();
+
     let detail = app.read(app.await_freshness(query.level()).await?, move |state| {
         let observation = observations.with_service(&node, state);
         let other = || observations.others(state).remove(&node);
@@ -71,6 +72,7 @@ pub async fn node(
         }
     });
     let (ban_round, mut read) = detail.await?.transpose()?.split();
+
     // A banned follower is not checked, so only the record of its ban says what failed. Without it, the state's cause stays.
     if let Some(round) = ban_round {
         let stored = app.history(Freshness::LOCAL, move |store| read_ban_cause(store, &node, round), |cause, _| cause);
@@ -78,6 +80,7 @@ pub async fn node(
             read.body.1.cause = Some(cause);
         }
     }
+
     Ok(Tagged::uncached(read))
 }
 
@@ -128,8 +131,10 @@ pub async fn moves(
     PathParam(node): PathParam<NodeId>,
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<Moves>, Problem> {
-    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<MoveKey>()?);
+    let limit = query.limit(HISTORY_PAGE)?;
+    let seek = query.seek::<MoveKey>()?;
     let group = app.part.group.clone();
+
     app.history(
         app.await_freshness(query.level()).await?,
         move |store| {

@@ -25,10 +25,12 @@ pub async fn propose_operation(
     if !by.members.is_empty() {
         require_members(app, by.key, by.members.clone()).await?;
     }
+
     let group = &app.part.group;
     let tag = by.if_match.tag_for(app, &operation).await?;
     let is_about_policies = operation.slot().is_some();
     let operate = by.decide(operation, reason, group.now_ms());
+
     let command = match (by.key, tag) {
         (Some(key), tag) => {
             require_key_support(app).await?;
@@ -38,6 +40,7 @@ pub async fn propose_operation(
         (None, Some(tag)) => Command::OperateIf(OperateIf { tag, operate }),
         (None, None) => Command::Operate(operate),
     };
+
     match group.propose(command).await? {
         Err(Rejection::Changed { tag }) if is_about_policies => {
             Err(app.read(Freshness::LOCAL, move |state| etag(tag, state)).await?.body.changed_problem("the resource"))
@@ -78,6 +81,7 @@ pub async fn schedule_change(
         }
         other => return Err(unexpected_reply(&other)),
     };
+
     Ok(ChangeResponse(StatusCode::ACCEPTED, answer))
 }
 
@@ -95,11 +99,16 @@ pub async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<NodeId>)
         if key.is_some_and(|key| state.answered_request(&key).is_some()) {
             return None;
         }
+
         let node = nodes.iter().copied().find(|node| !state.members.contains_key(node))?;
         let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
         Some(if is_super { Rejection::WrongRole.into() } else { unknown_node(&node, state) })
     });
-    missing.await?.map_or(Ok(()), Err)
+
+    match missing.await? {
+        Some(problem) => Err(problem),
+        None => Ok(()),
+    }
 }
 
 /// Logs a reply that has the wrong kind for its command, and returns an internal error.

@@ -50,17 +50,22 @@ pub async fn outages(
     caller: Caller,
     QueryParams(query): QueryParams<OutagesQuery>,
 ) -> Result<ReadResponse<OutageList>, Problem> {
-    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek()?);
+    let limit = query.limit(HISTORY_PAGE)?;
+    let seek = query.seek()?;
     let period = Period::parse(query.from.as_deref(), query.to.as_deref())?;
     let freshness = app.await_freshness(query.level()).await?;
+
     let owner = caller.only_about(&app);
     let has_filter = owner.is_some() || query.node.is_some() || query.label.is_some() || query.list.is_some();
     let mut wanted = None;
     // Errors would tell a key which other nodes a private network has.
-    if let Some(text) = query.node.as_ref().filter(|_| owner.is_none()) {
+    if owner.is_none()
+        && let Some(text) = &query.node
+    {
         let key = find_node(&app, Origin::Query("node"), text).await?;
         wanted = Some(app.peek(move |state| current_key(&key, state)).await??);
     }
+
     let is_named = move |text: &str, node: &NodeId, member: &Member| match wanted {
         Some(wanted) => wanted == *node,
         None => member.profile.name == text || node.to_string().starts_with(text),
@@ -74,8 +79,10 @@ pub async fn outages(
             selection.add(node, member);
         }
     };
+
     let selection = Selection::new(has_filter);
     let reader = app.fold_members(freshness, selection, add, Selection::into_reader).await?.body;
+
     app.history(
         freshness,
         move |store| reader.page(store, period, seek, limit),

@@ -27,6 +27,7 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
     let command = read_command(app, request, kind).await?;
     let Command::Owner(request) = command else { return Err(unexpected_command(&command)) };
     let node = request.node;
+
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
     let check = move |state: &Cluster| match state.check_owner_request(&request) {
         Ok(change) => Ok(change.map(|_| request)),
@@ -35,6 +36,7 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
     if let Some(request) = app.read(app.await_linearizable().await?, check).await?.body? {
         app.part.group.propose(Command::Owner(request)).await??;
     }
+
     Ok(node)
 }
 
@@ -123,6 +125,7 @@ async fn change_ownership(
 ) -> Result<ChangeResponse<Ownership>, Problem> {
     let is_about_address = kind.payload_type == PayoutAddressPayload::KIND.payload_type;
     let node = submit(app, request, kind).await?;
+
     let ownership = move |node: &NodeId, member: &Member, state: &Cluster| {
         // An earlier owner can repeat the request with which it gave the node away.
         let is_visible = is_about_address || !state.hides_payout_addresses();

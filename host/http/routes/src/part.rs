@@ -98,14 +98,17 @@ impl Part for SuperApi {
     }
 
     fn directory(self: Arc<Self>, app: &rest::App) -> Answer<'_, Option<Directory>> {
-        let (now_ms, app) = (self.part.group.now_ms(), self.app(app));
+        let now_ms = self.part.group.now_ms();
+        let app = self.app(app);
         Box::pin(
             async move { Ok(Some(app.read(Freshness::LOCAL, move |state| Directory::of(state, now_ms)).await?.body)) },
         )
     }
 
     fn signed_directory(self: Arc<Self>, app: &rest::App) -> Answer<'_, Response> {
-        let (key, now_ms, app) = (Arc::clone(&self.part.key), self.part.group.now_ms(), self.app(app));
+        let key = Arc::clone(&self.part.key);
+        let now_ms = self.part.group.now_ms();
+        let app = self.app(app);
         Box::pin(async move {
             let freshness = app.await_linearizable().await?;
             let read = app.read(freshness, move |state| key.sign_directory(&Directory::of(state, now_ms))).await?;

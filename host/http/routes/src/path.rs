@@ -23,6 +23,7 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let text = Path::<String>::from_request_parts(parts, app).await;
         let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
+
         if T::NAMES_KEY
             && parts.method.is_safe()
             && !app.context.public_reads
@@ -30,6 +31,7 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
         {
             return T::read(&own.find(&text)?.to_string()).map(Self);
         }
+
         // After a removal, the first digits or the name would no longer be found, and its repetition would not get the first answer.
         if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
             return T::read(&text).map(Self).map_err(|problem| {
@@ -39,6 +41,7 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
                 }
             });
         }
+
         T::find(&text, app).await.map(Self)
     }
 }

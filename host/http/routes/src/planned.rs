@@ -35,6 +35,7 @@ impl PlannedChange {
             let digest = app.capacity.lists.run(app.capacity_timeout(), digest).await?;
             by.request = Some(digest.map_err(|_| Problem::of(Code::Internal))?);
         }
+
         Ok(Self { by, reason, is_whole })
     }
 
@@ -45,7 +46,8 @@ impl PlannedChange {
 
     /// Proposes the operations in order, and returns the last reply.
     pub async fn propose(&self, app: &App, parts: Vec<Operation>) -> Result<Option<Reply>, Problem> {
-        let (count, mut last) = (parts.len(), None);
+        let count = parts.len();
+        let mut last = None;
         for (done, part) in parts.into_iter().enumerate() {
             let reply = propose_operation(app, self.by.clone(), self.reason.clone(), part).await;
             last = Some(reply.map_err(|problem| interrupted(problem, done, count))?);

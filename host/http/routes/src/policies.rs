@@ -38,6 +38,7 @@ pub async fn policies(
 ) -> Result<Tagged<PoliciesView>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let rounds = app.read(freshness, PoliciesView::rounds).await?.body;
+
     let read = app.history(
         freshness,
         move |store| {

@@ -34,6 +34,7 @@ impl RecordReader for SuperApi {
                     state.record_index.digests.range(prefix.digests()).map(|(digest, _)| *digest).collect()
                 })
             });
+
             let found: BTreeSet<Digest> = found.await?;
             if found.is_empty() { Err(self.not_found()) } else { Ok(found) }
         })
@@ -70,6 +71,7 @@ impl RecordReader for SuperApi {
         Box::pin(async move {
             let ours = group.read(|state| state.meta.cluster.genesis);
             let named = [request.incarnation, request.seek.and_then(|seek| seek.key().earlier)];
+
             let refused = |why: &str| {
                 let hint = "ask a follower or a validator, with --api and its address";
                 Err(Problem::new(Code::BadQuery, why).hint(hint))
@@ -80,6 +82,7 @@ impl RecordReader for SuperApi {
             if request.filter.body.is_some() {
                 return refused("body: a super does not have the bodies of sealed records");
             }
+
             blocking(move || super_page(&group, request)).await
         })
     }
@@ -185,6 +188,7 @@ impl Source for StateSource {
         let is_current = self.group.read(|state| {
             state.validators.earlier.is_none() || state.record_index.seals.contains_key(&after.sealed_at)
         });
+
         let start = match after.genesis {
             Some(_) => Start::certain(after),
             None if after == RecordPosition::OLDEST => Start::certain(after),
@@ -264,6 +268,7 @@ impl BatchSnapshot {
             let record = self.contents.as_ref().and_then(|contents| contents.records.get(at as usize));
             let record = record.map(|submitted| &submitted.record);
             let proof = proofs.as_ref().and_then(|proofs| proofs.proof(at));
+
             let view = RecordView {
                 digest: entry.digest.to_string(),
                 author: entry.author.to_string(),
@@ -287,9 +292,14 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
     let PageRequest { incarnation, filter, seek, limit } = request;
     let (stored, seek, oldest_ms, absence, batches) = group.read(|state| {
         let with_records = || state.batches.values().filter(|batch| !batch.records.is_empty());
-        let (oldest, last) = (with_records().next(), state.meta.records.sequence);
+        let oldest = with_records().next();
+        let last = state.meta.records.sequence;
         let stored = oldest.map_or(last.saturating_add(1), |oldest| oldest.first_sequence)..=last;
-        let seek = seek.map_or(Seek::Before(last.saturating_add(1)), |seek| seek.map(|cursor| cursor.position));
+        let seek = match seek {
+            Some(seek) => seek.map(|cursor| cursor.position),
+            None => Seek::Before(last.saturating_add(1)),
+        };
+
         let in_reading_order: Box<dyn Iterator<Item = &Arc<Batch>>> = match seek {
             Seek::After(after) => {
                 let follows = |batch: &&Arc<Batch>| batch.sequence(batch.count) > after.saturating_add(1);
@@ -298,7 +308,9 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
             }
             Seek::Before(_) => Box::new(with_records().rev()),
         };
-        let (mut batches, mut count) = (Vec::new(), 0);
+
+        let mut batches = Vec::new();
+        let mut count = 0;
         for batch in in_reading_order {
             let wanted = (0..batch.count).filter(|at| is_wanted(batch, *at, seek, &filter)).count();
             if wanted > 0 {
@@ -317,11 +329,14 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
             if has_whole_span(state, seek, &filter) { Absence::NeverSealed } else { absence(state, incarnation) };
         (stored, seek, oldest.map(|batch| batch.ordered_ms), absence, batches)
     });
+
     let views = batches.iter().flat_map(|snapshot| {
         snapshot.views().filter(|(at, _)| is_wanted(&snapshot.batch, *at, seek, &filter)).map(|(_, view)| view)
     });
     let records: Vec<RecordView> = seek.direction().take(views.collect::<Vec<_>>().into_iter(), limit);
-    let (first, last) = (records.first().map(|record| record.sequence), records.last().map(|record| record.sequence));
+
+    let first = records.first().map(|record| record.sequence);
+    let last = records.last().map(|record| record.sequence);
     RecordsPage {
         next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
         previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
@@ -352,9 +367,12 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
             .range(after.sealed_at..)
             .filter(|(at, _)| end_of_batch(**at).is_after(after))
             .take(BATCHES_PER_PAGE);
+
         // Expired records are dropped before their batch.
         let is_expired = |batch: &Batch| batch.records.is_empty() && after.sealed_at > LogIndex(0);
-        let (mut batches, mut has_gap, mut last) = (Vec::new(), false, None);
+        let mut batches = Vec::new();
+        let mut has_gap = false;
+        let mut last = None;
         for (at, number) in seals {
             last = Some(RecordPosition { genesis: after.genesis, ..end_of_batch(*at) });
             let Some(batch) = state.batches.get(number) else { continue };
@@ -365,6 +383,7 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
         (batches, has_gap, last)
     });
     let last = last?;
+
     let mut records = Vec::new();
     for (at, batch) in &batches {
         let views = batch.views().map(|(index, view)| (RecordPosition { index, sealed_at: *at, ..after }, view));

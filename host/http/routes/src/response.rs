@@ -48,7 +48,8 @@ impl<A, T> ReadResponse<(A, T)> {
 impl<T, E> ReadResponse<Result<T, E>> {
     /// Moves the result out of the response, like `Option::transpose`.
     pub fn transpose(self) -> Result<ReadResponse<T>, E> {
-        let (freshness, applied) = (self.freshness, self.applied);
+        let freshness = self.freshness;
+        let applied = self.applied;
         self.body.map(|body| ReadResponse { freshness, applied, body })
     }
 }

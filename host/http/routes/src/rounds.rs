@@ -32,7 +32,9 @@ pub async fn rounds(
     State(app): State<App>,
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<Rounds>, Problem> {
-    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<RoundId>()?);
+    let limit = query.limit(HISTORY_PAGE)?;
+    let seek = query.seek::<RoundId>()?;
+
     app.history(
         app.await_freshness(query.level()).await?,
         move |store| Ok((store.rounds(seek, limit)?, store.rounds_since()?)),
@@ -91,12 +93,15 @@ pub async fn members(
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<RoundMembers>, Problem> {
     // The position in this list is a member's number. `RoundId` parses any whole number.
-    let (limit, seek) = (query.limit(MAX_PAGE_ITEMS)?, query.seek::<RoundId>()?);
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
+    let seek = query.seek::<RoundId>()?;
+
     let group = app.part.group.clone();
     let read_round = move |store: &Store| {
         let Some(record) = store.round(round)? else { return Ok(None) };
         Ok(Some((StoredChecks::read(&group, store, &record)?, record)))
     };
+
     let found = app.history(app.await_freshness(query.level()).await?, read_round, move |found, state| {
         let (checks, record) = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
         let numbers = &record.members;
@@ -111,6 +116,7 @@ pub async fn members(
                 (0..end, end < numbers.len())
             }
         };
+
         let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
         let member = |at| RoundMember::at(&record, at, checks.as_ref().and_then(|checks| checks.of(at, state)), state);
         let members = direction.take(range.filter_map(member), limit + 1);

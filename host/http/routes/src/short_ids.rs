@@ -50,22 +50,28 @@ pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, 
 /// Like [`find_node`] for several texts, with one pass over the members. In the name of the parameter, `[]` gets the
 /// position of the text that an error is about.
 pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
-    let (name, invalid) = (origin.name(), origin.code());
+    let name = origin.name();
+    let invalid = origin.code();
+
     let parsed: Vec<_> = texts.iter().map(|text| parse_key(app, text)).collect();
     let is_open = |(text, key): (&&str, &Result<NodeId, ParseIdError>)| {
         key.as_ref().is_err_and(|error| may_be_name(text, error)).then(|| text.trim().to_owned())
     };
     let candidates = candidates(app, texts.iter().zip(&parsed).filter_map(is_open).collect()).await?;
+
     let complete = |(at, (text, key)): (usize, (&&str, Result<NodeId, ParseIdError>))| {
         key.or_else(|error| {
-            let (name, text) = (name.replace("[]", &format!("[{at}]")), text.trim());
+            let name = name.replace("[]", &format!("[{at}]"));
+            let text = text.trim();
             let malformed = || Problem::new(invalid, format!("{name}: {error}"));
             let found = candidates.get(text).cloned().ok_or_else(malformed)?;
+
             if let Some(prefix) = IdPrefix::parse(text) {
                 let digits = prefix.digits();
                 let unknown = || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}"));
                 return single(found, unknown, || (invalid, format!("{name}: several keys begin with {digits}")));
             }
+
             let unknown = || match text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
                 true => malformed(),
                 false => Problem::new(Code::UnknownNode, format!("{name}: no node has the name `{text}`")),
@@ -75,6 +81,7 @@ pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec
                 .map_err(|problem| if is_ambiguous { problem.hint("use the key of one of them") } else { problem })
         })
     };
+
     texts.iter().zip(parsed).enumerate().map(complete).collect()
 }
 
@@ -98,6 +105,7 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
     if texts.is_empty() {
         return Ok(Candidates::new());
     }
+
     let announced: Vec<NodeId> = app.part.announced.current().into_keys().collect();
     let by_digits = move |state: &State| -> Candidates {
         let with = |text: &str| IdPrefix::parse(text).map(|prefix| nodes_with(&prefix, &announced, state));
@@ -108,6 +116,7 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
     if names.is_empty() {
         return Ok(found);
     }
+
     let add =
         |names: &mut Candidates, node: &NodeId, name: &str| _ = names.get_mut(name).map(|keys| keys.insert(*node));
     let add_member =
@@ -117,6 +126,7 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
         state.validators.set.iter().for_each(|validator| add(&mut names, &validator.node, &validator.name));
         names
     };
+
     found.extend(app.fold_members(Freshness::LOCAL, names, add_member, add_others).await?.body);
     add_listed_members(app, found).await
 }
@@ -124,11 +134,13 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
 /// Reads each text without a candidate as a host or URL.
 async fn add_listed_members(app: &App, mut found: Candidates) -> Result<Candidates, Problem> {
     type Located = BTreeMap<Locator, BTreeSet<NodeId>>;
+
     let open = found.iter().filter(|(_, keys)| keys.is_empty());
     let open: Vec<_> = open.filter_map(|(text, _)| Some((text.clone(), Locator::parse(text)?))).collect();
     if open.is_empty() {
         return Ok(found);
     }
+
     let wanted: Located = open.iter().map(|(_, locator)| (locator.clone(), BTreeSet::new())).collect();
     let add = |located: &mut Located, node: &NodeId, member: &Member, _: &State| {
         for locator in member.locators() {
@@ -137,6 +149,7 @@ async fn add_listed_members(app: &App, mut found: Candidates) -> Result<Candidat
             }
         }
     };
+
     let located = app.fold_members(Freshness::LOCAL, wanted, add, |located: Located, _: &State| located).await?.body;
     found.extend(open.into_iter().map(|(text, locator)| (text, located.get(&locator).cloned().unwrap_or_default())));
     Ok(found)
@@ -144,16 +157,19 @@ async fn add_listed_members(app: &App, mut found: Candidates) -> Result<Candidat
 
 /// Reads the digest of a policy, or completes it, like [`find_node`].
 pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest, Problem> {
-    let (name, invalid) = (origin.name(), origin.code());
+    let name = origin.name();
+    let invalid = origin.code();
     let error = match text.parse::<Digest>() {
         Ok(digest) => return Ok(digest),
         Err(error) => error,
     };
+
     let prefix = IdPrefix::parse(text).ok_or_else(|| Problem::new(invalid, format!("{name}: {error}")))?;
     let digits = prefix.digits().to_owned();
     let found = app.read(Freshness::LOCAL, move |state| {
         state.policies.range(prefix.digests()).map(|(digest, _)| *digest).collect::<BTreeSet<Digest>>()
     });
+
     let unknown = || Problem::new(Code::UnknownPolicy, format!("{name}: no policy's digest begins with {digits}"));
     single(found.await?.body, unknown, || (invalid, format!("{name}: several policies begin with {digits}")))
 }
@@ -179,8 +195,10 @@ mod tests {
             let unknown = || Problem::of(Code::UnknownNode);
             single(found.iter().copied().collect(), unknown, || (Code::BadPath, "several".into()))
         };
+
         assert_eq!(find(&[7]), Ok(7));
         assert_eq!(find(&[]).unwrap_err().code, Code::UnknownNode);
+
         let several = find(&[7, 8]).unwrap_err();
         assert_eq!((several.code, several.detail.as_str()), (Code::BadPath, "several: 7, 8"));
         assert_eq!(several.more["candidates"], serde_json::json!(["7", "8"]));

@@ -16,7 +16,9 @@ pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Res
     let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
     let body = body(request, BODY_BYTES).await?;
     let envelope: Envelope = parse_object(&body).map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
-    let (payload_type, now_ms) = (kind.payload_type, app.part.group.now_ms());
+
+    let payload_type = kind.payload_type;
+    let now_ms = app.part.group.now_ms();
     let (_, command) =
         verify(app, &envelope, kind, |proof, cluster| proof.command(payload_type, cluster, now_ms, key)).await?;
     app.require(command.feature()).await?;

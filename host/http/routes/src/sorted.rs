@@ -36,12 +36,14 @@ impl App {
                 }
                 last
             };
+
             let mut from = Bound::Unbounded;
             while let Some(last) = part.group.read(|state| add_part(state, from)) {
                 from = Bound::Excluded(last);
             }
             part.group.read(|state| freshness.read(state, |state| finish(sum, state)))
         };
+
         self.capacity.lists.run(self.capacity_timeout(), read).await
     }
 }
@@ -149,6 +151,7 @@ impl SortedPage {
             self.has_others = true;
             return;
         }
+
         self.nearest.push(position);
         // Sorting only now and then is faster than inserting each item at its position.
         if self.nearest.len() > 4 * self.limit.max(64) {

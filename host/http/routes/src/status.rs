@@ -23,13 +23,19 @@ use crate::stoppages::RecordsState;
 
 pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let part = &app.part;
-    let (streams, in_memory) = (part.streams.clone(), part.in_memory);
-    let (now_ms, public_url) = (part.group.now_ms(), part.public_url.clone());
-    let (alert_source, refused) = (part.alerts.clone(), part.alerts.refused_members().clone());
+    let streams = part.streams.clone();
+    let in_memory = part.in_memory;
+    let now_ms = part.group.now_ms();
+    let public_url = part.public_url.clone();
+    let alert_source = part.alerts.clone();
+    let refused = part.alerts.refused_members().clone();
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
+
     let (voters, voters_answering) = health.voters();
-    let (checked, pool) = (part.checks.latest(), app.caches.pool.clone());
+    let checked = part.checks.latest();
+    let pool = app.caches.pool.clone();
     let last_checks = checked.map(|checked| RoundChecks::from(&checked.checks.counts()));
+
     let read = app.read(Freshness::LOCAL, move |state| {
         let meta = &state.meta;
         let settled = view::nonzero_round(meta.settled);
@@ -86,6 +92,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
             ..common
         }
     });
+
     Ok(read.await?.into_response())
 }
 
@@ -93,6 +100,7 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
     let part = &app.part;
     let leadership = *part.group.leadership().borrow();
     let is_leader = leadership.leader == Some(app.context().node);
+
     if let Some(why) = part.group.exclusion() {
         return Ok(vec![Check::required("in_group", Some(why.to_string()))]);
     }
@@ -101,6 +109,7 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
                    `pingward cluster add` on a super of the group";
         return Ok(vec![Check::required("in_group", Some(why.into()))]);
     }
+
     let alerts = part.alerts.clone();
     let health = blocking(move || alerts.health()).await?;
     let leader = match (health.leader, leadership.ready || !is_leader) {
@@ -109,6 +118,7 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
         (Some(leader), false) => Some(format!("the new leader {leader} is still applying earlier log entries; wait")),
         (Some(_), true) => None,
     };
+
     let slots = app.read(Freshness::LOCAL, |state| {
         Slot::ALL.map(|slot| (slot, state.slot(slot).row.active, state.slot(slot).row.has_held_moves))
     });
@@ -121,10 +131,12 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
             None => format!("the {slot} policy {digest} is not compiled here yet; wait, or check the log"),
         })
     });
+
     let held = slots.iter().filter(|(_, _, held)| *held).map(|(slot, ..)| {
         format!("moves of the {slot} policy are paused; run `pingward policy accept {slot}` or `pingward policy rollback {slot}`")
     });
     let join = |all: Vec<String>| (!all.is_empty()).then(|| all.join("; "));
+
     let not_participating = (part.metrics.open.get() == 0).then(|| {
         let why = if is_leader {
             "this super is the leader, but settles no rounds: check its log for errors, and its disk"
@@ -134,6 +146,7 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
         };
         why.to_string()
     });
+
     Ok(vec![
         Check::required("leader", leader),
         Check::required("takes_part", not_participating),
@@ -150,14 +163,18 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     metrics.leading.set(i64::from(leadership.ready && leadership.leader == Some(part.node)));
     metrics.streams.set(i64::try_from(part.streams.count()).unwrap_or(i64::MAX));
     metrics.add_counts(series);
-    let (alerts, store) = (part.alerts.clone(), Arc::clone(&part.store));
+
+    let alerts = part.alerts.clone();
+    let store = Arc::clone(&part.store);
     let (health, history_bytes) = blocking(move || (alerts.health(), store.history_bytes().ok())).await?;
     health.add_to(series);
     add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
+
     let now_ms = part.group.now_ms();
     if let Some(backup) = app.peek(move |state| BackupStatus::of(state, now_ms)).await? {
         add_backup(series, backup);
     }
+
     let policies = part.policies.clone();
     let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {
         StateFigures::of(state, |policy| policies.prepared(policy).is_some())
@@ -168,6 +185,7 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
         let summary = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| tally.count_all(state));
         add_summary(series, &summary.await?.body);
     }
+
     add_forecast(series, &app.read_limited(Freshness::LOCAL, &app.capacity.counts, NetworkForecast::of).await?.body);
     Ok(())
 }

@@ -65,7 +65,8 @@ impl fmt::Display for RecordsState {
 
 fn overdue_batch(state: &State) -> Option<u64> {
     let oldest = state.batches.get(state.contents.keys().next()?)?;
-    (state.meta.settled_ms.saturating_sub(oldest.ordered_ms) > STUCK_MS).then_some(oldest.number)
+    let is_overdue = state.meta.settled_ms.saturating_sub(oldest.ordered_ms) > STUCK_MS;
+    is_overdue.then_some(oldest.number)
 }
 
 fn is_signing_broken(state: &State) -> bool {

@@ -37,11 +37,15 @@ pub async fn keys(
     check_word("status", query.status.as_deref(), &["admitted", "expelled", "replaced"])?;
     let limit = query.limit(MAX_PAGE_ITEMS)?;
     let seek = query.seek::<NodeId>()?;
+
     let freshness = app.await_freshness(query.level()).await?;
     let read = move |state: &Cluster| {
         let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
             let status = KeyView::status_name(wallet.status.as_deref()?);
-            query.status.as_deref().is_none_or(|wanted| wanted == status).then(|| KeyView::of(key, state))?
+            if query.status.as_deref().is_some_and(|wanted| wanted != status) {
+                return None;
+            }
+            KeyView::of(key, state)
         });
         Keys { keys, links }
     };

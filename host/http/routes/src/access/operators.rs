@@ -29,7 +29,9 @@ pub async fn operators(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Operators>, Problem> {
-    let (freshness, now_ms) = (app.await_freshness(query.level()).await?, app.part.group.now_ms());
+    let freshness = app.await_freshness(query.level()).await?;
+    let now_ms = app.part.group.now_ms();
+
     let read = app.read(freshness, move |state| Operators {
         operators: state.operators().map(|operator| OperatorView::of(operator, now_ms)).collect(),
     });
@@ -50,6 +52,7 @@ pub async fn add_operator(
     let AddOperator { name, role, digest, valid_ms, reason } = body;
     let digest = parse_id("digest", &digest)?;
     apply_change(&app, by, reason, Operation::AddOperator { name, role: role.into(), digest, valid_ms }).await?;
+
     let now_ms = app.part.group.now_ms();
     let added = app.read_changed(move |state| {
         state.operators().find(|operator| operator.digest == digest).map(|operator| OperatorView::of(operator, now_ms))

@@ -52,11 +52,13 @@ impl OwnNodes {
                 own.owners.extend(keys.map(|key| (key, member.owner_key())));
             }
         };
+
         // Routes lead from a replaced key to its successor, but such a key may have been stolen.
         let finish = move |own: Self, state: &State| match state.check_key(&key) {
             Err(replaced @ AdmissionError::Replaced(_)) => Err(Problem::from(replaced)),
             Err(_) | Ok(()) => Ok(own),
         };
+
         app.fold_members(Freshness::LOCAL, Self { key: Some(key), ..Self::default() }, add, finish).await?.body
     }
 
@@ -74,8 +76,10 @@ impl OwnNodes {
     /// has them.
     pub fn find(&self, text: &str) -> Result<NodeId, Problem> {
         if let Ok(key) = NodeId::parse(text) {
-            return (self.key == Some(key) || self.owners.contains_key(&key)).then_some(key).ok_or_else(not_own);
+            let is_own = self.key == Some(key) || self.owners.contains_key(&key);
+            return if is_own { Ok(key) } else { Err(not_own()) };
         }
+
         let prefix = IdPrefix::parse(text).map(|prefix| prefix.keys());
         let by_digits = self.keys().filter(|key| prefix.as_ref().is_some_and(|keys| keys.contains(key)));
         let by_name = self.names.iter().filter(|(_, name)| *name == text.trim()).map(|(key, _)| *key);

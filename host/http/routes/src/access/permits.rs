@@ -43,6 +43,7 @@ pub async fn issue_permit(
     let IssuePermit { digest, role, valid_ms, uses, class, owner, endpoint, server_name, reason } = body;
     let digest = parse_id("digest", &digest)?;
     let terms = parse_terms(&app, class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref())?;
+
     let permit = |role| Operation::IssuePermit { digest, role, valid_ms };
     let operation = match role {
         PermitRole::Follower => Operation::Invite { digest, valid_ms, uses: uses.unwrap_or(1), terms },
@@ -55,6 +56,7 @@ pub async fn issue_permit(
         PermitRole::Super => permit(TrustedRole::Super),
         PermitRole::Validator => permit(TrustedRole::Validator),
     };
+
     apply_change(&app, by, reason, operation).await
 }
 

@@ -36,15 +36,19 @@ const REPORT_INTERVAL_MS: u64 = 60_000;
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
         (status = 503, description = "busy: another backup is being read")))]
 pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<ReadQuery>) -> Result<Response, Problem> {
-    let (part, backups) = (&*app.part, app.capacity.backups.clone());
+    let part = &*app.part;
+    let backups = app.capacity.backups.clone();
     let busy = |_| Problem::new(Code::Busy, "another backup is being read");
     let permit = backups.try_acquire_owned().map_err(busy)?;
+
     let freshness = app.await_freshness(query.level()).await?;
     // Other excluded supers have an old state, which is worth saving. A wrong one must not become a cluster.
     if let Some(why) = part.group.divergence() {
         return Err(Problem::new(Code::NotInGroup, why.to_string()).hint("take the backup on another super"));
     }
-    let (group, store) = (part.group.clone(), part.store.clone());
+
+    let group = part.group.clone();
+    let store = part.store.clone();
     let snapshot = blocking(move || {
         let (mark, spool) = store.snapshot(group.spool_location()).map_err(store_failed)?;
         let applied = mark.applied.ok_or_else(|| Problem::of(Code::ClusterNotCreated))?;
@@ -71,12 +75,14 @@ pub async fn report(
     JsonBody(body): JsonBody<StoredBackup>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     app.require(Feature::BackupTime).await?;
+
     let now_ms = app.part.group.now_ms();
     let (cluster, age_ms) = app.peek(move |state| (state.meta.cluster.clone(), state.backup_age_ms(now_ms))).await?;
     if body.cluster != cluster.to_string() {
         let problem = Problem::new(Code::WrongCluster, format!("the backup is not of the cluster {cluster}"));
         return Err(problem.hint("make a new backup"));
     }
+
     let is_due = age_ms.is_none_or(|age_ms| age_ms >= REPORT_INTERVAL_MS);
     if is_due {
         app.part.group.propose(Command::RecordBackup(RecordBackup { now_ms })).await??;

@@ -77,16 +77,19 @@ impl Filter {
     fn matches(&self, change: &ChangeView, is_in_table: bool) -> bool {
         let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
         let stored = || [Some(&change.what), change.from.as_ref(), change.to.as_ref()].into_iter().flatten();
+
         // A node that the cluster has forgotten is only in the stored texts.
         let names_node = |[given, current]: &[String; 2]| {
             change.nodes.iter().any(|named| named.node == *current) || stored().any(|text| text.contains(given))
         };
+
         let has_words = |search: &str| {
             let shown = [&change.text, &change.author].into_iter().chain(&change.reason);
             let texts = shown.chain(change.diff.iter().map(|difference| &difference.text));
             let all = texts.map(|text| text.to_lowercase()).collect::<Vec<_>>().join(" ");
             search.to_lowercase().split_whitespace().all(|word| all.contains(word))
         };
+
         topic.as_deref().is_none_or(|topic| change.topic == topic)
             && kind.as_deref().is_none_or(|kind| change.kind == kind)
             && operator.as_deref().is_none_or(|operator| change.author == operator)
@@ -108,17 +111,22 @@ pub async fn changes(
     check_word("topic", query.topic.as_deref(), &CHANGE_TOPICS)?;
     let limit = query.limit(HISTORY_PAGE)?;
     let seek = query.seek::<LineKey>()?;
+
     let freshness = app.await_freshness(query.level()).await?;
     let node: Option<NodeId> = match &query.node {
         Some(text) => Some(find_node(&app, Origin::Query("node"), text).await?),
         None => None,
     };
+
     let part = std::sync::Arc::clone(&app.part);
     app.history(
         freshness,
         move |store| {
             let keys = node.map(|node| [node, part.group.read(|state| state.latest_key(&node))]);
-            let all_keys = keys.map_or_else(Vec::new, |[_, node]| part.group.read(|state| all_keys(node, state)));
+            let all_keys = match keys {
+                Some([_, node]) => part.group.read(|state| all_keys(node, state)),
+                None => Vec::new(),
+            };
             let filter = Filter { query, all_keys, keys: keys.map(|keys| keys.map(|key| key.to_string())) };
             Ok((read_page(&part, &filter, seek, limit)?, store.changes_since()?))
         },
@@ -143,7 +151,10 @@ fn read_page(
     limit: usize,
 ) -> Result<Page<ChangeView, LineKey>, StoreError> {
     let direction = seek.map_or(Direction::Backward, |seek| seek.direction());
-    let (mut found, mut has_others, mut read) = (Vec::new(), None, 0);
+    let mut found = Vec::new();
+    let mut has_others = None;
+    let mut read = 0;
+
     let stopped_at = loop {
         let batch = match (&filter.keys, read) {
             (Some(_), _) => NODE_BATCH_ROWS,
@@ -179,6 +190,7 @@ fn read_page(
         }
         seek = ahead;
     };
+
     let key = |change: &ChangeView| LineKey { index: LogIndex(change.index), part: change.part };
     found.sort_by_key(key);
     let has_others = has_others.unwrap_or_default();

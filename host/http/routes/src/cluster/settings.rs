@@ -48,6 +48,7 @@ fn setting_changes(body: &SetBody) -> Result<Vec<SettingChange>, Problem> {
             Err(Problem::new(Code::BadJson, detail))
         }
     };
+
     body.settings.iter().map(change).collect()
 }
 
@@ -77,9 +78,12 @@ pub async fn set(
     // A rejected change has no effects; the group returns the reason.
     let warnings =
         app.read(Freshness::LOCAL, move |state| setting_warnings(state, &previewed).unwrap_or_default()).await?.body;
+
     let ChangeResponse(status, EffectiveFrom { round, memory_empty, .. }) =
         schedule_change(&app, by, body.reason, Operation::ChangeSettings(changes)).await?;
-    let (now_ms, freshness) = (app.part.group.now_ms(), app.await_linearizable().await.unwrap_or(Freshness::LOCAL));
+
+    let now_ms = app.part.group.now_ms();
+    let freshness = app.await_linearizable().await.unwrap_or(Freshness::LOCAL);
     let applies_in_ms = app.read(freshness, move |state| state.applies_in_ms(RoundId(round), now_ms)).await?.body;
     Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms: Some(applies_in_ms), warnings }))
 }
@@ -93,13 +97,16 @@ pub async fn preview(
 ) -> Result<ChangeResponse<SettingsPreview>, Problem> {
     let changes = setting_changes(&body)?;
     let preview = move |state: &Cluster| -> Result<SettingsPreview, Rejection> {
-        let (now, next) = (state.latest_settings(), state.settings_with(&changes)?);
+        let now = state.latest_settings();
+        let next = state.settings_with(&changes)?;
         let warnings = setting_warnings(state, &changes)?;
+
         let enforces = now.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
         let note = (enforces && warnings.is_empty()).then(|| {
             format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
         });
         Ok(SettingsPreview { diff: Difference::of_settings(&now, &next), warnings, note })
     };
+
     Ok(ChangeResponse(StatusCode::OK, app.read(app.await_linearizable().await?, preview).await?.body?))
 }

@@ -55,6 +55,7 @@ fn linked(advice: Advice, page: &str) -> Advice {
 pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Advice> {
     let now = &explanation.now;
     let mut all = Vec::new();
+
     if let Some(list) = &now.list {
         all.extend(listed::advice(list, explanation, background));
     } else if now.retired {
@@ -65,6 +66,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         all.push(step("expelled", text, claim.filter(|_| background.has_points)));
     } else {
         all.extend(cause(explanation, background));
+
         let is_in_maintenance = background.latest.condition == Condition::Maintenance;
         let repair_service = repair(CauseKind::FailedCheck, background);
         if checks::has_failed(explanation)
@@ -73,11 +75,14 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         {
             all.push(repair_service);
         }
+
         all.extend(without_result(explanation, in_folder("doctor")));
         all.extend(way_back(explanation, background));
     }
+
     all.extend(objections(explanation, background.standing));
     all.extend(history(explanation));
+
     if background.lacks_payout_address && !now.retired && now.expelled.is_none() {
         let text = if background.needs_ethereum {
             "This network pays only to Ethereum addresses, and the node has none. Its points wait until it has one."
@@ -86,18 +91,22 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         };
         all.push(step("payout_address", text, signed_by_owner("owner payout-address ADDRESS", explanation)));
     }
+
     all
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
 fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
-    let (now, standing) = (&explanation.now, background.standing);
+    let now = &explanation.now;
+    let standing = background.standing;
     let is_bad = !matches!(standing, Standing::Good | Standing::Probation);
     let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing);
+
     let has_served = background.latest.observation == Observation::Served;
     let at_cause = background.cause_grounds.as_ref();
     let was_up_at_cause = at_cause.is_some_and(|grounds| grounds.presence == Presence::Up);
-    let earlier_fault = at_cause.and_then(CauseKind::of_miss).filter(|_| !has_served);
+    let earlier_fault = if has_served { None } else { at_cause.and_then(CauseKind::of_miss) };
+
     if background.is_outdated {
         let text = "The cluster does not accept the node's protocol version. Update it.";
         return Some(step("outdated", text, in_folder("doctor")));
@@ -105,6 +114,7 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     if let Some(decision) = operators_decision(explanation) {
         return Some(decision);
     }
+
     Some(match background.fault.or(earlier_fault) {
         _ if now.refused.is_some() => {
             step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
@@ -162,6 +172,7 @@ pub(super) fn without_result(explanation: &Explanation, test: Option<String>) ->
     if check.reason.is_some() {
         return Some(step("unchecked", "No super could check the service. Tell the operator if that lasts.", test));
     }
+
     let text = "The service does not pass while its reply permits no judgement. Correct what the check names, such as a \
                 wrong time or clock. If the reply is right, tell the operator.";
     Some(step("unjudged", text, test))
@@ -184,19 +195,22 @@ fn way_back(explanation: &Explanation, background: &Background) -> Option<Advice
 }
 
 fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
-    let (now, mut all) = (&explanation.now, Vec::new());
+    let now = &explanation.now;
+    let mut all = Vec::new();
     if let Some(status) = &now.objection {
         let pause = now.may_object_ms.map(|ms| format!(" The next one is possible from {}.", format_utc(ms)));
         let text = format!("The last objection is {status}.{}", pause.unwrap_or_default());
         let command = format!("objections {}", label(None, &explanation.node));
         all.push(linked(step("objection", text, asking(&command, explanation)), "objections"));
     }
+
     let is_excluded = standing == Standing::Suspended || standing == Standing::Banned && now.until_ms.is_some();
     let has_signer = now.list.is_none() || now.owner.is_some();
     if is_excluded && has_signer && now.may_object && now.expelled.is_none() {
         let text = "To object to the decision, say what happened. An operator then answers.";
         all.push(step("object", text, signed("object --reason TEXT", explanation)));
     }
+
     all
 }
 
@@ -206,16 +220,19 @@ fn history(explanation: &Explanation) -> Vec<Advice> {
         let command = format!("explain {} --round {round}", label(None, &explanation.node));
         Advice { round: Some(round), ..step(cause, text, asking(&command, explanation)) }
     };
+
     let mut all = Vec::new();
     let incident = explanation.last_incident.as_ref().map(|incident| incident.round);
     let is_named = |round: &u64| *round == explanation.round || explanation.ban_rounds.contains(round);
     if let Some(round) = incident.filter(|round| !is_named(round)) {
         all.push(see("incident", format!("Round {round} shows why it last lost its good standing."), round));
     }
+
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);
     if let Some(latest) = bans.clone().next() {
         let rounds = enumerate(bans.take(NAMED_BANS).map(|round| format!("round {round}")));
         all.push(see("earlier_ban", format!("The node was banned in {rounds}."), *latest));
     }
+
     all
 }

@@ -30,6 +30,7 @@ pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Ve
     let Some(policy) = &explanation.check_policy else {
         return vec!["The slot `check` was empty, so no service was checked.".into()];
     };
+
     let mut text = results(checks, background.was_listed, is_spared_by_earlier_rules(explanation, background));
     if let Some(all) = explanation.summary.as_ref().and_then(|summary| summary.checks.as_ref()) {
         text.push(format!("All services: {} passed, {} failed, {} unknown.", all.passed, all.failed, all.unknown));
@@ -49,6 +50,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Str
     let endpoint = now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}."));
     let Some(in_pool) = now.in_pool else { return Vec::from_iter(endpoint) };
     let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
+
     let mut text = Vec::new();
     // The reason of a policy can promise that the next answer helps.
     if now.list.is_none() && is_enforced(now.checks.as_ref(), false) && outcome == Some(Failed) {
@@ -59,6 +61,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Str
         format!("It has failed several times lately, so it returns only if it keeps passing until round {round}.")
     }));
     text.extend(endpoint);
+
     let is_news = |checks: &&MemberChecks| match outcome_of(&checks.outcome) {
         Passed => checks.round != explanation.round,
         Failed => {
@@ -67,12 +70,14 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Str
         // The first line has the reason of enforced checks.
         Unknown => !checks.is_enforced(now.list.is_some()) || checks.supers.len() > 1,
     };
+
     if let Some(checks) = now.checks.as_ref().filter(|checks| checks.spot_ms.is_some()) {
         text.extend(checks.supers.iter().map(|check| format!("Outside of the rounds, {}", sentence(check))));
         text.push("Such a spot check changes neither pay nor strikes.".into());
     } else if let Some(checks) = now.checks.as_ref().filter(is_news) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
+
     text
 }
 
@@ -90,9 +95,11 @@ fn why_not_in_pool(now: &Situation, background: &Background) -> &'static str {
     if background.is_drained {
         return "Its service is not in the pool, because its label `weight` is 0.";
     }
+
     let standing = background.standing;
     let checks = now.checks.as_ref().filter(|_| !standing.is_excluded() && !now.out && !listed::is_left_out(now));
     let Some(checks) = checks else { return "Its service is not in the pool." };
+
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
     let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.is_active());
     match outcome_of(&checks.outcome) {
@@ -123,6 +130,7 @@ fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: 
     if checks.supers.is_empty() {
         return vec!["No super checked the service.".into()];
     }
+
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
     let consequence = match outcome_of(&checks.outcome) {
         Passed if has_failure => Some(
@@ -135,6 +143,7 @@ fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: 
         ),
         Passed | Failed | Unknown => None,
     };
+
     checks.supers.iter().map(sentence).chain(consequence.map(String::from)).collect()
 }
 

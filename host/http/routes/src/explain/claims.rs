@@ -35,14 +35,20 @@ pub(super) fn view(lines: &[AccountLine], (node, member): (NodeId, &Member), sta
 pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
     let Claims { claimed, penalties, latest } = &explanation.claims;
     let points = |points: &i64| pluralize(points, "point", "points");
-    let sums = [
-        (*claimed > 0).then(|| format!("Claims have taken {} of its balance so far.", points(claimed))),
-        (*penalties > 0).then(|| format!("It has lost {} to penalties.", points(penalties))),
-    ];
+
+    let mut sums = Vec::new();
+    if *claimed > 0 {
+        sums.push(format!("Claims have taken {} of its balance so far.", points(claimed)));
+    }
+    if *penalties > 0 {
+        sums.push(format!("It has lost {} to penalties.", points(penalties)));
+    }
+
     let sentence = |entry: &EntryView| {
-        let (amount, reason) = (points(&entry.points), because(entry.reason.as_ref()));
+        let amount = points(&entry.points);
+        let reason = because(entry.reason.as_ref());
         let what = if entry.kind == LineKind::Claim.name() { "a claim took" } else { "a penalty cost" };
         Sentence::from("At ").time(entry.time_ms).text(format!(", {what} {amount}{reason}"))
     };
-    sums.into_iter().flatten().map(Sentence::from).chain(latest.iter().map(sentence)).collect()
+    sums.into_iter().map(Sentence::from).chain(latest.iter().map(sentence)).collect()
 }

@@ -14,6 +14,7 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
     if let Some(why) = listed::why_unchecked(name, now, background) {
         return vec![with_last_service(why, now)];
     }
+
     let cause = explanation.cause.as_ref().map(|cause| format!("{name} {}.", cause.text));
     if background.latest.observation == Observation::Served {
         let mut text = vec![match checks::spot_ms(now).filter(|_| cause.is_none()) {
@@ -24,6 +25,7 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
         text.extend(cause.map(Sentence::from));
         return text;
     }
+
     let mut text = vec![with_last_service(cause.unwrap_or_else(|| without_cause(name, explanation, background)), now)];
     if background.latest.condition == Condition::Doubtful {
         text.push("The round is doubtful: the fault may lie with the supers.".into());
@@ -58,6 +60,7 @@ fn without_cause(name: &str, explanation: &Explanation, background: &Background)
         }
         return format!("{name} is not seen.");
     }
+
     match now.checks.as_ref().and_then(MemberChecks::unknown_reason) {
         Some(reason) if background.enforces_checks => format!("No super could judge the service of {name}: {reason}."),
         Some(_) | None if now.round == 0 => format!("No super has looked at {name} yet."),

@@ -47,6 +47,7 @@ pub(super) fn origin(list: &ListMembership, now: &Situation) -> Vec<Sentence> {
     } else {
         format!("It is on the list \"{}\" and runs no follower, so only the checks of its service count.", list.name)
     })];
+
     if now.pays && now.owner.is_none() && !list.dropped {
         text.push("It earns nothing until its owner claims it.".into());
     }
@@ -65,10 +66,15 @@ pub(super) fn seen(seen: &SeenView, observation: Option<Observation>) -> &'stati
 
 /// Why the member was suspended, although the ban policy asked for another standing.
 pub(super) fn kept_suspended(explanation: &Explanation, background: &Background) -> Option<Sentence> {
-    let verdict = Standing::parse(&explanation.verdict.as_ref().filter(|_| background.was_listed)?.standing)?;
+    if !background.was_listed {
+        return None;
+    }
+
+    let verdict = Standing::parse(&explanation.verdict.as_ref()?.standing)?;
     let has_served = background.in_round.is_some_and(|facts| facts.observation == Observation::Served);
     let is_still_suspended =
         explanation.round == explanation.now.round && background.standing == Standing::Suspended && !has_served;
+
     if background.exceptions.contains(&Exception::ServingBan) {
         None
     } else if verdict == Standing::Banned {
@@ -85,6 +91,7 @@ pub(super) fn why_unpaid(explanation: &Explanation, background: &Background) -> 
     if !background.was_listed || explanation.points != Some(0) {
         return None;
     }
+
     let has_reason = explanation.reward_policy.as_ref().is_some_and(|part| part.reason.is_some());
     if explanation.now.owner.is_none() && !explanation.now.pays {
         Some("The node got 0 points.".into())
@@ -110,6 +117,7 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
     if list.dropped {
         return vec![step("dropped", "If the node should serve, ask the operator to put it back on the list.", None)];
     }
+
     let mut all = Vec::from_iter(cure(explanation, background));
     if now.owner.is_none() {
         let purpose = if now.pays { "earn points" } else { "declare maintenance or object to decisions" };
@@ -118,9 +126,11 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
              the node's host."
         );
         all.push(step("unclaimed", text, Some("key new owner.key".into())));
+
         let text = "Then ask the operator to verify that file with this command. The node needs no follower.";
         all.push(step("verify", text, Some(format!("nodes verify {} --api URL", label(None, &explanation.node)))));
     }
+
     all
 }
 
@@ -138,14 +148,18 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let Some(check) = &background.check else {
         return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
     };
+
     let try_service =
         explanation.now.endpoint.as_ref().map(|url| check_command(url, &check.description.name, &check.config));
-    if let Some(cause) = explanation.cause.as_ref().filter(|_| checks::has_failed(explanation)) {
+    if let Some(cause) = &explanation.cause
+        && checks::has_failed(explanation)
+    {
         if background.latest.condition == Condition::Maintenance {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
         }
         return Some(step("failed_check", cause.cure.clone(), try_service));
     }
+
     advice::without_result(explanation, try_service).or_else(|| match background.standing {
         Standing::Good => None,
         Standing::Banned => Some(step("banned", "Keep the service running. The node returns on probation.", None)),

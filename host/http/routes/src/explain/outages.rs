@@ -18,6 +18,7 @@ const MAX_IN_WEEK: usize = 1_000;
 pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<(Vec<OutageView>, OutageSum), StoreError> {
     let now_ms = reader.now_ms;
     let week = Period { from_ms: now_ms.saturating_sub(WEEK_MS), ..Period::ALL };
+
     let mut sum = OutageSum::default();
     for row in reader.page(store, week, None, MAX_IN_WEEK)?.items {
         if row.outage.kind != OutageKind::Maintenance {
@@ -26,6 +27,7 @@ pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<(Vec<OutageVi
             sum.duration_ms += row.outage.duration_ms(now_ms).min(in_week_ms);
         }
     }
+
     Ok((reader.latest(store)?.iter().map(|outage| OutageView::of(outage, now_ms)).collect(), sum))
 }
 
@@ -33,6 +35,7 @@ pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
     if explanation.outages.is_empty() {
         return Vec::new();
     }
+
     let sum = match explanation.outages_7d {
         OutageSum { count: 0, .. } => "It had no unplanned outage in the last 7 days.".into(),
         OutageSum { count, duration_ms } => format!(
@@ -41,6 +44,7 @@ pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
             format_duration(duration_ms)
         ),
     };
+
     let sentence =
         |outage: &OutageView| Sentence::from("From ").time(outage.from_ms).text(format!(" {}.", outage.course()));
     [Sentence::from(sum)].into_iter().chain(explanation.outages.iter().map(sentence)).collect()

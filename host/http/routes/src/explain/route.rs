@@ -50,8 +50,11 @@ pub async fn explain(
     QueryParams(query): QueryParams<ExplainQuery>,
 ) -> Result<ReadResponse<Explanation>, Problem> {
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+
     let part = &app.part;
-    let (group, store, policies) = (part.group.clone(), Arc::clone(&part.store), part.policies.clone());
+    let group = part.group.clone();
+    let store = Arc::clone(&part.store);
+    let policies = part.policies.clone();
     let warnings = Arc::clone(&part.warnings.borrow());
     let refused = part.alerts.refused_members().clone();
     let round = query.round.map(RoundId);
@@ -60,6 +63,7 @@ pub async fn explain(
         shows_addresses: app.shows_addresses(caller),
         shows_others: caller.only_about(&app).is_none(),
     };
+
     let work = move || {
         let (applied, node) = group.read(|state| (state.meta.applied, state.latest_key(&node)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
@@ -73,5 +77,6 @@ pub async fn explain(
             Err(ExplainError::Store(error)) => Err(store_failed(error)),
         }
     };
+
     app.capacity.explanations.run(app.capacity_timeout(), work).await?
 }

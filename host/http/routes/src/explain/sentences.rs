@@ -38,10 +38,12 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     let time_ms = explanation.summary.as_ref().map(|summary| summary.time_ms);
     let time_ms = time_ms.or(explanation.moves.first().map(|moved| moved.time_ms));
     let round = explanation.round;
+
     let mut uptime: Vec<Sentence> = explanation.reliability.sentences().into_iter().map(Sentence::from).collect();
     if explanation.reliability.with_bans.is_some() && quotes_a_share(explanation) {
         uptime.insert(1, TWO_UPTIMES.into());
     }
+
     let summary = [
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("outages", "Outages".into(), None, outages::sentences(explanation)),
@@ -54,12 +56,14 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
         ("decided", "What was decided".into(), None, decided(explanation, background)),
         ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
     ];
+
     let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>),
                    evidence: bool| {
         let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
         Section { kind: kind.into(), title, time_ms, sentences, evidence }
     };
-    let (summary, details) = (summary.map(|part| section(part, false)), details.map(|part| section(part, true)));
+    let summary = summary.map(|part| section(part, false));
+    let details = details.map(|part| section(part, true));
     summary.into_iter().chain(details).filter(|section| !section.sentences.is_empty()).collect()
 }
 
@@ -79,10 +83,16 @@ pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragra
         let title = format!("{}{time}", section.title);
         Paragraph { title, sentences: sentences.collect(), evidence: section.evidence }
     };
+
     let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(advice.command_sentence()));
     let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect(), evidence: false };
-    let mut paragraphs = sections.iter().map(paragraph);
-    paragraphs.next().into_iter().chain((!advice.is_empty()).then_some(steps)).chain(paragraphs).collect()
+
+    // The advice follows the first section.
+    let mut paragraphs: Vec<Paragraph> = sections.iter().map(paragraph).collect();
+    if !advice.is_empty() {
+        paragraphs.insert(sections.len().min(1), steps);
+    }
+    paragraphs
 }
 
 /// A name, or the first digits of the key.
@@ -118,6 +128,7 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
         };
         return vec![why.into()];
     };
+
     let has_answered = checks::has_answered(seen, background);
     let observation = background.in_round.map(|facts| facts.observation);
     let mut text: Vec<String> = vec![match seen.presence.as_deref() {
@@ -134,6 +145,7 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
         Some(presence) => format!("The node was {presence}."),
         None => "No super had a fair chance to see the node. That does not count as a miss.".into(),
     }];
+
     text.extend(FACTS.into_iter().filter(|(bit, _)| background.facts & bit != 0).map(|(_, fact)| String::from(fact)));
     let pings = seen.supers.iter().zip(&background.pings);
     text.extend(pings.map(|(one, result)| sighting(one, *result, has_answered, background.facts)));
@@ -142,18 +154,9 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
             if seen.checks.is_some() || background.was_listed { "It was last up" } else { "Its last answer was" };
         text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
     }
+
     let mut text: Vec<Sentence> = text.into_iter().map(Sentence::from).collect();
-    let recent = background.recent.iter().skip_while(|seen| **seen == RecentRound::Out);
-    let strip: String = recent
-        .map(|seen| match seen {
-            RecentRound::Up => '+',
-            RecentRound::Down => 'x',
-            RecentRound::FailedCheck => 'c',
-            RecentRound::Doubtful => '?',
-            RecentRound::Maintenance => 'm',
-            RecentRound::Unknown | RecentRound::Out => '.',
-        })
-        .collect();
+    let strip = strip_of(&background.recent);
     if strip.len() > 1 {
         let rare = [('c', " c failed check,"), ('?', " ? doubtful,"), ('m', " m maintenance,")];
         let rare: String = rare.into_iter().filter(|(mark, _)| strip.contains(*mark)).map(|(_, text)| text).collect();
@@ -161,6 +164,7 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
         text.push(Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len())));
         text.extend(facts::earlier_excuses(background));
     }
+
     if let Some(all) = &explanation.summary {
         text.push(
             format!(
@@ -170,12 +174,27 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
             .into(),
         );
     }
+
     text
+}
+
+/// Draws one character for each round, from the first one in which the member was queued.
+fn strip_of(recent: &[RecentRound]) -> String {
+    let mark = |seen: &RecentRound| match seen {
+        RecentRound::Up => '+',
+        RecentRound::Down => 'x',
+        RecentRound::FailedCheck => 'c',
+        RecentRound::Doubtful => '?',
+        RecentRound::Maintenance => 'm',
+        RecentRound::Unknown | RecentRound::Out => '.',
+    };
+    recent.iter().skip_while(|seen| **seen == RecentRound::Out).map(mark).collect()
 }
 
 fn sighting(sighting: &SightingView, result: PingResult, has_answered: bool, facts: u16) -> String {
     let was_absent = facts & fact::ABSENT != 0;
     let name = sighting.name.clone().unwrap_or_else(|| format!("The super on seat {}", sighting.seat));
+
     match (result, sighting.rtt_us) {
         (PingResult::Answered, Some(us)) => format!("{name} got an answer after {:.1} ms.", f64::from(us) / 1_000.0),
         (PingResult::Answered, None) => format!("{name} got an answer."),
@@ -190,12 +209,14 @@ fn sighting(sighting: &SightingView, result: PingResult, has_answered: bool, fac
 fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let exceptions = &background.exceptions;
     let mut text: Vec<Sentence> = Vec::new();
+
     let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
     if suspect.is_some() {
         let causes = cause_words(background.causes, is_enforced(explanation, background));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
     text.extend(excuse(explanation, background));
+
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
@@ -213,24 +234,34 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
             );
         }
     }
+
     text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said.as_ref()))));
-    text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others).map(Sentence::from));
+    if explanation.verdict.is_some()
+        && let Some(hit) = &explanation.others
+    {
+        text.push(others(hit).into());
+    }
+
     text.extend(payment(explanation, background));
-    let address = explanation
-        .now
-        .payout_address
-        .as_ref()
-        .filter(|_| explanation.points.is_some() && !background.lacks_payout_address);
-    let address = address.filter(|address| *address != kernel::points::address::PayoutAddress::HIDDEN);
-    text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
-    let paid_out = Some(explanation.now.paid_out).filter(|points| *points > 0);
-    text.extend(paid_out.map(|points| Sentence::from(format!("Payouts have paid {points} of its points so far."))));
+    if let Some(address) = &explanation.now.payout_address
+        && explanation.points.is_some()
+        && !background.lacks_payout_address
+        && address != kernel::points::address::PayoutAddress::HIDDEN
+    {
+        text.push(Sentence::from("Payouts assign its earned points to ").code(address).text("."));
+    }
+    let paid_out = explanation.now.paid_out;
+    if paid_out > 0 {
+        text.push(format!("Payouts have paid {paid_out} of its points so far.").into());
+    }
+
     text
 }
 
 /// The excuse of the explained round, and what the policies saw because of it.
 fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
-    let (Some(excuse), round) = (&explanation.excuse, explanation.round) else { return Vec::new() };
+    let Some(excuse) = &explanation.excuse else { return Vec::new() };
+    let round = explanation.round;
     let kind = ExcuseKind::parse(&excuse.kind);
     // Other sentences say more exactly why a round was suspect, and why a node left that said no goodbye.
     let is_goodbye = matches!(departure(explanation, background), Departure::Goodbye);
@@ -240,11 +271,13 @@ fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     if background.was_listed && kind == Some(ExcuseKind::NoResult) && explanation.check_policy.is_none() {
         return vec![format!("Round {round} gave no strike, because no super checked the service.").into()];
     }
+
     let mut text = Vec::new();
     let is_in_opening = round == explanation.now.round && facts::names_excuse(&explanation.now, background);
     if !is_in_opening {
         text.push(facts::excuse_reason(round, excuse));
     }
+
     let is_trusted = explanation.summary.as_ref().is_some_and(|summary| !summary.suspect);
     if is_trusted && explanation.seen.as_ref().is_some_and(|seen| seen.presence.is_none()) {
         let kind = &excuse.kind;
@@ -252,17 +285,20 @@ fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
             format!("Because of the excuse ({kind}), the policies were told that the node was not observed.").into(),
         );
     }
+
     text
 }
 
 fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let exceptions = &background.exceptions;
     let (Some(part), Some(points)) = (&explanation.reward_policy, explanation.points) else { return Vec::new() };
+
     let mut text = policy("reward", part);
     let amount = pluralize(&points.unsigned_abs(), "point", "points");
     let verb = if points < 0 { "lost" } else { "got" };
     // The policy's reason explains the points that it asked for, not their absence.
     let reason = part.reason.as_ref().filter(|_| !exceptions.contains(&Exception::PointsWithheld));
+
     let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Presence::Up.name());
     // A policy that knows nothing of checks says of such a node that it did not answer.
     let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(|seen| checks::has_answered(seen, background));
@@ -276,12 +312,14 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     if part.fault.is_some() {
         return text;
     }
+
     text.extend(
         exceptions
             .iter()
             .filter_map(|exception| exception_sentences(*exception, departure(explanation, background)).1)
             .map(Sentence::from),
     );
+
     if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
         let condition = if background.was_listed {
             "served"
@@ -292,6 +330,7 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         };
         text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
+
     let is_return = |moved: &MoveView| {
         is_automatic(moved)
             && moved.from == Standing::Suspended.name()
@@ -300,6 +339,7 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     if points == 0 && explanation.moves.iter().any(is_return) {
         text.push("The reward policy saw the standing from before this round, which was suspended.".into());
     }
+
     text
 }
 
@@ -327,8 +367,9 @@ const fn exception_sentences(
     exception: Exception,
     departure: Departure,
 ) -> (Option<&'static str>, Option<&'static str>) {
-    let (was_expelled, was_dropped) =
-        (matches!(departure, Departure::Expelled), matches!(departure, Departure::Dropped));
+    let was_expelled = matches!(departure, Departure::Expelled);
+    let was_dropped = matches!(departure, Departure::Dropped);
+
     match exception {
         Exception::Goodbye if was_expelled => {
             (Some("The verdict had no effect, because an operator had expelled the node."), None)
@@ -401,6 +442,7 @@ fn cause_words(causes: u8, has_enforced_checks: bool) -> String {
         (cause::CUT_OFF, "a super may have been cut off"),
         (cause::CHECKS, "most checks of a super failed, which may be its own fault"),
     ];
+
     enumerate(all.into_iter().filter(|(bit, _)| causes & bit != 0).map(|(_, words)| words.into()))
 }
 
@@ -414,6 +456,7 @@ pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> Sentence {
     let digest = format!("({})", label(None, part.policy.trim_start_matches("sha256:")));
     let name: Vec<&str> = part.name.iter().chain(&part.version).chain([&digest]).map(String::as_str).collect();
     let start = Sentence::from(format!("The {role} was {}", name.join(" ")));
+
     match part.config.as_ref().map(ToString::to_string) {
         None => start.text("."),
         Some(config) if config == "{}" => start.text(" with its default config."),
@@ -424,18 +467,20 @@ pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> Sentence {
 
 /// Describes a change of standing. `said` is a reason that needs no repetition.
 fn change(moved: &MoveView, said: Option<&String>) -> String {
-    let until = moved
-        .until_round
-        .filter(|_| moved.to == Standing::Banned.name())
-        .map(|round| format!(" through round {round}"));
+    let until = match moved.until_round {
+        Some(round) if moved.to == Standing::Banned.name() => format!(" through round {round}"),
+        _ => String::new(),
+    };
+
     if moved.from == moved.to
         && is_automatic(moved)
         && let Some(round) = moved.until_round
     {
         return format!("The suspension became a ban through round {round}.");
     }
+
     let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
-    let change = format!("{from}to {}{}", moved.to, until.unwrap_or_default());
+    let change = format!("{from}to {}{until}", moved.to);
     let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));
     if is_automatic(moved) {
         format!("The standing changed automatically {change}{reason}")
@@ -461,6 +506,7 @@ fn others(others: &OthersHit) -> String {
             _ => format!("{count} {standing} ({names})"),
         }
     };
+
     let groups = enumerate(counts.into_iter().filter(|(count, _)| *count > 0).map(group));
     if groups.is_empty() {
         return "No other node was warned, suspended or banned in this round.".into();

@@ -35,6 +35,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         if let Some(ms) = time_ms {
             expelled = expelled.text(" at ").time(*ms);
         }
+
         let effect = if now.list.is_some() { "No super checks it any more." } else { "Its key cannot connect again." };
         let points = if now.pays || background.has_points { " Its earned points can still be claimed." } else { "" };
         let consequence = format!("{effect}{points}");
@@ -43,8 +44,10 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
             .chain(state(&now.state))
             .collect();
     }
+
     let mut text = facts::opening(&name, explanation, background);
     text.extend(state(&now.state));
+
     let word = if background.serves_ban { Standing::Banned.name() } else { &now.standing };
     let standing = standing_because(word, now.reason.as_ref());
     if background.standing == Standing::Good && facts::names_excuse(now, background) {
@@ -52,17 +55,17 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     } else {
         text.push(format!("{name} is {standing}").into());
     }
+
     text.extend(consequence(now, background));
     text.extend(now.number_labels.iter().map(|(key, value)| number_label(key, value)));
     text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
-    text.extend(now.refused.as_ref().map(|limit| {
-        Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
-    }));
-    text.extend(
-        now.refusal.as_ref().filter(|_| now.refused.is_none()).map(|refusal| {
-            Sentence::from(format!("It tries to connect, but the supers refuse it: {}.", refusal.reason))
-        }),
-    );
+
+    if let Some(limit) = &now.refused {
+        text.push(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes.").into());
+    } else if let Some(refusal) = &now.refusal {
+        text.push(format!("It tries to connect, but the supers refuse it: {}.", refusal.reason).into());
+    }
+
     text.extend(now.maintenance.as_ref().map(|window| {
         let start = Sentence::from("Its owner has declared maintenance from ").time(window.start_ms);
         start.text(" to ").time(window.end_ms).text(".")
@@ -70,10 +73,12 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     text.extend(now.held.as_ref().map(|held| {
         Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
     }));
+
     if now.suspect_rounds > 1 || !background.latest.has_excuse(ExcuseKind::SuspectRound) {
         text.extend(suspect_rounds(now.suspect_rounds));
     }
     text.extend(checks::now(explanation, background).into_iter().map(Sentence::from));
+
     // An early warning names the same times as the thresholds.
     let has_times =
         now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());
@@ -83,6 +88,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     if background.is_delayed_by_guardrail {
         text.push("A guardrail delays this. An operator can allow it earlier.".into());
     }
+
     text
 }
 
@@ -101,6 +107,7 @@ fn consequence(now: &Situation, background: &Background) -> Option<Sentence> {
     let is_listed = now.list.is_some();
     let unpaid =
         if is_listed { "It is checked, but gets neither traffic nor pay" } else { "It is pinged but not paid" };
+
     Some(match (background.standing, now.until_round.zip(now.until_ms)) {
         _ if now.retired && is_listed => "Its owner has retired it.".into(),
         _ if now.retired => "Its owner has retired it, so it cannot connect again.".into(),
@@ -148,19 +155,24 @@ fn thresholds(now: &Situation, enforces_checks: bool) -> Vec<String> {
     let steps = now.thresholds.iter().map(|step| {
         format!("{} after {} ({})", step.standing, rounds(step.misses.into()), format_duration(step.in_ms))
     });
+
     let mut text = Vec::new();
     if !now.thresholds.is_empty() {
         text.push(format!("{if_away}, it would be {}.", enumerate(steps)));
     } else if now.rounds_ahead > 0 && now.held_ahead.is_none() {
         text.push(format!("It can {miss} at least {} without a worse standing.", rounds(now.rounds_ahead.into())));
     }
-    if let Some(held) = now.held_ahead.as_ref().filter(|_| now.held_ahead != now.held) {
+
+    if let Some(held) = &now.held_ahead
+        && now.held_ahead != now.held
+    {
         text.push(format!("{if_away}, the ban policy would want it {held}; that would wait for an operator."));
     }
     if now.suspect_ahead && now.suspect_rounds == 0 {
         let round = now.round.saturating_add(now.rounds_ahead.into()).saturating_add(1);
         text.push(format!("{if_away}, too many nodes would be missing: round {round} would be suspect."));
     }
+
     text
 }
 
@@ -183,5 +195,6 @@ pub(super) fn keys(now: &Situation) -> Vec<Sentence> {
     });
     let next =
         now.next_key.as_ref().map(|key| format!("The key {} replaces its key when this round ends.", label(None, key)));
+
     owner.map(Sentence::from).into_iter().chain(former).chain(next.map(Sentence::from)).collect()
 }

@@ -62,6 +62,7 @@ impl StoredRound {
         // Bans from before feature level 3 are only among the changes of standing.
         let latest = store.moves(Some(node), None, PAGE)?.items;
         let known = || bans.iter().map(|ban| &ban.moved).chain(&latest);
+
         let standing = member.imposed_standing();
         // Below feature level 9, history has the ban of a listed member as a suspension.
         let is_cause = |moved: &Move| [standing, member.hot.standing].contains(&moved.to);
@@ -75,6 +76,7 @@ impl StoredRound {
         moves.extend(of_round().map(|ban| ban.moved.clone()));
         moves.sort_by_key(|moved| moved.index);
         moves.dedup();
+
         let record = store.round(round)?;
         if requested.is_some() && record.is_none() && moves.is_empty() {
             return Err(ExplainError::UnknownRound { round, settled });
@@ -84,6 +86,7 @@ impl StoredRound {
         let mut numbers = store.past_numbers(&node)?;
         numbers.push(member.profile.number);
         let row = record.as_ref().and_then(|record| Some((record, row_of(record, &numbers)?)));
+
         let ban = of_round().find(|ban| ban.grounds.is_some());
         let grounds = match (ban, row) {
             (Some(ban), _) => ban.grounds.clone(),
@@ -93,6 +96,7 @@ impl StoredRound {
         let reward = row.map(|(record, at)| {
             (record.points.get(at).copied().unwrap_or(0), record.reasons.get(at).copied().unwrap_or(0))
         });
+
         let mut exceptions = exceptions_in(record.as_ref(), &numbers);
         // A ban outlives its round. Only a ban that was postponed takes effect against the verdict.
         let verdict = ban.and_then(|ban| ban.grounds.as_ref()?.verdict);
@@ -101,17 +105,24 @@ impl StoredRound {
         }
         let last_exceptions =
             if round == settled { exceptions.clone() } else { exceptions_in(store.round(settled)?.as_ref(), &numbers) };
+
         let recent_facts = read_recent(store, &numbers, round)?;
         let recent: Vec<_> = recent_facts.iter().map(|facts| facts.map_or(RecentRound::Out, RecentRound::of)).collect();
         let down = recent_facts.iter().flatten().filter(|facts| facts.condition == Condition::Down);
         let seen_up =
             recent.iter().rev().position(|seen| *seen == RecentRound::Up).map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
+
         let RoundMoves { count, hits, named } = read_others(store, &moves, round)?;
         // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
         let is_complete = record.as_ref().is_some_and(|record| record.moves as usize <= count)
             || store.moves_since()?.is_some_and(|since| since.round < Some(round));
-        let others = ban.map(|ban| ban.others).or(is_complete.then_some(hits)).map(|hits| (hits, named));
+        let others = match ban {
+            Some(ban) => Some((ban.others, named)),
+            None if is_complete => Some((hits, named)),
+            None => None,
+        };
+
         let ban_rounds = known().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
         let cause_grounds = match cause_round {
             None => None,
@@ -122,6 +133,7 @@ impl StoredRound {
             },
         };
         let last_ban = bans.last().map(|ban| &ban.moved);
+
         Ok(Self {
             round,
             incident: incident::find_last(&latest, last_ban, standing),
@@ -174,6 +186,7 @@ impl StoredChecks {
         let Some((settle, keys)) = store.settlement(record.round)?.zip(RoundKeys::read(cluster, store, record)?) else {
             return Ok(None);
         };
+
         let observers = settle.observers();
         let Some(report) = settle.report.checks else { return Ok(None) };
         Ok(Some(Self { round: record.round, reasons: reasons_of(store, report.policy)?, report, keys, observers }))
@@ -184,6 +197,7 @@ impl StoredChecks {
         let at = self.keys.position(at)?;
         let results: Vec<_> = self.report.by_seat(at).collect();
         let name = |seat| name_of(state, &self.observers.iter().find(|(other, _)| *other == seat)?.1);
+
         Some(MemberChecks::of(
             (self.round, self.report.mode, self.report.excused.get(at)),
             &results,
@@ -300,7 +314,8 @@ struct RoundMoves {
 
 /// `own` are the member's changes in this round. They have the key of their time, which may have been replaced since.
 fn read_others(store: &Store, own: &[Move], round: RoundId) -> Result<RoundMoves, StoreError> {
-    let (mut found, mut seek) = (RoundMoves::default(), Some(start_of(round)));
+    let mut found = RoundMoves::default();
+    let mut seek = Some(start_of(round));
     while seek.is_some() {
         let page = store.moves(None, seek, PAGE)?;
         seek = page.next.filter(|next| next.round == round).map(Seek::After);
@@ -314,5 +329,6 @@ fn read_others(store: &Store, own: &[Move], round: RoundId) -> Result<RoundMoves
             }
         }
     }
+
     Ok(found)
 }

@@ -58,15 +58,18 @@ impl Run {
 
     /// Lets nodes fail and return, and owners and operators act.
     fn disturb(&mut self) {
-        let (cluster, random) = (&mut self.cluster, &mut self.random);
+        let cluster = &mut self.cluster;
+        let random = &mut self.random;
         let nodes = cluster.nodes.clone();
         let node = nodes[random.index(nodes.len())];
+
         cluster.down.retain(|_| random.below(9) > 0);
         for node in nodes.iter().copied() {
             if cluster.state.members[&node].hot.queue_state.is_out() && !cluster.down.contains(&node) {
                 cluster.join(node);
             }
         }
+
         let maintenance = OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: 25_000 };
         let _may_be_rejected = match random.below(40) {
             0..5 => {
@@ -96,10 +99,13 @@ impl Run {
         let before = self.cluster.state.clone();
         let settle = self.cluster.settle(if self.random.below(12) == 0 { cause::LAG } else { 0 });
         self.note_standings();
+
         let (entries, outcomes): (Vec<_>, Vec<_>) = self.cluster.log.drain(..).unzip();
         let writes: Vec<_> = outcomes.into_iter().flat_map(|outcome| outcome.writes).collect();
         self.store.commit(&entries, &writes).unwrap();
-        let (warnings, sample) = (self.cluster.warnings(AHEAD), self.random.index(before.queue.len()));
+
+        let warnings = self.cluster.warnings(AHEAD);
+        let sample = self.random.index(before.queue.len());
         for (at, node) in before.queue.iter().enumerate() {
             let is_ordinary = |state: &State| {
                 let hot = &state.members[node].hot;
@@ -115,6 +121,7 @@ impl Run {
                 self.check_points(&text, &before, &settle, at);
                 self.check_others(&text, &before, node);
                 self.check_future(&text, explanation.now.warning.as_deref().unwrap_or_default(), node);
+
                 let is_excluded = self.cluster.state.members[node].hot.standing.is_excluded();
                 let is_taken = is_excluded && self.cluster.clone().ask_as_owner(*node, objection());
                 assert!(is_taken || !text.contains("To object"), "{text}");
@@ -124,10 +131,12 @@ impl Run {
 
     /// Explains the last round.
     fn explain(&self, node: &NodeId, warnings: &EarlyWarnings) -> Explanation {
-        let (state, mut rounds) = (&self.cluster.state, 1..AHEAD);
+        let state = &self.cluster.state;
+        let mut rounds = 1..AHEAD;
         let projection = Projection::gather(state, |other, _| other == node);
         let outlooks = projection.map(|projection| projection.run(&self.cluster.policy, || rounds.next().is_some()));
         let outlook = outlooks.and_then(|mut outlooks| outlooks.remove(node)).unwrap_or_default();
+
         let refused = supernode::refused_members::RefusedMembers::default();
         explain(
             state,
@@ -162,12 +171,15 @@ impl Run {
         let state = self.cluster.state.clone();
         let member = &state.members[node];
         let has = |causes: &[&str]| explanation.advice.iter().any(|advice| causes.contains(&advice.cause.as_ref()));
+
         let repairs = ["no_connection", "no_answer", "maintenance"];
         let others = ["left", "policy", "operator", "recovering", "banned", "probation", "retired"];
         assert!(member.hot.standing == Standing::Good || has(&repairs) || has(&others), "no advice in {text}");
+
         let is_active = member.retirement().is_none();
         assert!(has(&repairs) || !is_active || !state.is_missing(member), "no repair in {text}");
         assert!(!has(&repairs) || !member.has_answered(), "a repair for a node that is up in {text}");
+
         self.expect(text, "On probation, the ban policy", is_active && member.hot.standing == Standing::Probation);
         assert!(!text.contains("from now on, it would be banned") || !text.contains("banned in about"), "{text}");
     }
@@ -180,8 +192,10 @@ impl Run {
             .take_while(|standing| **standing != Standing::Good)
             .copied()
             .reduce(|worst, other| if other.is_worse_than(worst) { other } else { worst });
+
         let incident = explanation.last_incident.as_ref();
         assert_eq!(incident.map(|incident| incident.standing.as_ref()), worst.map(Standing::name), "{text}");
+
         let is_over = worst.is_some() && standings.last() == Some(&Standing::Good);
         assert_eq!(incident.is_some_and(|incident| incident.ended_ms.is_some()), is_over, "{text}");
         self.expect(text, " until now, for ", self.cluster.state.members[node].lasting_outage().is_some());
@@ -200,13 +214,16 @@ impl Run {
     }
 
     fn check_standing(&mut self, text: &str, before: &State, settle: &Settle, at: usize) {
-        let (node, state) = (&before.queue[at], self.cluster.state.clone());
-        let (old, new) = (&before.members[node], &state.members[node].hot);
+        let node = &before.queue[at];
+        let state = self.cluster.state.clone();
+        let old = &before.members[node];
+        let new = &state.members[node].hot;
         let is_suspect = settle.report.guard_result.is_suspect();
         self.expect(text, "could not be trusted", is_suspect);
         self.expect(text, "rounds were suspect", state.meta.suspect_rounds > 1);
         self.expect(text, "The standing changed automatically", old.hot.standing != new.standing);
         self.expect(text, "holds this move for an operator", new.held_at == settle.round);
+
         let (Answer::Columns(columns), true) =
             (&settle.ban.answer, !is_suspect || settle.report.presence(at) == Presence::Up)
         else {
@@ -234,30 +251,37 @@ impl Run {
         let is_held = new.held_at == settle.round;
         let is_deferred = wants_ban && !is_held && new.standing != Standing::Banned;
         let is_on_probation = is_judged && !is_held && new.standing == Standing::Probation;
+
         self.expect(text, "postponed in an earlier round", has_earlier_ban);
         self.expect(text, "held the ban", is_held && wants_ban);
         self.expect(text, "held the suspension", is_held && !wants_ban);
         self.expect(text, "The ban was postponed", is_deferred);
         self.expect(text, "stayed on probation", is_on_probation);
+
         let has_cause = !is_judged || has_earlier_ban || is_held || is_deferred || is_on_probation;
         assert!(has_cause || new.standing == verdict, "no cause is named in {text}");
     }
 
     fn check_points(&mut self, text: &str, before: &State, settle: &Settle, at: usize) {
         let node = &before.queue[at];
-        let (old, new) = (&before.members[node], self.cluster.state.members[node].hot.clone());
+        let old = &before.members[node];
+        let new = self.cluster.state.members[node].hot.clone();
         let Answer::Columns(columns) = &settle.reward.answer else { panic!("no rewards in {text}") };
-        let (requested, points) = (columns.points[at], new.earned.0 - old.hot.earned.0);
+        let requested = columns.points[at];
+        let points = new.earned.0 - old.hot.earned.0;
         let verb = if points < 0 { "lost" } else { "got" };
         assert!(text.contains(&format!("The node {verb} {} point", points.abs())), "{points} in {text}");
+
         let is_retired = old.retirement().is_some();
         self.expect(text, "A retired node is not paid", is_retired);
+
         let has_left =
             old.hot.queue_state == QueueState::Leaving || old.profile.returned_at == Some(before.meta.settled);
         let is_away = !is_retired && has_left && settle.report.presence(at) != Presence::Up;
         self.expect(text, "After a goodbye", is_away);
         self.expect(text, "points were withheld", !is_retired && requested > 0 && points == 0);
         self.expect(text, "allowed no more", !is_retired && !is_away && requested < 0 && points != requested);
+
         let has_returned = old.hot.standing == Standing::Suspended && new.standing.is_paid();
         self.expect(text, "saw the standing from before", has_returned && points == 0);
     }
@@ -267,12 +291,14 @@ impl Run {
         else {
             return;
         };
+
         for standing in [Standing::Warned, Standing::Suspended, Standing::Banned] {
             let is_hit = |other: &&NodeId| {
                 let [old, new] = [before, &self.cluster.state].map(|state| state.members[*other].hot.standing);
                 *other != node && new == standing && new.is_worse_than(old)
             };
             let hit: BTreeSet<String> = before.queue.iter().filter(is_hit).map(|hit| self.cluster.name(hit)).collect();
+
             let group =
                 line.split_once(&format!("{} {standing} (", hit.len())).and_then(|(_, rest)| rest.split(')').next());
             let named = group.unwrap_or_default().split([' ', ',']).filter(|word| word.starts_with("node-"));
@@ -282,19 +308,23 @@ impl Run {
 
     /// Settles real rounds in a copy of the cluster. The member misses them, and all others do as in the last round.
     fn future(&self, node: &NodeId) -> Future {
-        let (mut copy, mut future) = (self.cluster.clone(), Future::default());
+        let mut copy = self.cluster.clone();
+        let mut future = Future::default();
         let last = &self.cluster.state.members;
         let mut worst = last[node].hot.standing;
+
         for rounds in 1..=AHEAD {
             if !copy.state.members[node].hot.queue_state.is_queued() {
                 break;
             }
+
             let settle =
                 copy.settle_with(0, |other| if other == node { Presence::Down } else { last[other].hot.presence });
             if settle.report.guard_result.is_suspect() {
                 future.suspect = Some(settle.round);
                 break;
             }
+
             let hot = &copy.state.members[node].hot;
             future.was_held |= hot.held_at == settle.round;
             if hot.standing.is_worse_than(worst) {
@@ -302,18 +332,23 @@ impl Run {
                 future.steps.push((worst, rounds));
             }
         }
+
         future
     }
 
     fn check_future(&mut self, text: &str, warning: &str, node: &NodeId) {
-        let (future, state) = (self.future(node), &self.cluster.state);
-        let (is_missing, is_in_series) = (state.is_missing(&state.members[node]), state.meta.suspect_rounds > 0);
+        let future = self.future(node);
+        let state = &self.cluster.state;
+        let is_missing = state.is_missing(&state.members[node]);
+        let is_in_series = state.meta.suspect_rounds > 0;
         let line = |start: &str| text.lines().find(|line| line.starts_with(start)).unwrap_or_default();
         let outlook = line("If it missed every round from now on, it would be");
+
         for standing in [Standing::Warned, Standing::Suspended, Standing::Banned] {
             let step = future.steps.iter().find(|(reached, _)| *reached == standing);
             let after = step.map(|(_, rounds)| format!("{rounds} round")).unwrap_or_default();
             assert_eq!(outlook.contains(&format!("{standing} after {after}")), step.is_some(), "{future:?} in {text}");
+
             let step = step.filter(|_| is_missing && standing.is_excluded());
             let time = step.map(|(_, rounds)| format_duration(u64::from(*rounds) * 10_000)).unwrap_or_default();
             assert_eq!(
@@ -322,6 +357,7 @@ impl Run {
                 "{future:?} in {text}"
             );
         }
+
         let suspect = future.suspect.filter(|_| !is_in_series);
         assert!(suspect.is_none_or(|round| text.contains(&format!("round {round} would be suspect"))), "{text}");
         self.expect(text, "would be suspect", suspect.is_some());
@@ -340,10 +376,12 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
         (0..ROUNDS).for_each(|_| run.round());
         run.cases
     };
+
     // The two seeds differ in settings, size and policy, and together reach all cases.
     let seeds: Vec<u64> = test_support::seeds(vec![3, 8], (0..10).collect(), (0..30).collect());
     let runs: Vec<_> = seeds.into_iter().map(|seed| std::thread::spawn(move || cases_of(seed))).collect();
     let cases: BTreeSet<_> = runs.into_iter().flat_map(|run| run.join().unwrap()).collect();
+
     let never_true = cases.iter().map(|(phrase, _)| *phrase).filter(|phrase| !cases.contains(&(*phrase, true)));
     assert_eq!(
         never_true.collect::<Vec<_>>(),

@@ -145,6 +145,7 @@ fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> R
     let [Some(current), Some(learned)] = scorers.map(Scorer::finish) else {
         return Err(FitError::NothingToScore { scored_hours });
     };
+
     let recommended = learned.log_loss < current.log_loss * (1.0 - MIN_GAIN);
     Ok(ForecastFit { members: timelines.len(), fitted_hours, scored_hours, current, learned, recommended })
 }

@@ -52,10 +52,12 @@ pub async fn node_badge(
         Ok::<_, Problem>((node, name, shown))
     });
     let (node, name, shown) = member.await?.body?;
+
     let ReadResponse { freshness, applied, body: days } =
         DailyPresence::of_member(&app, Freshness::LOCAL, node).await?;
     let share = days.total.map(|total| (uptime_text(&total), GREY));
     let image = draw([(name, "#2b3340"), (shown.to_string(), color_of(shown))].into_iter().chain(share));
+
     let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
     let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };
     let headers = [(header::CACHE_CONTROL, caching), (header::CONTENT_SECURITY_POLICY, "default-src 'none'")];
@@ -82,6 +84,7 @@ const fn color_of(state: NodeState) -> &'static str {
 fn uptime_text(total: &UptimeShare) -> String {
     let all = total.rounds + total.maintenance + total.unknown;
     let mut text = format!("uptime {}, {}", total.percent, pluralize(&total.days, "day", "days"));
+
     for (rounds, what) in
         [(total.suspect, "doubtful"), (total.maintenance, "in maintenance"), (total.unknown, "unknown")]
     {
@@ -94,17 +97,21 @@ fn uptime_text(total: &UptimeShare) -> String {
 
 /// Draws texts side by side, each on its colour. They must have no character that XML interprets.
 fn draw(fields: impl Iterator<Item = (String, &'static str)>) -> String {
-    let (mut width, mut shapes, mut texts) = (0, String::new(), Vec::new());
+    let mut width = 0;
+    let mut shapes = String::new();
+    let mut texts = Vec::new();
     for (text, color) in fields {
         // The viewer's font is not known, so `textLength` fits the text to this estimate.
         let length: usize = text.chars().map(glyph_width).sum();
-        let (x, field_width) = (width + PADDING, length + 2 * PADDING);
+        let x = width + PADDING;
+        let field_width = length + 2 * PADDING;
         shapes += &format!(
             r##"<rect x="{width}" width="{field_width}" height="20" fill="{color}"/><text x="{x}" y="14" textLength="{length}" fill="#fff">{text}</text>"##
         );
         width += field_width;
         texts.push(text);
     }
+
     let title = texts.join("; ");
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="20" role="img"><title>{title}</title><clipPath id="c"><rect width="{width}" height="20" rx="3"/></clipPath><g clip-path="url(#c)" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11">{shapes}</g></svg>"#

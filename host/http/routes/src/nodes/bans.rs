@@ -26,8 +26,10 @@ pub async fn bans(
     State(app): State<App>,
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<Bans>, Problem> {
-    let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<MoveKey>()?);
+    let limit = query.limit(HISTORY_PAGE)?;
+    let seek = query.seek::<MoveKey>()?;
     let group = app.part.group.clone();
+
     app.history(
         app.await_freshness(query.level()).await?,
         move |store| {
@@ -59,17 +61,21 @@ pub async fn ban(
 ) -> Result<ChangeResponse<Banned>, Problem> {
     let node = find_node(&app, Origin::Body("node"), &body.node).await?;
     require_text("reason", &body.reason)?;
-    let (key, rounds) = (by.key, body.rounds);
+    let key = by.key;
+    let rounds = body.rounds;
     require_members(&app, key, vec![node]).await?;
+
     if body.dry_run {
         let preview = move |state: &Cluster| -> Result<Banned, Rejection> {
             state.check_reason(&body.reason)?;
             let until = state.check_ban(&node, rounds)?;
-            let (until_round, until_ms) = (until.0, state.round_end_ms(until));
+            let until_round = until.0;
+            let until_ms = state.round_end_ms(until);
             Ok(Banned { node: node.to_string(), until_round, until_ms, reason: body.reason })
         };
         return Ok(ChangeResponse(StatusCode::OK, app.read(Freshness::LOCAL, preview).await?.body?));
     }
+
     apply_change(&app, by, body.reason.clone(), Operation::Ban { node, rounds }).await?;
     let until = app.read_changed(move |state| {
         // After a repeated request, the member may have another standing already.
@@ -79,6 +85,7 @@ pub async fn ban(
         (until.0, state.round_end_ms(until))
     });
     let (until_round, until_ms) = until.await?;
+
     Ok(ChangeResponse(
         StatusCode::CREATED,
         Banned { node: node.to_string(), until_round, until_ms, reason: body.reason },

@@ -32,10 +32,12 @@ pub async fn check_node(
     app.await_linearizable().await?;
     app.peek(move |state| if state.members.contains_key(&node) { Ok(()) } else { Err(no_member(&node, state)) })
         .await??;
+
     // The time limit of a check can be longer than that of a request, whose end must not cancel the check.
     let part = Arc::clone(&app.part);
     let task = tokio::spawn(async move { part.checks.check_now(part.node, node).await });
     let (check, stored) = task.await.map_err(|_| Problem::of(Code::OutcomeUnknown))?.map_err(problem)?;
+
     let checked = app.part.checks.latest();
     let answer = app.read_changed(move |state| describe(&node, check, stored, checked.as_deref(), state)).await??;
     Ok(ChangeResponse(StatusCode::OK, answer))
@@ -50,6 +52,7 @@ fn describe(
 ) -> Result<NodeChecked, Problem> {
     let member = state.members.get(node).ok_or_else(|| no_member(node, state))?;
     let last_excluded = member.hot.until.max(state.meta.settled.next());
+
     Ok(NodeChecked {
         node: node.to_string(),
         name: non_empty(&member.profile.name),
@@ -73,5 +76,6 @@ fn problem(error: SpotError) -> Problem {
         SpotError::NotConnected => "start its follower, or ask a super that the follower is connected to",
         SpotError::NoSeat | SpotError::NoRandom => "ask another super",
     };
+
     Problem::new(Code::CannotCheck, detail).hint(hint)
 }

@@ -71,6 +71,7 @@ async fn set_endpoint(
         endpoint: endpoint.as_ref().map(ToString::to_string),
         server_name: endpoint.as_ref().and_then(Endpoint::server_name).map(Into::into),
     };
+
     let reply = propose_operation(app, by, reason, Operation::ApproveEndpoint { node, endpoint }).await?;
     let Reply::Done = reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(StatusCode::OK, approved))

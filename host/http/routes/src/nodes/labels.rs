@@ -87,11 +87,14 @@ pub async fn set_label_table(
 ) -> Result<ChangeResponse<LabelsSet>, Problem> {
     app.require(Feature::Quantities).await?;
     let change = Arc::new(PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, body.clone()).await?);
+
     // The copy is cheap, and the plan then holds no lock.
     let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
-    let (named, shared) = (candidates(&app, body.rows.iter().map(node_text).collect()).await?, Arc::clone(&change));
+    let named = candidates(&app, body.rows.iter().map(node_text).collect()).await?;
+    let shared = Arc::clone(&change);
     let (mut answer, operations) =
         app.capacity.lists.run(app.capacity_timeout(), move || plan(&body, &named, &shared, &state)).await??;
+
     if let Some(Reply::Changed { count }) = change.propose(&app, operations).await? {
         answer.changed = count;
     }
@@ -100,7 +103,8 @@ pub async fn set_label_table(
 
 /// Names are in lower case, but spreadsheet programs capitalise words.
 fn node_text(row: &LabelRowBody) -> String {
-    let (text, lower) = (row.node.trim(), row.node.trim().to_lowercase());
+    let text = row.node.trim();
+    let lower = text.to_lowercase();
     if is_member_name(&lower) { lower } else { text.into() }
 }
 
@@ -112,6 +116,7 @@ fn plan(
     state: &Cluster,
 ) -> Result<(LabelsSet, Vec<Operation>), Problem> {
     state.check_reason(&body.reason)?;
+
     let row = |row: &LabelRowBody| LabelRow {
         nodes: named.get(&node_text(row)).cloned().unwrap_or_default(),
         labels: row
@@ -121,7 +126,9 @@ fn plan(
             .collect(),
     };
     let plan = state.plan_labels(&body.rows.iter().map(row).collect::<Vec<_>>(), body.remove_others)?;
-    let (table, answer) = (plan.table(), LabelsSet::of(&plan, state));
+    let table = plan.table();
+    let answer = LabelsSet::of(&plan, state);
+
     if let Some(Reply::Changed { count }) = change.first_reply(state)? {
         let unchanged = (answer.unchanged + answer.changed).saturating_sub(count);
         return Ok((
@@ -129,12 +136,14 @@ fn plan(
             Vec::new(),
         ));
     }
+
     let answer = LabelsSet { dry_run: body.dry_run, preview_digest: table.digest().to_string(), ..answer };
     if plan.is_refused && !body.dry_run {
         let reasons: Vec<&str> = answer.skipped.iter().map(|rows| rows.text.as_str()).collect();
         let problem = Problem::new(Code::Malformed, format!("no label was set: {}", reasons.join(". ")));
         return Err(problem.hint("correct or remove these rows; a dry run lists them"));
     }
+
     if body.dry_run || table.rows.is_empty() {
         return Ok((answer, Vec::new()));
     }
@@ -142,5 +151,6 @@ fn plan(
         let detail = "members or their labels have changed since the preview; no label was set";
         return Err(Problem::new(Code::Changed, detail).hint("repeat the command, and check its new preview"));
     }
+
     Ok((answer, vec![Operation::SetLabelTable(Box::new(table))]))
 }

@@ -99,6 +99,7 @@ impl TryFrom<String> for KeyList {
         if text.split(',').count() > MAX_KEYS {
             return Err(format!("name at most {MAX_KEYS} keys"));
         }
+
         let mut list = Self::default();
         for item in text.split(',') {
             match NodeId::parse(item) {
@@ -111,6 +112,7 @@ impl TryFrom<String> for KeyList {
                 Err(error) => return Err(error.to_string()),
             }
         }
+
         Ok(list)
     }
 }
@@ -182,17 +184,20 @@ impl NodesQuery {
         {
             return false;
         }
+
         let (standing, owner) = match row {
             Row::Member(member) => (Some(member.hot.standing.name()), member.owner_key()),
             Row::Other(_) => (None, None),
         };
         let member = if let Row::Member(member) = row { Some(member) } else { None };
         let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
+
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
         let has_state = |code: &str| {
             StateFilter::parse(code).zip(member).is_some_and(|(filter, member)| filter.selects(node, member, state))
         };
+
         self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
             && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
@@ -243,6 +248,7 @@ pub async fn nodes(
     let limit = query.limit(MAX_PAGE_ITEMS)?;
     let observations = Observations::read(&app, caller)?;
     let order = query.sort.as_deref().map(Order::parse).transpose()?;
+
     // The links of such a page can name any member, so a key gets a sorted page, without values if it asks for no order.
     if order.is_none() && observations.only_about.is_none() {
         let seek = query.seek::<NodeId>()?;
@@ -250,9 +256,11 @@ pub async fn nodes(
         let read = move |state: &Cluster| page(state, &query, &observations, seek, limit, MAX_ROWS_READ);
         return app.read_limited(freshness, &app.capacity.lists, read).await;
     }
+
     let page = SortedPage::new(order.is_some_and(|order| order.is_descending), query.seek()?, limit);
     let freshness = app.await_freshness(query.level()).await?;
     let observations = Arc::new(observations);
+
     let add = {
         let observations = Arc::clone(&observations);
         move |page: &mut SortedPage, node: &NodeId, row: Row<'_>, state: &Cluster| {
@@ -261,6 +269,7 @@ pub async fn nodes(
             }
         }
     };
+
     let add_other = add.clone();
     let finish = move |mut page: SortedPage, state: &Cluster| {
         for (node, other) in observations.others(state) {
@@ -268,6 +277,7 @@ pub async fn nodes(
         }
         view_sorted(&page.into_page(), &observations, state)
     };
+
     app.fold_members(
         freshness,
         page,
@@ -298,19 +308,26 @@ pub fn page(
 ) -> Nodes {
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let (range, skipped) = paging::ranges(seek);
-    let (mut rows, mut last_read, mut stopped_at) = (Vec::new(), None, None);
+
+    let mut rows = Vec::new();
+    let mut last_read = None;
+    let mut stopped_at = None;
     for (read, (node, member)) in direction.order(state.members.range(range)).enumerate() {
         if read == max_rows {
             stopped_at = last_read;
             break;
         }
+
         last_read = Some(*node);
         let row = Row::Member(member);
-        rows.extend(query.matches(node, row, observations, state).then_some((*node, row)));
+        if query.matches(node, row, observations, state) {
+            rows.push((*node, row));
+        }
         if rows.len() > limit {
             break;
         }
     }
+
     let others = observations.others(state);
     // Nodes beyond the last member that was read belong to a later page.
     let is_on_page = |node: &NodeId| {
@@ -323,11 +340,13 @@ pub fn page(
     let on_page = others.iter().filter(|(node, _)| is_on_page(node)).map(|(node, other)| (*node, Row::Other(*other)));
     rows.extend(on_page.filter(|(node, row)| query.matches(node, *row, observations, state)));
     rows.sort_by_key(|(node, _)| *node);
+
     let has_skipped = skipped.is_some_and(|skipped| {
         state.members.range(skipped).next().is_some() || others.keys().any(|node| skipped.contains(node))
     });
     let page = Page::new(rows, limit, direction, has_skipped, |(node, _)| *node);
     let page = page.stopped_at(direction, stopped_at, has_skipped);
+
     Nodes {
         links: page_links(&page),
         nodes: page.items.iter().map(|(node, row)| row.view(node, observations, state)).collect(),

@@ -54,12 +54,14 @@ pub async fn sync_list(
     let request = (list.clone(), body.clone());
     let change = PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, request).await?;
     let sync = Arc::new(SyncRequest { list, body, change });
+
     for _ in 0..ATTEMPTS {
         // The copy is cheap, and the plan then holds no lock.
         let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
         let shared = Arc::clone(&sync);
         let (planned, operations) =
             app.capacity.lists.run(app.capacity_timeout(), move || shared.plan(&state)).await??;
+
         let answer = match sync.change.propose(&app, operations).await {
             Err(problem) if problem.code == Code::Changed => continue,
             Err(problem) => return Err(problem),
@@ -71,6 +73,7 @@ pub async fn sync_list(
         };
         return Ok(ChangeResponse(StatusCode::OK, answer));
     }
+
     let detail = format!("other requests keep changing the list {}; this sync was not applied", sync.list);
     Err(Problem::new(Code::Changed, detail).hint("`pingward changes` shows who changes it; then sync again"))
 }
@@ -87,6 +90,7 @@ impl SyncRequest {
     fn plan(&self, state: &Cluster) -> Result<(ListSynced, Vec<Operation>), Problem> {
         let Self { list, body, change } = self;
         state.check_reason(&body.reason)?;
+
         let rows: Vec<InputRow> = body.rows.iter().cloned().map(Into::into).collect();
         let plan = state.plan_sync(list, prepare(&rows));
         if let Some(Reply::Synced(first)) = change.first_reply(state)? {
@@ -94,6 +98,7 @@ impl SyncRequest {
             let planned = plan.as_ref().map(ListSynced::of).unwrap_or_default();
             return Ok((self.repeated(&first, planned), Vec::new()));
         }
+
         let plan = plan?;
         let answer = ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(&plan) };
         if !plan.changes.is_empty() && body.preview_digest.as_ref().is_some_and(|it| *it != answer.preview_digest) {
@@ -105,11 +110,13 @@ impl SyncRequest {
             let detail = format!("the list {list} has changed since the preview; {effect}");
             return Err(Problem::new(Code::Changed, detail).hint("repeat the sync, and check its new preview"));
         }
+
         if plan.shrinks() && !body.allow_shrink {
             let before = pluralize(&plan.members_before, "node", "nodes");
             let detail = format!("this would drop {} of the {before} of the list {list}", answer.dropped);
             return Err(Problem::new(Code::ListShrinks, detail));
         }
+
         Ok((answer, if body.dry_run { Vec::new() } else { state.sync_operations(&plan) }))
     }
 
@@ -122,7 +129,8 @@ impl SyncRequest {
 
 fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
     let mut warnings = Vec::new();
-    let (interval_ms, supers) = (state.latest_settings().interval_ms, state.meta.seats.len());
+    let interval_ms = state.latest_settings().interval_ms;
+    let supers = state.meta.seats.len();
     let is_coming = |(effect, ..): &&(RowEffect, _, _)| *effect != RowEffect::Dropped;
     if plan.changes.iter().any(|change| is_coming(&change)) && interval_ms < POLITE_INTERVAL_MS {
         warnings.push(format!(
@@ -132,6 +140,7 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
             exact_duration(interval_ms.into()),
         ));
     }
+
     // A check that is scheduled for any later round counts too.
     match state.check_plan(kernel::RoundId(u64::MAX)) {
         None if plan.members_after > 0 => warnings.push(
@@ -149,13 +158,16 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
             }
         }
     }
+
     let drained = plan.changes.iter().filter(is_coming).filter(|(.., row)| row.labels.has_zero_weight()).count();
     if drained > 0 {
         let rows = pluralize(&drained, "row has", "rows have");
         warnings.push(format!("{rows} the weight 0. Such a node is checked, but gets no traffic."));
     }
+
     let labels: Vec<_> = plan.changes.iter().filter(is_coming).map(|(.., row)| &row.labels).collect();
     warnings.extend(state.unreadable_numbers_in(&labels).iter().map(|note| format!("{note}.")));
+
     let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(kernel::members::Member::is_claimed);
     let claimed =
         plan.changes.iter().filter(|(effect, node, _)| *effect == RowEffect::Dropped && is_claimed(node)).count();
@@ -163,6 +175,7 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
         let nodes = pluralize(&claimed, "dropped node has", "dropped nodes have");
         warnings.push(format!("{nodes} an owner, and will earn nothing more. The points that are earned stay."));
     }
+
     warnings
 }
 

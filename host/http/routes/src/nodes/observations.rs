@@ -49,6 +49,7 @@ impl Observations {
         // A super that has not joined a group yet does not know any other super.
         let supers = part.group.members().unwrap_or_default();
         let answering = supers.iter().filter(|member| member.reachable == Some(true)).map(|member| member.key);
+
         Ok(Self {
             own_key: app.context().node,
             streams: part.streams.clone(),
@@ -69,6 +70,7 @@ impl Observations {
         let other = |node: &NodeId, role, name, address| {
             (*node, OtherNode { role, name, address, info: self.announced.get(node) })
         };
+
         let bootstrap = self.announced.iter().filter(|(_, info)| info.role == Role::Bootstrap.name());
         let bootstrap = bootstrap.map(|(node, info)| other(node, Role::Bootstrap, info.name.as_str(), ""));
         let validators = state.validators.set.iter();
@@ -76,6 +78,7 @@ impl Observations {
         let supers = self.supers.iter().map(|row| other(&row.key, Role::Super, row.name.as_str(), &row.address));
         let seats = state.meta.seats.iter().map(|row| &row.holder);
         let seats = seats.map(|row| other(&row.node, Role::Super, row.name.as_str(), &row.address));
+
         // A node announces its role itself, so what the cluster knows replaces it.
         let mut others: BTreeMap<_, _> = bootstrap.chain(validators).chain(supers).chain(seats).collect();
         others.retain(|node, _| !state.members.contains_key(node));
@@ -88,6 +91,7 @@ impl Observations {
         let others = state.meta.seats.iter().filter(|row| row.holder.node != self.own_key);
         let others = others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0));
         let is_bootstrap = self.announced.get(node).is_some_and(|info| info.role == Role::Bootstrap.name());
+
         NodeObservation {
             connected: stream.is_some() || *node == self.own_key || self.reachable.contains(node) || is_bootstrap,
             other_seats: others,

@@ -63,6 +63,7 @@ impl Order {
             Row::Member(member) => Some(member),
             Row::Other(_) => None,
         };
+
         match self.field {
             SortField::Name => SortValue::of_name(row.name()),
             SortField::Role => Some(SortValue::Text(row.role().name().into())),

@@ -148,6 +148,7 @@ impl GroupTally {
         let is_enforced = state.check_mode() == CheckMode::Enforce;
         // A member that keeps the pool old is not up, so it lowers only the verdict on its own group.
         let pool = state.running_check().map(|_| PoolHealth { size: self.in_pool, old: None, is_enforced });
+
         NodeGroup {
             value: self.value,
             conditions: self.counts.into(),
@@ -186,6 +187,7 @@ impl Tally {
                 state: StateView::of(node, member, checks.as_ref(), state),
             })
         };
+
         let others = self.all.iter().filter(|(_, node)| !troubled.contains(node));
         Some(others.filter_map(|(_, node)| describe(node)).collect())
     }
@@ -210,6 +212,7 @@ impl Tally {
                 self.not_up.pop_last();
             }
         }
+
         let is_idle = condition == Condition::Up && NodeState::of(node, member, state) != NodeState::Up;
         if is_idle {
             self.idle_total += 1;
@@ -218,12 +221,14 @@ impl Tally {
                 self.idle.pop_last();
             }
         }
+
         let Some(key) = group_key(state) else { return };
         let items = labels::items(member.label(key).unwrap_or_default());
         let mut values: BTreeMap<_, _> = items.map(|item| (Some(labels::normal_item(item)), Some(item))).collect();
         if values.is_empty() {
             values.insert(None, None);
         }
+
         for (value, spelling) in values {
             let new_group = || GroupTally { value: spelling.map(str::to_owned), ..GroupTally::default() };
             let group = self.groups.entry(value).or_insert_with(new_group);
@@ -248,6 +253,7 @@ impl Tally {
                 group: group_key(state).and_then(|key| member.label(key)).map(str::to_owned),
             })
         };
+
         let describe_idle = |node: &NodeId| {
             let member = state.members.get(node)?;
             let checks = observations.with_service(node, state).checks;
@@ -260,10 +266,12 @@ impl Tally {
                 until_ms: until.map(|round| state.round_end_ms(round)),
             })
         };
+
         let others = self.describe_others(observations, state);
         let mut groups: Vec<_> = self.groups.into_values().collect();
         groups.sort_by_key(|group| group.value.is_none());
         let groups_total = groups.len() as u64;
+
         PageNodes {
             not_up: self.not_up.iter().filter_map(|(_, _, node)| describe(node)).collect(),
             not_up_total: self.not_up_total,

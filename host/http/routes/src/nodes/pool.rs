@@ -45,6 +45,7 @@ impl PoolCache {
         if cached.0 == state.meta.applied {
             return Arc::clone(&cached.1);
         }
+
         let members = Members::of(state);
         let old = OldPoolView::of(state);
         // Most commands do not change the pool, and then its responses stay valid.
@@ -53,6 +54,7 @@ impl PoolCache {
         } else {
             Arc::new(PoolSnapshot { members, old, responses: Mutex::default() })
         };
+
         *RwLockUpgradableReadGuard::upgrade(cached) = (state.meta.applied, Arc::clone(&snapshot));
         snapshot
     }
@@ -118,12 +120,14 @@ impl PoolSnapshot {
         let (entries, candidates) = self.members.select(&selection.filter);
         // Filters that match nothing would only take the place of useful ones.
         let is_useful = !selection.is_filtered() || !entries.is_empty() || !candidates.is_empty();
+
         let scope = Some(self.members.scope(&selection.filter));
         // JSON also has the round, which the tag must not cover.
         let of_json = (selection.format == PoolFormat::Json).then(|| digest(&(&scope, &entries, &candidates)));
         let body = render(selection.format, PoolView { scope, entries, candidates: Some(candidates), ..head.clone() });
         let content = of_json.unwrap_or_else(|| Digest::of(&body.bytes));
         let tag = digest(&(selection.format, head.state, &head.old, &head.transport, content.to_string())).into();
+
         let response = Arc::new(Response { head, tag, body });
         if is_useful {
             self.store(selection, &response);
@@ -202,6 +206,7 @@ impl From<&PoolEntryView> for TargetGroup {
             ("path", entry.path.clone()),
             ("server_name", entry.server_name.clone()),
         ];
+
         let labels = labels.into_iter().filter_map(|(name, value)| Some((format!("__meta_pingward_{name}"), value?)));
         let own = entry.labels.iter().map(|(key, value)| (format!("__meta_pingward_label_{key}"), value.clone()));
         Self { targets: vec![entry.address.clone()], labels: labels.chain(own).collect() }
@@ -234,8 +239,10 @@ pub async fn pool(
     let labels = query.label.unwrap_or_default();
     let filter = Filter { class: query.class, family: query.family, labels, list: query.list };
     let selection = Selection { format: query.format.unwrap_or_default(), filter };
+
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let (has_leader, now_ms) = leader_and_time(&app.part);
+
     let stored = app.part.group.try_read(|state| {
         let snapshot = app.caches.pool.stored(state)?;
         let head = without_entries(state, &snapshot, has_leader, now_ms);
@@ -244,7 +251,8 @@ pub async fn pool(
     let (applied, response) = match stored.ok().flatten() {
         Some(stored) => stored,
         None => {
-            let (part, pool) = (Arc::clone(&app.part), app.caches.pool.clone());
+            let part = Arc::clone(&app.part);
+            let pool = app.caches.pool.clone();
             let work = move || {
                 let (applied, snapshot, head) = part.group.read(|state| {
                     let snapshot = pool.of(state);
@@ -257,6 +265,7 @@ pub async fn pool(
             app.capacity.lists.run(app.capacity_timeout(), work).await?
         }
     };
+
     let read = ReadResponse { freshness, applied, body: (response.tag.clone(), response.body.clone()) };
     Ok(([(POOL_HEADER, response.head.state.name())], Tagged::cacheable(read, &known)))
 }
@@ -271,18 +280,29 @@ pub(crate) fn leader_and_time(part: &SuperPart) -> (bool, u64) {
 pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Option<OldReason> {
     let stale_ms = state.round_end_ms(state.meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
     let is_late = state.meta.settled > RoundId(0) && now_ms > stale_ms;
-    if has_leader { is_late.then_some(OldReason::NoRounds) } else { Some(OldReason::NoLeader) }
+
+    if !has_leader {
+        Some(OldReason::NoLeader)
+    } else if is_late {
+        Some(OldReason::NoRounds)
+    } else {
+        None
+    }
 }
 
 fn without_entries(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64) -> PoolView {
     let meta = &state.meta;
     let settled_ms = nonzero_round(meta.settled).map(|_| meta.settled_ms);
     let is_on = state.check_mode() != CheckMode::Off;
-    let trouble = own_trouble(state, has_leader, now_ms).filter(|_| is_on || !has_leader);
+    let trouble = if is_on || !has_leader { own_trouble(state, has_leader, now_ms) } else { None };
+
     let shared = pool.old.clone();
-    let (since, since_ms) =
-        shared.as_ref().map_or((meta.settled, meta.settled_ms), |old| (RoundId(old.since_round), old.since_ms));
+    let (since, since_ms) = match &shared {
+        Some(old) => (RoundId(old.since_round), old.since_ms),
+        None => (meta.settled, meta.settled_ms),
+    };
     let old = trouble.map(|reason| OldPoolView::new(since, since_ms, reason)).or(shared);
+
     PoolView {
         state: match old {
             Some(_) => PoolState::Stale,
@@ -351,14 +371,18 @@ mod tests {
         let head = without_entries(&state, &pool, true, 0);
         let of_class =
             |class| Selection { filter: Filter { class: Some(class), ..Filter::default() }, ..Selection::default() };
+
         let small = pool.render_response(of_class(0), head.clone());
         assert!(pool.responses.lock().is_empty(), "a filter without entries is stored");
+
         (0..2_000).for_each(|class| pool.store(of_class(class), &small));
         assert_eq!(pool.responses.lock().len(), FILTERED_RESPONSES);
+
         pool.render_response(Selection::default(), head.clone());
         assert!(pool.stored_response(&Selection::default(), &head).is_some());
 
-        let (head, body) = (PoolView { round: head.round + 1, ..head }, Rendered::text("a".repeat(FILTERED_BYTES / 2)));
+        let head = PoolView { round: head.round + 1, ..head };
+        let body = Rendered::text("a".repeat(FILTERED_BYTES / 2));
         let large = Arc::new(Response { head, tag: small.tag.clone(), body });
         (0..5).for_each(|class| pool.store(of_class(class), &large));
         assert_eq!(pool.responses.lock().len(), 2);

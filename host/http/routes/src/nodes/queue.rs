@@ -48,9 +48,11 @@ pub async fn queue(
     caller: Caller,
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<Queue>, Problem> {
-    let (limit, seek) = (query.limit(MAX_PAGE_ITEMS)?, query.seek::<QueueCursor>()?);
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
+    let seek = query.seek::<QueueCursor>()?;
     let shows_addresses = app.shows_addresses(caller);
     let freshness = app.await_freshness(query.level()).await?;
+
     let orders = &app.caches.queue_orders;
     let (round, order) = match seek.map(|seek| seek.key().round) {
         Some(round) => (round, orders.get(round).ok_or_else(order_expired)?),
@@ -60,6 +62,7 @@ pub async fn queue(
             (newest.round, newest.nodes)
         }
     };
+
     app.read_limited(freshness, &app.capacity.lists, move |state| {
         page(state, round, &order, seek, limit, shows_addresses)
     })
@@ -83,6 +86,7 @@ fn page(
     let in_order: BTreeSet<&NodeId> = order.iter().collect();
     let joined_since = state.queue.iter().filter(|node| !in_order.contains(node));
     let queue: Vec<&NodeId> = order.iter().chain(joined_since).filter(|node| queued(node)).collect();
+
     // The client continues at a member of the order, or at a member that joined since. The latter are sorted by key.
     // Either may have left the queue.
     let rank = |node: &NodeId| match order.iter().position(|other| other == node) {
@@ -97,9 +101,11 @@ fn page(
         }
         Some(Seek::Before(QueueCursor { node, .. })) => (0..rank(&node), rank(&node) < queue.len()),
     };
+
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let nodes = direction.take(range.filter_map(|at| Some((at, **queue.get(at)?))), limit + 1);
     let page = Page::new(nodes, limit, direction, has_others, |(_, node)| QueueCursor { round, node: *node });
+
     let entry = |(at, node): &(usize, NodeId)| {
         let position = u64::try_from(at + 1).unwrap_or(u64::MAX);
         state.members.get(node).map(|member| QueueEntry::of(position, node, member, shows_addresses))

@@ -59,6 +59,7 @@ mod tests {
             orders.store(RoundId(round), &order(3));
         }
         assert_eq!(orders.lock().len(), MAX_ORDERS);
+
         let large = order(MAX_KEYS / 4);
         for round in 201..=300 {
             orders.store(RoundId(round), &large);
@@ -67,6 +68,7 @@ mod tests {
         }
         assert_eq!(orders.lock().len(), 4);
         assert!(orders.get(RoundId(297)).is_some() && orders.get(RoundId(296)).is_none());
+
         orders.store(RoundId(301), &order(MAX_KEYS + 1));
         assert!(orders.get(RoundId(301)).is_some(), "the newest order stays available");
         assert_eq!(orders.lock().len(), 1);

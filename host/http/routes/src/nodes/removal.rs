@@ -47,6 +47,7 @@ pub async fn remove_absent(
         let earned = state.absent_members(days).filter_map(|node| Some(state.members.get(&node)?.hot.earned.0));
         earned.fold((0_u64, 0_i64), |(members, points), earned| (members + 1, points.saturating_add(earned)))
     };
+
     let (removed, (remaining, points)) = if body.dry_run {
         (0, app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body)
     } else {

@@ -63,6 +63,7 @@ impl Tally {
         };
         let now_ms = app.part.group.now_ms();
         let pool = app.caches.pool.clone();
+
         Self {
             summary,
             members: MembersByActivity::default(),
@@ -102,6 +103,7 @@ fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster
     let Tally { summary, members, held_at, .. } = tally;
     members.add(node, member, state);
     *summary.states.entry(NodeState::of(node, member, state)).or_default() += 1;
+
     let hot = &member.hot;
     if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
         *count += 1;
@@ -109,6 +111,7 @@ fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster
     if let Some(count) = summary.standings.get_mut(hot.standing.name()) {
         *count += 1;
     }
+
     if state.slot(Slot::Ban).row.has_held_moves && hot.held_by.is_some() && hot.held_at >= *held_at {
         if std::mem::replace(held_at, hot.held_at) < hot.held_at {
             summary.held.clear();

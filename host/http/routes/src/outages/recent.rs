@@ -31,6 +31,7 @@ impl Recent {
         let period = Period { from_ms: now_ms.saturating_sub(RECENT_MS), ..Period::ALL };
         let page = reader.page(store, period, None, MAX_ENDED + reader.unstored_count())?;
         let since_ms = page.previous.and(page.items.first()).map_or(period.from_ms, |oldest| oldest.stored_ms);
+
         // Older outages that last are no news. The page names their nodes among those that are not up.
         let is_news = |row: &OutageRow| row.outage.until_ms.is_some() || period.contains(row.outage.from_ms);
         let (planned, others): (Vec<_>, Vec<_>) =
@@ -38,6 +39,7 @@ impl Recent {
         let mut groups: Vec<_> =
             [others, planned].into_iter().flat_map(|rows| together::group(rows, |row| row.outage.round)).collect();
         let groups_total = groups.len() as u64;
+
         let lost_ms =
             |rows: &[OutageRow]| rows.iter().map(|row| row.outage.duration_ms(now_ms).min(RECENT_MS)).sum::<u64>();
         // Ten nodes that were down for long must not hide the hundred that failed for a minute.
@@ -45,6 +47,7 @@ impl Recent {
         if let Some(after_largest) = groups.get_mut(MAX_GROUPS / 2..) {
             after_largest.sort_by_cached_key(|rows| Reverse(lost_ms(rows)));
         }
+
         let mut groups: Vec<_> = groups.into_iter().take(MAX_GROUPS).map(summarise).collect();
         groups.sort_by_key(|(group, _)| Reverse(group.from_ms));
         Ok(Self { since_ms, groups, groups_total })
@@ -68,10 +71,12 @@ fn summarise(mut rows: Vec<OutageRow>) -> (OutageGroup, Vec<OutageRow>) {
         let new = || CauseCount { text: Cause::of_outage(&outage.cause).text, count: 0 };
         causes.entry(outage.cause.likeness()).or_insert_with(new).count += 1;
     }
+
     let mut causes: Vec<CauseCount> = causes.into_values().collect();
     causes.sort_by_key(|cause| Reverse(cause.count));
     let other_causes = causes.iter().skip(MAX_CAUSES).map(|cause| cause.count).sum();
     causes.truncate(MAX_CAUSES);
+
     let lasting = outages().filter(|outage| outage.until_ms.is_none()).count() as u64;
     let group = OutageGroup {
         from_ms: outages().map(|outage| outage.from_ms).min().unwrap_or(0),
@@ -84,6 +89,7 @@ fn summarise(mut rows: Vec<OutageRow>) -> (OutageGroup, Vec<OutageRow>) {
         other_causes,
         outages: Vec::new(),
     };
+
     rows.sort_by(|a, b| (&a.name, a.number).cmp(&(&b.name, b.number)));
     rows.dedup_by_key(|row| row.number);
     rows.truncate(MAX_NAMED);

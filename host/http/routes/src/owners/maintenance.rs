@@ -88,6 +88,7 @@ pub async fn list(
         let window = MaintenanceWindow::next(member, now_ms, state)?;
         Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
     };
+
     let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("start", ())])).transpose()?
     else {
         let seek = query.seek::<NodeId>()?;
@@ -98,6 +99,7 @@ pub async fn list(
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
+
     let page = SortedPage::new(is_descending, query.seek()?, limit);
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, state: &Cluster| {
         if let Some(window) = MaintenanceWindow::next(member, now_ms, state) {
@@ -105,9 +107,11 @@ pub async fn list(
         }
     };
     let finish = move |page: SortedPage, state: &Cluster| {
-        let (total, page) = (Some(page.total), page.into_page());
+        let total = Some(page.total);
+        let page = page.into_page();
         let windows = page.items.iter().filter_map(|at| view(&at.node, state.members.get(&at.node)?, state));
         MaintenanceList { windows: windows.collect(), total, links: page_links(&page) }
     };
+
     app.fold_members(app.await_freshness(level).await?, page, add, finish).await
 }

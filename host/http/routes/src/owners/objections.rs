@@ -86,26 +86,32 @@ pub async fn list(
     QueryParams(query): QueryParams<ObjectionsQuery>,
 ) -> Result<ReadResponse<Objections>, Problem> {
     let limit = query.limit(HISTORY_PAGE)?;
-    let (open, level) = (query.open, query.level());
+    let open = query.open;
+    let level = query.level();
+
     let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("time", ())])).transpose()?
     else {
         let seek = query.seek::<NodeId>()?;
         let read = move |state: &Cluster| {
             let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
                 let views: Vec<_> = wanted(member, open).map(|found| ObjectionView::of(node, found, state)).collect();
-                Some(views).filter(|views| !views.is_empty())
+                if views.is_empty() { None } else { Some(views) }
             });
             Objections { objections: objections.into_iter().flatten().collect(), total: None, links }
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
+
     let page = SortedPage::new(is_descending, query.seek()?, limit);
     let time = |objection: &Objection| Some(SortValue::Number(objection.time_ms));
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
         wanted(member, open).for_each(|objection| page.add(node, time(objection)));
     };
+
     let finish = move |page: SortedPage, state: &Cluster| {
-        let (total, page, mut objections) = (Some(page.total), page.into_page(), Vec::new());
+        let total = Some(page.total);
+        let page = page.into_page();
+        let mut objections = Vec::new();
         for SortedPosition { node, value } in &page.items {
             let all = state.members.get(node).into_iter().flat_map(|member| wanted(member, open));
             let here = all.filter(|objection| time(objection) == *value);
@@ -113,6 +119,7 @@ pub async fn list(
         }
         Objections { objections, total, links: page_links(&page) }
     };
+
     app.fold_members(app.await_freshness(level).await?, page, add, finish).await
 }
 

@@ -30,12 +30,14 @@ pub async fn claim(State(app): State<App>, request: Request) -> Result<ChangeRes
     let ClaimOutcome { result, repeated } = process_claim(&app, request)
         .await
         .unwrap_or_else(|problem| ClaimOutcome { result: Err(problem), repeated: false });
+
     let outcome = match &result {
         _ if repeated => "repeated",
         Ok(_) => "paid",
         Err(problem) => problem.code.row().code,
     };
     app.part.metrics.count_claim(outcome);
+
     result.map(|paid| ChangeResponse(StatusCode::OK, paid))
 }
 
@@ -50,17 +52,20 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
     let part = &app.part;
     let command = read_command(app, request, ClaimPayload::KIND).await?;
     let Command::Claim(claim) = command else { return Err(unexpected_command(&command)) };
+
     // A claim that changes nothing is answered from the state, so that clients cannot fill the log.
     let Claim { node, digest: own_digest, expires_ms, .. } = claim;
     let asked = Arc::new(claim.clone());
     let prior =
         app.answer_from_state(move |state| Some((state.answer_to_claim(&asked)?, state.first_claim_digest(&asked))));
     let prior = prior.await?;
+
     let repeated = matches!(prior, Some((Ok(_) | Err(Rejection::Overclaim { .. }), _)));
     let (reply, digest) = match prior {
         Some(prior) => prior,
         None => (part.group.propose(Command::Claim(claim)).await?, own_digest),
     };
+
     match reply {
         Ok(Reply::Claimed(Claimed { paid, earned, wallet, .. })) => {
             let paid = Paid { claim: digest.to_string(), paid: paid.0, earned: earned.0, wallet: wallet.0 };

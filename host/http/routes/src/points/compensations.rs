@@ -39,6 +39,7 @@ fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Dig
         round: line.round.0,
         refused: refused.map(detail),
     };
+
     CompensationDryRun {
         accepted: refused.is_none() && refusals.iter().all(Option::is_none),
         points: total.0,
@@ -56,6 +57,7 @@ pub async fn compensate(
     JsonBody(body): JsonBody<CompensateBody, COMPENSATION_BYTES>,
 ) -> Result<ChangeResponse<CompensateAnswer>, Problem> {
     require_text("reason", &body.reason)?;
+
     let texts: Vec<&str> = body.lines.iter().map(|line| line.node.as_str()).collect();
     let nodes = find_nodes(&app, Origin::Body("lines[].node"), &texts).await?;
     let mut lines = Vec::with_capacity(body.lines.len());
@@ -67,9 +69,11 @@ pub async fn compensate(
             reason: line.reason.clone().unwrap_or_else(|| body.reason.clone()),
         });
     }
+
     if body.key.as_ref().is_some_and(|key| key.is_empty() || key.len() > REASON_BYTES) {
         return Err(Problem::new(Code::BadJson, format!("key: 1 to {REASON_BYTES} bytes")));
     }
+
     // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
     let key = body.key;
     let find_key = move |state: &Cluster| {
@@ -77,17 +81,20 @@ pub async fn compensate(
     };
     let (content_key, lines) =
         app.read_limited(app.await_linearizable().await?, &app.capacity.lists, find_key).await?.body;
+
     if body.dry_run {
         let preview = move |state: &Cluster| compensation_dry_run(state, &lines, content_key);
         let preview = app.read_limited(Freshness::LOCAL, &app.capacity.lists, preview).await?.body;
         return Ok(ChangeResponse(StatusCode::OK, CompensateAnswer::DryRun(preview)));
     }
+
     let by = by.about_members(lines.iter().map(|line| line.node).collect());
     let points = lines.iter().fold(Points::ZERO, |sum, line| sum.plus(line.points));
     let operation = match content_key {
         Some(key) => Operation::CompensateOnce { key, lines },
         None => Operation::Compensate(lines),
     };
+
     let ChangeResponse(status, done) = apply_change(&app, by, body.reason, operation).await?;
     let paid = Compensated { lines: done.changed, points: points.0 };
     Ok(ChangeResponse(status, CompensateAnswer::Paid(paid)))

@@ -88,9 +88,11 @@ pub async fn earnings(
     headers: HeaderMap,
     QueryParams(query): QueryParams<EarningsQuery>,
 ) -> Result<Response, Problem> {
-    let (period, now_ms) = ((query.from.as_deref(), query.to.as_deref()), app.part.group.now_ms());
+    let period = (query.from.as_deref(), query.to.as_deref());
+    let now_ms = app.part.group.now_ms();
     let calendar = Calendar::parse(query.by.unwrap_or_default(), query.tz.as_deref(), period, now_ms)?;
     let selection = Selection::parse(&query)?;
+
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let own = OwnNodes::of_address_reader(&app, caller).await?;
     match (&selection, caller.only_about(&app)) {
@@ -98,15 +100,18 @@ pub async fn earnings(
         (Selection::All, Some(_)) => return Err(not_own()),
         _ => {}
     }
+
     let nodes = selection.find(&app, freshness, own.as_ref().filter(|_| caller.only_about(&app).is_some())).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
     let Range { start, end } = calendar.times();
     let payouts = app.read(freshness, move |state| state.payout_candidates(start, end)).await?.body;
     let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, own };
+
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
     let answer = move |store: &Store| Ok(request.answer(store)?.and_then(|earnings| render(&earnings, owner, format)));
     let ReadResponse { applied, body, .. } = app.history(freshness, answer, |answer, _| answer).await?.transpose()?;
+
     Ok(match body {
         Answer::Json(body) => ReadResponse { freshness, applied, body }.into_response(),
         Answer::Csv(mut response) => {
@@ -165,7 +170,9 @@ impl<'a> Selection<'a> {
             }
             &Self::Owner(owner) => {
                 let add = move |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
-                    nodes.extend((member.owner_key() == Some(owner)).then(|| Node::of(key, Some(member))));
+                    if member.owner_key() == Some(owner) {
+                        nodes.push(Node::of(key, Some(member)));
+                    }
                 };
                 let owned = app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await?.body;
                 let join = move |past: Vec<PastOwner>, state: &Cluster| {
@@ -176,6 +183,7 @@ impl<'a> Selection<'a> {
                 app.history(freshness, move |store| store.past_nodes(&owner), join).await?.body
             }
         };
+
         // All lists are in the order of their keys.
         Ok(by_name(nodes, |node| node.name.as_deref()))
     }
@@ -241,20 +249,24 @@ impl Request {
                 return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
             }
         }
+
         if !self.has_start
             && let Some(first) = store.lines_since()?.filter(|since| since.round == Some(RoundId(1)))
         {
             self.calendar.skip_until(first.now_ms);
         }
+
         let (times, keys) = self.limit_to_owner(store)?;
         let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
-        let (nodes, periods) = (earners.len(), self.calendar.names.len());
+        let nodes = earners.len();
+        let periods = self.calendar.names.len();
         if nodes.saturating_mul(periods) > MAX_SUMS {
             let detail = format!("{nodes} nodes in {periods} periods are more than {MAX_SUMS} sums");
             return Ok(
                 Err(Problem::new(Code::BadQuery, detail).hint("use a later `from`, fewer nodes, or `by=month`")),
             );
         }
+
         let sums = store.earnings_within(&earners, &times, &self.calendar.edges_ms)?;
         let payouts = sums.as_ref().map(|sums| self.payments(store, sums, &keys)).transpose()?.flatten();
         let Some((sums, payouts)) = sums.zip(payouts) else {
@@ -262,6 +274,7 @@ impl Request {
             let hint = "use a shorter time between `from` and `to`, or fewer nodes";
             return Ok(Err(Problem::new(Code::BadQuery, detail).hint(hint)));
         };
+
         let notes = match self.owner {
             Some(_) => owner_notes(&times, &self.calendar.times(), store.owners_known_since()?),
             None => Vec::new(),
@@ -289,7 +302,9 @@ impl Request {
     /// Drops the nodes that the owner lost before the periods. Returns the times in which each other node counts, and all
     /// keys of the nodes that count from their start.
     fn limit_to_owner(&mut self, store: &Store) -> Result<(Vec<Times>, BTreeSet<NodeId>), StoreError> {
-        let (period, mut all_times, mut keys) = (self.calendar.times(), Vec::new(), BTreeSet::new());
+        let period = self.calendar.times();
+        let mut all_times = Vec::new();
+        let mut keys = BTreeSet::new();
         for node in std::mem::take(&mut self.nodes) {
             let times = match self.owner {
                 Some(owner) => store.owned_times(owner, node.earner, node.lost_ms.is_none())?,
@@ -303,6 +318,7 @@ impl Request {
                 self.nodes.push(node);
             }
         }
+
         Ok((all_times, keys))
     }
 
@@ -310,6 +326,7 @@ impl Request {
         let Calendar { by, zone_name, names, edges_ms } = self.calendar;
         let mut notes = caveats::notes(names.iter().map(String::as_str).zip(&sums.caveats));
         notes.extend(owner_notes);
+
         let spans = edges_ms.iter().zip(edges_ms.iter().skip(1));
         let mut periods: Vec<_> = (names.into_iter().zip(spans).zip(&sums.caveats))
             .map(|((period, (&from_ms, &to_ms)), found)| EarningsPeriod {
@@ -320,6 +337,7 @@ impl Request {
                 total: Amounts::default(),
             })
             .collect();
+
         let mut nodes = Vec::with_capacity(self.nodes.len());
         for (Node { earner, name, earned, lost_ms, .. }, income) in self.nodes.into_iter().zip(&sums.income) {
             let amounts: Vec<_> = income.iter().map(Amounts::of).collect();
@@ -336,6 +354,7 @@ impl Request {
                 periods: amounts,
             });
         }
+
         let total = nodes.iter().map(|node| node.total).fold(Amounts::default(), Amounts::plus);
         let status = periods.iter().map(|period| period.status).max().unwrap_or_default();
         Earnings { by, tz: zone_name, periods, nodes, total, status, payouts, notes }
@@ -351,6 +370,7 @@ fn owner_notes(times: &[Times], period: &Range<u64>, known_since_ms: u64) -> Vec
         1 => Some("1 node has changed its owner, and counts only while this key owned it.".into()),
         count => Some(format!("{count} nodes have changed their owner, and count only while this key owned them.")),
     };
+
     let unknown = (period.start < known_since_ms).then(|| {
         let time = if known_since_ms == u64::MAX { "its next feature level".into() } else { format_utc(known_since_ms) };
         format!(
@@ -358,6 +378,7 @@ fn owner_notes(times: &[Times], period: &Range<u64>, known_since_ms: u64) -> Vec
              the new one, and a removed one is missing: ask by the node's key."
         )
     });
+
     shared.into_iter().chain(unknown).collect()
 }
 
@@ -374,6 +395,7 @@ fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<
     if format == Format::Json {
         return Ok(Answer::Json(Rendered::json(earnings)));
     }
+
     let line = |period: &EarningsPeriod, node: &NodeEarnings, amounts: &Amounts, notes: String| {
         [
             period.period.clone(),
@@ -388,6 +410,7 @@ fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<
             notes,
         ]
     };
+
     let rows = earnings.periods.iter().enumerate().flat_map(|(at, period)| {
         earnings.nodes.iter().filter_map(move |node| Some((period, node, node.periods.get(at)?)))
     });
@@ -395,6 +418,7 @@ fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<
         .zip(csv_file::note_cells(&earnings.notes))
         .map(|((period, node, sum), notes)| line(period, node, sum, notes));
     let body = Body::from(csv_file::lines(Some(COLUMNS), rows)?);
+
     let subject = match (owner, earnings.nodes.as_slice()) {
         (Some(owner), _) => format!("owner-{}", csv_file::word_for(&owner.to_string(), None)),
         (None, [node]) => csv_file::word_for(&node.node, node.name.as_deref()),
@@ -405,5 +429,6 @@ fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<
         [first, .., last] => words.extend([first.period.as_str(), "to", last.period.as_str()]),
         periods => words.extend(periods.iter().map(|only| only.period.as_str())),
     }
+
     Ok(Answer::Csv(csv_file::with_notes(csv_file::response(&words, body), &earnings.notes)))
 }

@@ -60,6 +60,7 @@ pub async fn entries(
     if is_csv && (query.limit.is_some() || seek.is_some()) {
         return Err(csv_file::has_no_pages().hint("use `from` and `to` for a part of the movements"));
     }
+
     let freshness = app.await_freshness(query.level()).await?;
     let is_in_history = move |store: &Store| match owner {
         AccountOwner::Treasury => Ok(true),
@@ -73,12 +74,15 @@ pub async fn entries(
         },
     });
     let known = known.await?;
-    let (applied, account) = (known.applied, Account { owner, member: known.body? });
+    let applied = known.applied;
+    let account = Account { owner, member: known.body? };
+
     if is_csv {
         let mut response = csv_response(app, account, period, &query).await?;
         freshness.set_header(applied, &mut response);
         return Ok(response);
     }
+
     let page = app.history(
         freshness,
         move |store| {
@@ -117,8 +121,10 @@ impl Account {
     fn total(self, store: &Store, period: Period) -> Result<Option<EntriesTotal>, StoreError> {
         let Some(node) = self.key() else { return Ok(None) };
         let sums = store.earnings(&[Earner { node, member: self.member }], &[period.from_ms, period.to_ms])?;
+
         Ok(sums.and_then(|sums| {
-            let (income, found) = (sums.income.first()?.first()?, sums.caveats.first()?);
+            let income = sums.income.first()?.first()?;
+            let found = sums.caveats.first()?;
             let earnings = Amounts::of(income);
             Some(EntriesTotal {
                 amount: earnings.points.saturating_add(income.moved),
@@ -141,6 +147,7 @@ impl Account {
             AccountOwner::Treasury => Some(self.read(store, period, seek, limit)?),
             AccountOwner::Key(_) => store.continue_account(seek, |seek| self.read(store, period, seek, limit))?,
         };
+
         // The edges are checked after the reading, because history can add up more rounds at any moment.
         for (parameter, edge_ms) in [("from", period.from_ms), ("to", period.to_ms)] {
             if let AccountOwner::Key(key) = self.owner
@@ -150,6 +157,7 @@ impl Account {
                 return Ok(Err(divided_sum(parameter, edge_ms, rounds)));
             }
         }
+
         Ok(page.ok_or_else(|| {
             Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
                 .hint("read that day again, with `from` and `to`")
@@ -167,8 +175,10 @@ impl Account {
         if period == Period::ALL {
             return self.read_all(store, seek, limit);
         }
+
         let (start, end) = store.line_keys_between(period.from_ms, period.to_ms)?;
         let mut page = self.read_all(store, Some(seek.unwrap_or(Seek::After(start))), limit)?;
+
         let time = |item: Option<&AccountLine>| item.map(|item| item.line.now_ms);
         let begins_before = time(page.items.first()).is_some_and(|at| at < period.from_ms);
         let ends_after = time(page.items.last()).is_some_and(|at| at >= period.to_ms);
@@ -176,6 +186,7 @@ impl Account {
         page.previous = page.previous.filter(|previous| *previous > start && !begins_before);
         page.next = page.next.filter(|next| *next < end && !ends_after);
         page.items.retain(|item| period.contains(item.line.now_ms));
+
         Ok(page)
     }
 
@@ -193,6 +204,7 @@ impl Account {
                 Page { items, next, previous }
             }
         };
+
         store.correct_dates(&mut page.items)?;
         Ok(page)
     }
@@ -223,6 +235,7 @@ async fn csv_response(app: App, account: Account, period: Period, query: &Entrie
         }
         None => "treasury".into(),
     };
+
     let mut words = vec!["entries", subject.as_str()];
     match (query.from.as_deref(), query.to.as_deref()) {
         (Some(from), Some(to)) if from == to => words.push(from),
@@ -231,9 +244,11 @@ async fn csv_response(app: App, account: Account, period: Period, query: &Entrie
         (None, Some(to)) => words.extend(["to", to]),
         (None, None) => {}
     }
+
     let start = (period == Period::ALL).then_some(LineKey { index: LogIndex(0), part: 0 });
     let total = app.history(Freshness::LOCAL, move |store| account.total(store, period), |total, _| total).await?.body;
     let notes = total.map(|total| total.notes).unwrap_or_default();
+
     let first = read_csv(app.clone(), account, period, start, Some(notes.clone())).await?;
     let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, Some(after), None));
     Ok(csv_file::with_notes(csv_file::response(&words, body), &notes))

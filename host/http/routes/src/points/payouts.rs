@@ -32,6 +32,7 @@ pub async fn list(
     let limit = query.limit(HISTORY_PAGE)?;
     let seek = query.seek::<u64>()?.unwrap_or(Seek::Before(u64::MAX));
     let seek = seek.map(|number| u32::try_from(number).unwrap_or(u32::MAX));
+
     let read = move |state: &Cluster| {
         let page = page_of_map(&*state.payouts, Some(seek), limit);
         let [next, previous] = [page.next, page.previous].map(|number| number.map(|number| number.to_string()));
@@ -42,6 +43,7 @@ pub async fn list(
             links: PageLinks { next, previous },
         }
     };
+
     app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, read).await
 }
 

@@ -61,6 +61,7 @@ pub async fn rewards(
         let view = |node: &NodeId| Some(RewardView::of(node, state.members.get(node)?, shows_addresses));
         Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total_issued: state.meta.issued.0 }
     };
+
     let Some((field, is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &FIELDS)).transpose()? else {
         let seek = query.seek::<NodeId>()?;
         let read = move |state: &Cluster| {
@@ -70,6 +71,7 @@ pub async fn rewards(
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
+
     let page = SortedPage::new(is_descending, query.seek()?, limit);
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
         if query.matches(node, member) {
@@ -80,5 +82,6 @@ pub async fn rewards(
         let page = page.into_page();
         answer(page.items.iter().map(|position| position.node).collect(), page_links(&page), state)
     };
+
     app.fold_members(app.await_freshness(level).await?, page, add, finish).await
 }

@@ -44,9 +44,11 @@ impl StatementTrees {
         if let Some((_, tree)) = cached.tree.as_ref().filter(|(requested, _)| *requested == round) {
             return Ok(Arc::clone(tree));
         }
+
         if let Some(until) = cached.paused_until {
             sleep_until(until).await;
         }
+
         // The thread owns the lock, so the result is stored even if the client has disconnected.
         let rebuilt = tokio::task::spawn_blocking(move || {
             let began = Instant::now();
@@ -65,10 +67,14 @@ fn rebuild(store: &Store, latest: StatementLink, round: RoundId) -> Result<Seale
     };
     let signed = store.sealed_statement(latest, round).map_err(store_failed)?.ok_or_else(missing)?;
     let tree = StatementTree::of(&store.state_at(signed.statement.index).map_err(store_failed)?.ok_or_else(missing)?);
+
     if tree.statement != signed.statement {
-        let (round, root, own) = (signed.statement.round, signed.statement.root, tree.statement.root);
+        let round = signed.statement.round;
+        let root = signed.statement.root;
+        let own = tree.statement.root;
         let detail = format!("the validators signed the root {root} for round {round}; this super derives {own}");
         return Err(Problem::new(Code::StatementMismatch, detail));
     }
+
     Ok(Arc::new((signed, tree)))
 }

@@ -21,12 +21,17 @@ pub async fn statements(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<StatementsView>, Problem> {
-    let (reports, node) = (app.part.audit_reports.clone(), app.context().node);
+    let reports = app.part.audit_reports.clone();
+    let node = app.context().node;
     let freshness = app.await_freshness(query.level()).await?;
     let link = app.read(freshness, |state| state.meta.statement).await?.body;
+
     let view = app.history(
         freshness,
-        move |store| link.map_or(Ok(None), |link| store.sealed_statement(link, link.round)),
+        move |store| match link {
+            Some(link) => store.sealed_statement(link, link.round),
+            None => Ok(None),
+        },
         move |latest, state| {
             let progress = state.validators.set.iter().map(|validator| {
                 let report = reports.get(&validator.node).unwrap_or_default();
@@ -37,6 +42,7 @@ pub async fn statements(
                     problem: report.problem,
                 }
             });
+
             StatementsView {
                 latest: latest.as_ref().map(StatementView::of),
                 round: state.meta.settled.0,
@@ -76,10 +82,13 @@ pub async fn node_statement(
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let latest = app.read(freshness, |state| state.meta.statement.ok_or_else(|| none_sealed(state)));
     let ReadResponse { applied, body: latest, .. } = latest.await?.transpose()?;
-    let (store, round) = (Arc::clone(&app.part.store), query.round.map_or(latest.round, RoundId));
+
+    let store = Arc::clone(&app.part.store);
+    let round = query.round.map_or(latest.round, RoundId);
     let sealed = app.caches.statement_trees.get(store, latest, round);
     let busy = |_| Problem::new(Code::Busy, "this super is rebuilding a statement from its history");
     let sealed = tokio::time::timeout(app.response_timeout / 2, sealed).await.map_err(busy)??;
+
     let (signed, tree) = &*sealed;
     let proof = tree.proof(&node).ok_or_else(|| {
         let detail = format!("{node} was no member and had no wallet after round {}", signed.statement.round);

@@ -26,16 +26,23 @@ pub async fn transfer(State(app): State<App>, request: Request) -> Result<Change
     let part = &app.part;
     let command = read_command(&app, request, TransferPayload::KIND).await?;
     let Command::Transfer(transfer) = command else { return Err(unexpected_command(&command)) };
+
     // A transfer that changes nothing is answered from the state, so that clients cannot fill the log.
-    let (asked, own_digest, expires_ms) = (Arc::new(transfer.clone()), transfer.digest, transfer.expires_ms);
+    let asked = Arc::new(transfer.clone());
+    let own_digest = transfer.digest;
+    let expires_ms = transfer.expires_ms;
     let prior = app
         .answer_from_state(move |state| Some((state.answer_to_transfer(&asked)?, state.first_transfer_digest(&asked))));
+
     let (reply, digest) = match prior.await? {
         Some(prior) => prior,
         None => (part.group.propose(Command::Transfer(transfer)).await?, own_digest),
     };
     let reply = reply.map_err(|reject| Problem::of_signed(reject, expires_ms))?;
     let Reply::Transferred(done) = reply else { return Err(unexpected_reply(&reply)) };
-    let (amount, credited, wallet) = (done.amount.0, done.credited.0, done.wallet.0);
+
+    let amount = done.amount.0;
+    let credited = done.credited.0;
+    let wallet = done.wallet.0;
     Ok(ChangeResponse(StatusCode::OK, TransferDone { transfer: digest.to_string(), amount, credited, wallet }))
 }

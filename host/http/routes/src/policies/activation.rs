@@ -39,6 +39,7 @@ pub async fn activate(
         true => Operation::EmergencyActivate { slot, policy, round },
         false => Operation::Activate { slot, policy, round },
     };
+
     match schedule_change(&app, by, body.reason, operation).await {
         Err(problem) if problem.code == Code::PolicyNotReady => Err(not_ready(&app, policy).await.unwrap_or(problem)),
         Err(problem) if problem.code == Code::NotApproved => Err(ask_for_approval(problem, slot, policy)),
@@ -53,12 +54,14 @@ async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
         state.policies.get(&policy).map(|row| replicas(row, state)).unwrap_or_default()
     });
     let replicas = replicas.await.ok()?.body;
+
     let count = replicas.len();
     let missing: Vec<ReplicaView> =
         replicas.into_iter().filter(|replica| replica.state != Readiness::Ready.name()).collect();
     if missing.len() * 2 < count {
         return None;
     }
+
     let summaries: Vec<String> = missing.iter().map(ReplicaView::summary).collect();
     let detail =
         format!("a majority of the supers must acknowledge the policy first; missing: {}", summaries.join("; "));

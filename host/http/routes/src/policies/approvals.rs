@@ -51,22 +51,26 @@ pub async fn change_request(
     PathParam(number): PathParam<String>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<ChangeRequestDetail>, Problem> {
-    let (only_about, now_ms) = (caller.only_about(&app), app.part.group.now_ms());
+    let only_about = caller.only_about(&app);
+    let now_ms = app.part.group.now_ms();
     let freshness = app.await_freshness(query.level()).await?;
+
     let read = move |state: &Cluster| {
         check_reader(only_about, state)?;
         let open = state.change_requests(state.meta.stamp_ms).find(|open| number.parse() == Ok(open.number));
         let view = open.and_then(|open| ChangeRequestView::of(open, state));
         let (open, view) = open.zip(view).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
+
         let sees_addresses = !state.hides_payout_addresses()
             || caller.is_operator()
             || caller.key().is_some_and(|key| is_approver(key, state));
-        let shown = state.shown_payout(open).filter(|_| sees_addresses && view.void.is_none());
+        let shown = if sees_addresses && view.void.is_none() { state.shown_payout(open) } else { None };
         let draft = shown
             .map(|(payout, rows)| Draft::new(state, state.without_changed_rows(payout, rows), rows.into(), now_ms));
         Ok::<_, Problem>((view, draft))
     };
     let (request, draft) = app.read(freshness, read).await?.body?;
+
     let finish = move |store: &Store| Ok(draft.map(|draft| draft.finish(store, true)).transpose());
     let detail = move |payout: Result<_, Problem>, _: &Cluster| Ok(ChangeRequestDetail { request, payout: payout? });
     app.history(freshness, finish, detail).await?.transpose()
@@ -104,6 +108,7 @@ pub async fn set_approvers(
     if list.scopes.is_some() {
         app.require(Feature::ChangeApprovals).await?;
     }
+
     apply_change(&app, by, reason, Operation::SetApprovers(proof)).await.map_err(|problem| {
         if problem.code != Code::NotApproved {
             return problem;
@@ -111,6 +116,7 @@ pub async fn set_approvers(
         Problem { detail: format!("the new list of approvers has too few {}", problem.detail), ..problem }
             .hint("let more of them sign the same list with `pingward sign FILE --key KEY`, then submit it again")
     })?;
+
     Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
 }
 
@@ -138,6 +144,7 @@ pub async fn reset_approvers(
 pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeResponse<PolicyApproved>, Problem> {
     let command = read_command(&app, request, ApprovalPayload::KIND).await?;
     let Approval { slot, subject: policy, .. } = store_approval(&app, command).await?;
+
     let approved = app.read_changed(move |state| {
         Some(PolicyApproved {
             slot: slot?.name().into(),
@@ -146,6 +153,7 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
             approvals: ApprovalsView::of(&policy, state)?,
         })
     });
+
     // Meanwhile a newer candidate may have replaced the policy, or the approvers may have ended approvals.
     Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownPolicy))?))
 }
@@ -170,6 +178,7 @@ pub async fn approve_change(
 async fn store_approval(app: &App, command: Command) -> Result<Approval, Problem> {
     let Command::Approve(approval) = command else { return Err(unexpected_command(&command)) };
     let checked = approval.clone();
+
     // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
     let check =
         move |state: &Cluster| state.check_approval(&checked).map_err(|rejection| explain(rejection, &checked, state));

@@ -91,7 +91,9 @@ pub async fn decisions(
         let detail = "the signing policy decides no rounds: it runs when records arrive";
         return Err(Problem::new(Code::NotOfRounds, detail).hint("/v1/records/summary counts its refusals by reason"));
     }
-    let (window, caches) = (query.window()?, Arc::clone(&app.caches));
+
+    let window = query.window()?;
+    let caches = Arc::clone(&app.caches);
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let ownerless = if slot == Slot::Reward { Ownerless::read(&app, freshness).await? } else { Ownerless::default() };
 
@@ -110,8 +112,10 @@ fn read(
     slot: Slot,
     window: Window,
 ) -> Result<Decisions, StoreError> {
-    let (mut heads, mut changes) = (BTreeMap::new(), Vec::new());
-    let (mut first, mut before) = (None, None);
+    let mut heads = BTreeMap::new();
+    let mut changes = Vec::new();
+    let mut first = None;
+    let mut before = None;
     window.read(store, |bucket, head| {
         let policy = policy_of(&head, slot);
         if before.replace(policy).is_some_and(|before| before != policy) {
@@ -120,14 +124,18 @@ fn read(
         first.get_or_insert(head.round);
         heads.insert(bucket, head);
     })?;
+
     let mut moves = BTreeMap::new();
-    if let Some(first) = first.filter(|_| slot == Slot::Ban) {
+    if slot == Slot::Ban
+        && let Some(first) = first
+    {
         let incomplete = read_moves(store, first, |moved| {
             let of_bucket: &mut Tally = moves.entry(window.bucket_of(moved.round)).or_default();
             of_bucket.add(moved.to.name(), non_empty(&moved.reason), None);
         })?;
         heads.retain(|bucket, _| incomplete.is_none_or(|round| *bucket > window.bucket_of(round)));
     }
+
     let mut buckets = Vec::new();
     for (bucket, head) in heads {
         let decisions = match slot {
@@ -136,11 +144,13 @@ fn read(
         };
         buckets.push(DecisionBucket { round: head.round.0, time_ms: head.now_ms, decisions });
     }
+
     let mut swaps = Vec::new();
     for (round, time_ms, policy) in changes {
         let name = non_empty(&description_of(store, policy)?.name);
         swaps.push(Swap { round: round.0, time_ms, digest: policy.map(|digest| digest.to_string()), name });
     }
+
     Ok(Decisions { buckets, swaps })
 }
 
@@ -176,12 +186,14 @@ pub(super) fn read_moves(
     since: RoundId,
     mut visit: impl FnMut(&Move),
 ) -> Result<Option<RoundId>, StoreError> {
-    let (mut seek, mut count) = (None, 0);
+    let mut seek = None;
+    let mut count = 0;
     loop {
         let page = store.moves(None, seek, MAX_PAGE_ITEMS.into())?;
         count += page.items.len();
         let wanted = |moved: &&Move| moved.round >= since && !matches!(moved.by, MoveCause::Operator(_));
         page.items.iter().rev().filter(wanted).for_each(&mut visit);
+
         match page.previous.filter(|oldest| oldest.round >= since) {
             None => return Ok(None),
             Some(oldest) if count >= MAX_MOVES => return Ok(Some(oldest.round)),
@@ -243,11 +255,13 @@ impl RewardCache {
         if let Some(known) = self.0.lock().get(&round) {
             return Ok(known.clone());
         }
+
         // History may have deleted the round meanwhile.
         let Some(record) = store.round(round)? else { return Ok(Vec::new()) };
         let description = description_of(store, policy_of(&record, Slot::Reward))?;
         let causes = withheld::causes(&record, ownerless);
         let decisions = count_rewards(&record.points, &record.reasons, &causes, &description);
+
         let mut rounds = self.0.lock();
         if rounds.len() >= CACHED_ROUNDS {
             rounds.clear();
@@ -273,6 +287,7 @@ fn count_rewards(
         };
         tally.add(outcome, (reason, cause.filter(|_| points == 0)), Some(points));
     }
+
     tally.into_decisions_with(|(code, cause)| (non_empty(description.reason_text(code)), cause))
 }
 
@@ -284,6 +299,7 @@ mod tests {
     fn rewards_are_counted_by_outcome_and_reason() {
         let description = Description { reasons: vec!["was up".into(), "was slow".into()], ..Description::default() };
         let counted = count_rewards(&[10, 0, 12, -3, 5], &[1, 0, 1, 2, 2], &[None; 5], &description);
+
         let rows: Vec<_> =
             counted.iter().map(|one| (one.outcome, one.reason.as_deref(), one.nodes, one.points)).collect();
         let expected = [

@@ -82,6 +82,7 @@ pub async fn page_decisions(
 ) -> Result<ReadResponse<Rendered>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let caches = Arc::clone(&app.caches);
+
     let read = async {
         let points =
             app.fold_members(freshness, PointSums::default(), PointSums::add, PointSums::into_view).await?.body;
@@ -160,6 +161,7 @@ impl Latest {
             (Slot::Ban, true, Vec::new(), self.moves),
             (Slot::Signing, true, Vec::new(), Vec::new()),
         ];
+
         let policy = |(slot, is_used, decisions, moves): (Slot, bool, _, Vec<(Move, u64)>)| {
             let (_, row) = state.active(slot).filter(|_| is_used)?;
             Some(PagePolicy {
@@ -170,6 +172,7 @@ impl Latest {
                 move_counts: moves.iter().map(|(moved, count)| (moved.to.name().to_owned(), *count)).collect(),
             })
         };
+
         PageDecisions { policies: slots.into_iter().filter_map(policy).collect(), points }
     }
 }

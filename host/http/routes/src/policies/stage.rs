@@ -92,7 +92,9 @@ pub async fn stage(
     request: Request,
 ) -> Result<Response, Problem> {
     let (component, config) = StageForm::read(request).await?.resolve(&app, slot).await?;
-    let (bytes, config_digest) = (Arc::clone(&component), Digest::of(config.as_bytes()));
+    let bytes = Arc::clone(&component);
+    let config_digest = Digest::of(config.as_bytes());
+
     let answer = if query.dry_run || query.preview || query.try_on.is_some() {
         preview(&app, slot, component, config, &query)
             .await
@@ -101,6 +103,7 @@ pub async fn stage(
         let staged = stage_policy(&app, slot, component, &config, &by).await;
         staged.map(|view| ChangeResponse(StatusCode::CREATED, view).into_response())
     };
+
     match answer {
         Ok(response) => Ok(response),
         Err(mut problem) => {
@@ -127,6 +130,7 @@ async fn stage_policy(
     let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
     let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
+
     let view = app.read(Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
         Some(StagedView {
@@ -152,6 +156,7 @@ async fn stage_policy(
             warnings,
         })
     });
+
     // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
     view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
 }
@@ -175,12 +180,16 @@ async fn preview(
         }
         None => None,
     };
+
     let part = &app.part;
     let (limits, at) =
         part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
     let admitted = part.policies.admit(slot, component, config.clone(), limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
-    let (digest, description, text) = (admitted.digest, admitted.description.clone(), config.clone());
+
+    let digest = admitted.digest;
+    let description = admitted.description.clone();
+    let text = config.clone();
     let component = admitted.component;
     let describe = move |state: &Cluster| {
         let policy = PolicyParts { component, config: &text, description: &description };
@@ -196,13 +205,16 @@ async fn preview(
         }
     };
     let view = app.read(Freshness::LOCAL, describe).await?.body;
+
     if let Some(node) = member {
         return Ok(DryRunView { trial: Some(try_check(app, node, &admitted, &config).await?), ..view });
     }
     if !query.dry_run {
         return Ok(view);
     }
-    let (store, policies) = (Arc::clone(&part.store), part.policies.clone());
+
+    let store = Arc::clone(&part.store);
+    let policies = part.policies.clone();
     let run = move || {
         let run = shadow::dry_run(&store, &policies, slot, &admitted, (&config, limits), at)?;
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
@@ -216,9 +228,11 @@ async fn try_check(app: &App, node: NodeId, check: &Admitted, config: &str) -> R
     let tried = app.part.checks.try_candidate(node, check, config).await;
     let TrialResult { url, result, resolved } =
         tried.ok_or_else(|| Problem::new(Code::UnknownNode, "try_on: this node is not a follower of the cluster"))?;
+
     let own = app.part.node;
     let (name, observer) =
         app.read(Freshness::LOCAL, move |state| (name_of(state, &node), name_of(state, &own))).await?.body;
+
     let mut check = CheckView::of(seat, observer, result, &check.description.reasons);
     check.text = non_empty(&text_with_address(&check.text.unwrap_or_default(), resolved));
     Ok(TrialView { node: node.to_string(), name, url, check })
@@ -245,6 +259,7 @@ impl StageForm {
         let bad = |detail: String| Problem::new(Code::BadForm, detail);
         let form = Multipart::from_request(request, &()).await;
         let mut form = form.map_err(|error| bad(error.body_text()))?;
+
         let Self { mut component, mut builtin, mut config } = Self::default();
         while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {
             let name = field.name().unwrap_or_default().to_string();
@@ -264,6 +279,7 @@ impl StageForm {
                 }
             }
         }
+
         Ok(Self { component, builtin, config })
     }
 
@@ -301,6 +317,7 @@ fn not_admitted(findings: &Findings) -> Problem {
     let finding_rows =
         findings.iter().map(|finding| json!({ "check": finding.check, "what": finding.message, "cure": finding.hint }));
     let finding_rows: Vec<_> = finding_rows.collect();
+
     let first = findings.iter().next();
     let detail = first.map_or_else(String::new, |finding| format!("{}: {}", finding.check, finding.message));
     let problem = Problem::new(Code::NotAdmitted, detail).with("findings", finding_rows);

@@ -65,18 +65,23 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     if slot == Slot::Check {
         return Ok(app.part.checks.secret_warnings(policy, config).await);
     }
+
     if slot == Slot::Signing {
         let group = app.part.group.clone();
         let store = Arc::clone(&app.part.store);
         let config = config.to_owned();
         return blocking(move || of_signing(&group, &store, &policy, &config).map_err(store_failed)).await?;
     }
+
     let read = app.read(Freshness::LOCAL, |state| {
         let classes: Vec<u32> = state.queued().map(|(_, member)| member.profile.class).collect();
         (state.call_settings(), classes)
     });
-    let ((settings, classes), config) = (read.await?.body, config.to_owned());
-    let (group, store) = (app.part.group.clone(), Arc::clone(&app.part.store));
+    let (settings, classes) = read.await?.body;
+    let config = config.to_owned();
+
+    let group = app.part.group.clone();
+    let store = Arc::clone(&app.part.store);
     blocking(move || {
         let synthetic =
             SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };

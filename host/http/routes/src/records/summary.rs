@@ -52,6 +52,7 @@ pub async fn record_summary(
 ) -> Result<ReadResponse<RecordSummary>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let group = app.part.group.clone();
+
     let read = move || {
         let now_ms = group.now_ms();
         let copy_batches = |state: &Cluster| {
@@ -76,10 +77,12 @@ pub async fn record_summary(
                 *reasons.entry(reason).or_default() += 1;
             }
         }
+
         summary.refusals = reasons.into_iter().map(|(reason, records)| RefusalCount { reason, records }).collect();
         summary.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.records));
         summary.refusals.truncate(MAX_LISTED);
         response
     };
+
     app.capacity.lists.run(app.capacity_timeout(), read).await
 }

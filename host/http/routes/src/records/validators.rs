@@ -32,13 +32,18 @@ pub async fn validators(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<ValidatorsView>, Problem> {
     let hub = &app.part.hub;
-    let (streams, stuck, unsealed, count_copies) = (hub.streams(), hub.stuck(), hub.unsealed(), hub.copy_counter());
+    let streams = hub.streams();
+    let stuck = hub.stuck();
+    let unsealed = hub.unsealed();
+    let count_copies = hub.copy_counter();
+
     let freshness = app.await_freshness(query.level()).await?;
     let read = app.read(freshness, move |state| {
         let copies = count_copies(state);
         let lost = copies.lost();
         let set = &state.validators.set;
         let counters = &state.meta.records;
+
         let view = ValidatorsView {
             version: state.validators.version,
             quorum: state.quorum(),
@@ -78,6 +83,7 @@ pub async fn validators(
         };
         (Some(state.validators_tag()), view)
     });
+
     Ok(Tagged::uncached(read.await?))
 }
 
@@ -97,6 +103,7 @@ pub async fn add(
     if address.key.is_some_and(|key| key != node) {
         return Err(wrong("its key differs from `node`"));
     }
+
     let address = config::PeerAddress { key: None, ..address }.to_string();
     let validator = Validator { node, name: body.name, address, has_connected: false };
     apply_change(&app, by, body.reason, Operation::AddValidator(validator)).await
@@ -146,7 +153,8 @@ pub async fn remove(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     if !query.force {
         let freshness = app.await_linearizable().await?;
-        let (count_copies, key) = (app.part.hub.copy_counter(), by.key);
+        let count_copies = app.part.hub.copy_counter();
+        let key = by.key;
         let read = app.read(freshness, move |state| {
             // A repeated request gets its first answer.
             if key.is_none_or(|key| state.answered_request(&key).is_none()) {
@@ -154,17 +162,24 @@ pub async fn remove(
             }
             Ok::<_, Problem>(state.validators_tag())
         });
+
         // Two removals at the same time must not each rely on the other's validator.
         by.if_match.set_if_empty(read.await?.body?);
     }
+
     apply_change(&app, by, body.reason, Operation::RemoveValidator(node)).await
 }
 
 fn refuse_last_copy(state: &kernel::State, copies: &Copies, node: &NodeId) -> Result<(), Problem> {
     let count = copies.last_copies(node).len();
-    let Some(validator) = state.validators.get(node).filter(|_| count > 0) else { return Ok(()) };
+    let Some(validator) = state.validators.get(node) else { return Ok(()) };
+    if count == 0 {
+        return Ok(());
+    }
+
     let verb = if copies.counts_of(node).is_some() { "stores" } else { "may store" };
-    let (name, records) = (validator.display_name(), pluralize(&count, "sealed record", "sealed records"));
+    let name = validator.display_name();
+    let records = pluralize(&count, "sealed record", "sealed records");
     let detail = format!("{name} {verb} {records} that no other connected validator is known to have");
     Err(Problem::new(Code::LastCopy, detail).with("records", count))
 }
@@ -245,12 +260,14 @@ pub async fn evidence(
         let signature: [u8; 64] = signature.ok_or_else(|| wrong("signature: expected 64 bytes in base64"))?;
         Ok::<_, Problem>(SignedAttestation { payload, signature: kernel::Signature(signature) })
     };
+
     let evidence = Evidence {
         validator: parse_id("validator", &body.validator)?,
         first: attested("one", &body.one)?,
         second: attested("other", &body.other)?,
         now_ms: group.now_ms(),
     };
+
     // Invalid evidence is rejected before it reaches the log.
     evidence.check().map_err(|why| Problem::new(Code::Unsigned, why.to_string()))?;
     let reply = group.propose(Command::Evidence(Box::new(evidence))).await??;

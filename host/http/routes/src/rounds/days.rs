@@ -59,12 +59,16 @@ pub struct DayView {
 impl DailyPresence {
     pub(crate) fn of(stored: &[PresenceDay], now_ms: u64) -> Self {
         let today = now_ms / DAY_MS;
-        let (mut days, mut total, mut counted_days) = (Vec::new(), ConditionCounts::default(), 0);
+
+        let mut days = Vec::new();
+        let mut total = ConditionCounts::default();
+        let mut counted_days = 0;
         for day in today.saturating_sub(PRESENCE_DAYS - 1)..=today {
             let stored = stored.iter().find(|stored| stored.day == day).copied().unwrap_or_default();
             let sums = stored.sums;
             total.add_all(&sums);
             counted_days += u64::from(sums.counted() > 0);
+
             days.push(DayView {
                 date: format_utc(day * DAY_MS).chars().take(10).collect(),
                 rounds: stored.rounds,
@@ -78,6 +82,7 @@ impl DailyPresence {
                 longest_pause_ms: stored.longest_pause_ms(now_ms),
             });
         }
+
         Self { days, total: UptimeShare::of(&total, counted_days) }
     }
 

@@ -91,14 +91,16 @@ pub async fn round_component(
 ) -> Result<Vec<u8>, Problem> {
     let slot: Slot = query.slot.parse().map_err(|_| Problem::of(Code::UnknownSlot))?;
     require_round_slot(slot)?;
+
     let read = move |store: &Store| {
         let Some(record) = store.round(round)? else { return Ok(None) };
-        let policy = record.slot_record(slot).and_then(|part| part.policy);
-        let row = policy.map(|policy| store.past_policy(policy)).transpose()?.flatten();
-        Ok(Some(row.map(|row| store.past_component(row.component)).transpose()?.flatten()))
+        let Some(policy) = record.slot_record(slot).and_then(|part| part.policy) else { return Ok(Some(None)) };
+        let Some(row) = store.past_policy(policy)? else { return Ok(Some(None)) };
+        Ok(Some(store.past_component(row.component)?))
     };
     let of_round =
         move |found: Option<_>, state: &Cluster| found.ok_or_else(|| unknown_round(round, state.meta.settled));
+
     let component = app.history(Freshness::LOCAL, read, of_round).await?.body?;
     component.map(|bytes| bytes.to_vec()).ok_or_else(|| {
         Problem::new(Code::InputsUnknown, format!("no component of a {slot} policy is stored for round {round}"))
@@ -125,11 +127,13 @@ pub async fn inputs(
         Some(text) => Some(find_nodes(&app, text).await?),
         None => None,
     };
+
     let group = app.part.group.clone();
     let read_store = move |store: &Store| {
         let nodes = nodes.map(|nodes| keys_in_round(&group, store, round, nodes)).transpose()?;
         rebuild(store, round, slot, nodes.as_deref(), query.skip)
     };
+
     let view =
         app.history(app.await_freshness(query.read.unwrap_or_default()).await?, read_store, move |result, state| {
             match result {
@@ -186,12 +190,14 @@ fn rebuild(
     if nodes.is_none() && skip.is_none() && record.members.len() > MAX_MEMBERS {
         return Ok(RebuildResult::Problem(too_many(record.members.len(), MAX_MEMBERS)));
     }
+
     let Some(settle) = store.settlement(round)? else { return Ok(RebuildResult::UnknownRound) };
     let Some(state) = store.state_at(settle.state_index)? else {
         let detail = format!("the stored history is too short to rebuild the policy's input of round {round}");
         let hint = "try a later round; to keep more history, raise history.max_bytes";
         return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail).hint(hint)));
     };
+
     let decision = DecisionInputs::gather(&state, settle.report.clone(), Vec::new(), settle.now_ms);
     let inputs = decision.inputs(slot).filter(|inputs| inputs.digest() == input);
     let policy = part.policy.and_then(|digest| Some((digest, state.policies.get(&digest)?)));
@@ -200,6 +206,7 @@ fn rebuild(
             format!("digest mismatch: the rebuilt input of round {round} differs from {input} in its settlement");
         return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail)));
     };
+
     let queue: Vec<NodeId> = state.queued().map(|(node, _)| *node).collect();
     let mut positions: Vec<usize> = match nodes {
         None => (0..queue.len()).collect(),
@@ -209,6 +216,7 @@ fn rebuild(
         let detail = format!("{missing} was not in the queue in round {round}");
         return Ok(RebuildResult::Problem(Problem::new(Code::UnknownNode, detail).hint("name members of that round")));
     }
+
     let checking_seats = settle.report.checks.as_ref().map_or(0, |checks| checks.seats.len());
     let max_members =
         MAX_BYTES / (ROW_BYTES + 4 * row.description.memory_bytes as usize + checking_seats * CHECK_BYTES);
@@ -218,6 +226,7 @@ fn rebuild(
     if positions.len() > max_members {
         return Ok(RebuildResult::Problem(too_many(positions.len(), max_members)));
     }
+
     let fault = part.fault.as_ref();
     let call =
         RebuiltCall { state: &state, settle: &settle, digest, row, inputs: &inputs, input, fault, queue: &queue };
@@ -250,10 +259,12 @@ struct RebuiltCall<'a> {
 
 impl RebuiltCall<'_> {
     fn view(&self, positions: &[usize]) -> InputsView {
-        let (round, members) = (&self.inputs.round, &self.inputs.members);
+        let round = &self.inputs.round;
+        let members = &self.inputs.members;
         let tariff = if self.inputs.slot == Slot::Reward { self.tariff() } else { None };
         let settings = self.inputs.settings.entries().into_iter();
         let memory_after = self.memory_after();
+
         InputsView {
             round: round.number,
             slot: self.inputs.slot.name().into(),
@@ -291,10 +302,13 @@ impl RebuiltCall<'_> {
         fn of<T: Copy + Default>(column: &[T], at: usize) -> T {
             column.get(at).copied().unwrap_or_default()
         }
-        let (m, bytes) = (&self.inputs.members, self.row.description.memory_bytes as usize);
+
+        let m = &self.inputs.members;
+        let bytes = self.row.description.memory_bytes as usize;
         let node = self.queue.get(at).copied().unwrap_or(NodeId([0; 32]));
         let name = self.state.members.get(&node).map(|member| member.profile.name.clone());
         let memory = |of: &[u8]| hex(of.get(at * bytes..(at + 1) * bytes).unwrap_or_default()).to_string();
+
         let answer = match (&self.settle.ban.answer, &self.settle.reward.answer, self.inputs.slot) {
             (Answer::Columns(columns), _, Slot::Ban) => Some(RowAnswer::Judged(JudgedView {
                 standing: of(&columns.standing, at),
@@ -307,6 +321,7 @@ impl RebuiltCall<'_> {
             }
             _ => None,
         };
+
         InputRow {
             node: node.to_string(),
             name: name.unwrap_or_default(),
@@ -348,6 +363,7 @@ impl RebuiltCall<'_> {
             },
             Slot::Signing | Slot::Check => return None,
         };
+
         let change = inflate_delta(delta, self.inputs.memory.len())?;
         Some(self.inputs.memory.iter().zip(change).map(|(before, change)| before ^ change).collect())
     }

@@ -38,12 +38,14 @@ pub struct SeriesQuery {
 
 impl SeriesQuery {
     pub(crate) fn window(&self) -> Result<Window, Problem> {
-        let (step, limit) = (u64::from(self.step.unwrap_or(1)), paging::limit(self.limit, HISTORY_PAGE)? as u64);
+        let step = u64::from(self.step.unwrap_or(1));
+        let limit = paging::limit(self.limit, HISTORY_PAGE)? as u64;
         if !(1..=MAX_SERIES_ROUNDS).contains(&(step * limit)) {
             let detail = format!("step: {step} times the limit {limit} is not from 1 to {MAX_SERIES_ROUNDS}");
             let hint = "change `step` or `limit`; /v1/rounds has older rounds";
             return Err(Problem::new(Code::BadQuery, detail).hint(hint));
         }
+
         Ok(Window { step, limit })
     }
 }
@@ -65,6 +67,7 @@ impl Window {
     pub(crate) fn read(self, store: &Store, mut visit: impl FnMut(u64, RoundRecord)) -> Result<(), StoreError> {
         let last = store.rounds(None, 1)?.items.last().map_or(RoundId(0), |record| record.round);
         let mut after = RoundId(self.bucket_of(last).saturating_sub(self.limit) * self.step);
+
         while after < last {
             let records = store.rounds(Some(Seek::After(after)), MAX_PAGE_ITEMS.into())?.items;
             after = records.last().map_or(last, |record| record.round);
@@ -122,17 +125,22 @@ impl RoundBucket {
     fn add(&mut self, record: &RoundRecord) {
         let (up, down, unknown) = record.counts;
         let fuel = |slot| record.slots.iter().find(|part| part.slot == slot).map_or(0, |part| part.fuel);
-        (self.round, self.time_ms) = (record.round.0, record.now_ms);
+
+        self.round = record.round.0;
+        self.time_ms = record.now_ms;
         self.rounds += 1;
         self.suspect_rounds += u64::from(record.guard_result.is_suspect());
+
         self.up += u64::from(up);
         self.down += u64::from(down);
         self.unknown += u64::from(unknown);
         self.banned += u64::from(record.banned.unwrap_or_default());
         self.left += u64::from(record.left.unwrap_or_default());
+
         self.condition_sums.add_all(&record.network_conditions());
         self.conditions = self.condition_sums.into();
         self.nodes.add_round(record);
+
         self.issued = self.issued.saturating_add(record.issued.0);
         self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
         self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));
@@ -200,14 +208,18 @@ pub async fn node_rounds(
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<NodeRounds>, Problem> {
     // Each round is decoded with the columns of all members, so pages are short.
-    let (limit, seek) = (query.limit(HISTORY_PAGE)?.min(HISTORY_PAGE.into()), query.seek::<RoundId>()?);
+    let limit = query.limit(HISTORY_PAGE)?.min(HISTORY_PAGE.into());
+    let seek = query.seek::<RoundId>()?;
+
     let freshness = app.await_freshness(query.level()).await?;
     let number = app.read(freshness, move |state| {
         state.members.get(&node).map(|member| member.profile.number).ok_or_else(|| no_member(&node, state))
     });
     let number = number.await?.body?;
+
     let read_store = move |store: &Store| {
-        let (page, mut rounds) = (store.rounds(seek, limit)?, Vec::new());
+        let page = store.rounds(seek, limit)?;
+        let mut rounds = Vec::new();
         for head in &page.items {
             // History may have deleted the round meanwhile.
             let Some(record) = store.round(head.round)? else { continue };
@@ -227,6 +239,7 @@ pub async fn node_rounds(
         }
         Ok((rounds, page, store.rounds_since()?))
     };
+
     app.history(freshness, read_store, move |(rounds, page, since), state| NodeRounds {
         rounds,
         links: history_links(&page, seek.as_ref(), since, state),

@@ -28,13 +28,15 @@ impl Sums {
     /// Adds the chances and outcomes of one hour.
     fn add_hour(&mut self, mut forecasts: Vec<(u32, bool)>) {
         for &(millionths, went_down) in &forecasts {
-            let (chance, outcome) = (f64::from(millionths) / f64::from(MILLION), f64::from(went_down));
+            let chance = f64::from(millionths) / f64::from(MILLION);
+            let outcome = f64::from(went_down);
             self.forecasts += 1.0;
             self.failures += outcome;
             self.chances += chance;
             self.squared_errors += (chance - outcome).powi(2);
             self.log_loss += log_loss(millionths, went_down);
         }
+
         let top = forecasts.len().div_ceil(100);
         if let Some(last) = top.checked_sub(1) {
             forecasts.select_nth_unstable_by_key(last, |(chance, _)| Reverse(*chance));
@@ -46,6 +48,7 @@ impl Sums {
     fn score(self, hours: u32) -> HorizonScore {
         let percent = |part: f64, all: f64| (all > 0.0).then(|| (part / all * 1e6).round() / 1e4);
         let errors_of_constant = self.failures * (1.0 - self.failures / self.forecasts.max(1.0));
+
         HorizonScore {
             hours,
             forecasts: self.forecasts as u64,

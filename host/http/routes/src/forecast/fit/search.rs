@@ -64,6 +64,7 @@ impl Histogram {
                 best = better;
             }
         }
+
         best.0
     }
 }

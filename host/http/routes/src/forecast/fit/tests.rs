@@ -16,7 +16,9 @@ fn fit_month(mut is_down: impl FnMut(u64, u64) -> bool) -> Result<ForecastFit, F
 fn the_common_failure_rate_of_equal_members_is_learned() {
     let mut random = Random::new(1);
     let fit = fit_month(|_, _| random.next_u64().is_multiple_of(100)).unwrap();
-    let (failures, hours) = (fit.learned.prior_failures_milli, fit.learned.prior_hours_milli);
+
+    let failures = fit.learned.prior_failures_milli;
+    let hours = fit.learned.prior_hours_milli;
     assert!((80..125).contains(&(hours / failures)) && hours > 200_000 && fit.recommended, "{fit:?}");
     assert!(fit.learned.horizons.iter().all(|score| score.skill_percent < Some(1.0)), "chance cannot be foreseen");
 }

@@ -50,6 +50,7 @@ impl Members {
         let check = active_transport(state);
         let in_pool = state.pool().into_iter().filter_map(|entry| Row::new(entry, check, state)).collect();
         let cluster = state.ancestors().first().unwrap_or(&state.meta.cluster.genesis).to_string();
+
         let mut members = Self { cluster, in_pool, others: Vec::new() };
         for (node, member) in state.members.iter() {
             if !members.is_in_pool(node) {
@@ -79,6 +80,7 @@ impl Members {
         let mut entries = Vec::new();
         let mut candidates: Vec<_> =
             self.others.iter().filter(|other| filter.has(other)).map(Candidate::view).collect();
+
         for row in self.in_pool.iter().filter(|row| filter.has(&row.member)) {
             let is_wanted = |ip: &IpAddr| filter.family.is_none_or(|family| family.has(*ip));
             let ip = row.ip.into_iter().chain(row.ipv6).find(is_wanted);
@@ -88,6 +90,7 @@ impl Members {
                 candidates.push(row.member.view());
             }
         }
+
         candidates.sort_by(|one, other| one.node.cmp(&other.node));
         (entries, candidates)
     }
@@ -116,6 +119,7 @@ impl Candidate {
         if is_removed(node, member, state) {
             return None;
         }
+
         Some(Self {
             node: *node,
             class: member.profile.class,

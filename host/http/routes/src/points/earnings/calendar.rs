@@ -38,7 +38,9 @@ impl Calendar {
         now_ms: u64,
     ) -> Result<Self, Problem> {
         let (zone_name, zone) = parse_zone(zone.unwrap_or("UTC"))?;
-        let (Period { mut from_ms, mut to_ms }, dates) = (Period::parse_in(from, to, &zone)?, Dates { by, zone });
+        let Period { mut from_ms, mut to_ms } = Period::parse_in(from, to, &zone)?;
+        let dates = Dates { by, zone };
+
         let too_late = || Problem::new(Code::BadQuery, "`from` and `to` must be before the year 9999");
         if to.is_none() {
             to_ms = dates.at(now_ms.max(from_ms)).and_then(|date| dates.start_ms(date, 1)).ok_or_else(too_late)?;
@@ -47,7 +49,9 @@ impl Calendar {
             let earlier = if by == EarningsBy::Day { -30 } else { -11 };
             from_ms = dates.at(to_ms - 1).and_then(|date| dates.start_ms(date, earlier)).ok_or_else(too_late)?;
         }
-        let (mut names, mut edges_ms) = (Vec::new(), vec![from_ms]);
+
+        let mut names = Vec::new();
+        let mut edges_ms = vec![from_ms];
         let first = dates.at(from_ms).ok_or_else(too_late)?;
         let mut start_ms = from_ms;
         for number in 0.. {
@@ -60,6 +64,7 @@ impl Calendar {
                     if by == EarningsBy::Day { "use a later `from`, or `by=month`" } else { "use a later `from`" };
                 return Err(Problem::new(Code::BadQuery, detail).hint(hint));
             }
+
             let end_ms = dates.start_ms(first, number + 1).ok_or_else(too_late)?.min(to_ms);
             // A zone that moves across the date line skips a day.
             if end_ms > start_ms {
@@ -68,6 +73,7 @@ impl Calendar {
                 start_ms = end_ms;
             }
         }
+
         Ok(Self { by, zone_name, names, edges_ms })
     }
 
@@ -120,6 +126,7 @@ pub fn parse_zone(text: &str) -> Result<(String, TimeZone), Problem> {
         let zone = DateTimeParser::new().parse_time_zone(&offset).ok()?;
         Some((offset, zone))
     };
+
     named.or_else(offset).ok_or_else(|| {
         Problem::new(Code::BadQuery, format!("tz: `{text}` is not a time zone"))
             .hint("use a name such as Europe/Berlin or UTC, or an offset such as +05:30")
@@ -158,6 +165,7 @@ mod tests {
             assert_eq!(edges(&calendar), [start, end], "{zone}");
             assert_eq!(calendar.names, [day]);
         }
+
         assert_eq!(days("europe/berlin", "2026-01", "2026-02").unwrap().names.len(), 59);
         assert_eq!(days("Pacific/Apia", "2011-12-29", "2011-12-31").unwrap().names, ["2011-12-29", "2011-12-31"]);
     }
@@ -176,10 +184,13 @@ mod tests {
         let ends = |calendar: &Calendar| format!("{} {}", calendar.names[0], calendar.names.last().unwrap());
         let default = |by| Calendar::parse(by, Some("Pacific/Auckland"), (None, None), NOW_MS).unwrap();
         assert_eq!(ends(&default(EarningsBy::Day)), "2026-10-17 2026-11-16");
+
         let mut months = default(EarningsBy::Month);
         assert_eq!(ends(&months), "2025-12 2026-11");
+
         months.skip_until(NOW_MS - 30 * 86_400_000);
         assert_eq!(ends(&months), "2026-10 2026-11");
+
         months.skip_until(u64::MAX);
         assert_eq!((months.names.len(), months.edges_ms.len()), (1, 2));
     }

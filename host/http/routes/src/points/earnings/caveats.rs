@@ -32,6 +32,7 @@ fn note(caveat: Caveat, names: &[&str]) -> Option<String> {
         [first, last] => format!("The sums of {first} and {last} are"),
         [first, .., last] => format!("The sums of {} periods from {first} to {last} are", names.len()),
     };
+
     Some(match caveat {
         Caveat::Open => return None,
         Caveat::DividedSum => format!(
@@ -69,8 +70,10 @@ mod tests {
             ("July", BTreeSet::new()),
             ("August", BTreeSet::from([Caveat::Open])),
         ];
+
         let statuses = periods.each_ref().map(|(_, caveats)| status(caveats).name());
         assert_eq!(statuses, ["incomplete", "approximate", "exact", "open"]);
+
         let notes = notes(periods.iter().map(|(name, caveats)| (*name, caveats)));
         assert_eq!(notes.len(), 2);
         assert!(notes[0].starts_with("The sums of May and June are approximate: "), "{notes:?}");

@@ -23,12 +23,18 @@ pub(super) fn read(
     owner: Option<NodeId>,
     own: Option<&OwnNodes>,
 ) -> Result<Option<Vec<Payment>>, StoreError> {
-    let is_wanted = |row: &PayoutRow| owner.zip(row.owner).map_or_else(|| nodes.contains(&row.node), |(a, b)| a == b);
+    let is_wanted = |row: &PayoutRow| match (owner, row.owner) {
+        (Some(wanted), Some(paid)) => wanted == paid,
+        _ => nodes.contains(&row.node),
+    };
+
     let mut coverage = Coverage::new(nodes.iter().copied().chain(owner), unpaid);
-    let (mut payments, mut count) = (Vec::new(), 0);
+    let mut payments = Vec::new();
+    let mut count = 0;
     for candidate in candidates {
-        let (payout, rows) =
-            (&candidate.payout, coverage.rows(candidate, |payout, keys| store.payout_rows_of(payout, keys))?);
+        let payout = &candidate.payout;
+        let rows = coverage.rows(candidate, |payout, keys| store.payout_rows_of(payout, keys))?;
+
         let mut groups = BTreeMap::<(String, bool), Vec<PayoutRow>>::new();
         for (position, mut row) in rows.into_iter().filter(|(_, row)| is_wanted(row)) {
             count += 1;
@@ -40,6 +46,7 @@ pub(super) fn read(
         if count > MAX_SUMS {
             return Ok(None);
         }
+
         payments.extend(groups.into_iter().map(|((address, returned), rows)| Payment {
             payout: payout.name.clone(),
             time_ms: payout.time_ms,
@@ -51,5 +58,6 @@ pub(super) fn read(
             returned,
         }));
     }
+
     Ok(Some(payments))
 }

@@ -33,22 +33,28 @@ pub async fn close(
     State(app): State<App>,
     JsonBody(body): JsonBody<ClosePayoutBody>,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
-    let (mut request, mut later) = (parse(&body)?, MembersAndPoints::default());
+    let mut request = parse(&body)?;
+    let mut later = MembersAndPoints::default();
     if let Some(until_ms) = cut_off::parse(body.until.as_deref(), body.tz.as_deref())? {
         app.require(Feature::PayoutTerms).await?;
         // A repeat must get its answer even if history no longer reaches back to the cut-off.
-        let (name, key) = (body.name.clone(), by.key);
+        let name = body.name.clone();
+        let key = by.key;
         let read =
             move |state: &Cluster| state.payout(&name).map(|payout| closed(payout, was_closed_by(state, key, payout)));
         if let Some(answer) = app.read(app.await_linearizable().await?, read).await?.body {
             return Ok(answer);
         }
+
         let (until, kept) = cut_off::compute(&app, until_ms).await?;
-        (request.until, later) = (Some(until), kept);
+        request.until = Some(until);
+        later = kept;
     }
+
     if body.dry_run {
         return preview(&app, body, request, later).await;
     }
+
     let reply = propose_operation(&app, by, body.reason, request.into_operation()).await?;
     let Reply::Payout { payout, is_new, .. } = &reply else { return Err(unexpected_reply(&reply)) };
     Ok(closed(payout, *is_new))
@@ -83,6 +89,7 @@ fn parse_price(body: &ClosePayoutBody) -> Result<Option<Price>, Problem> {
         (None, None) if body.decimals.is_some() => return Err(bad_field("decimals", "give a rate or a budget too")),
         (None, None) => return Ok(None),
     };
+
     let decimals = body.decimals.unwrap_or(0);
     if decimals > MAX_DECIMALS {
         return Err(bad_field("decimals", format!("a currency has at most {MAX_DECIMALS}")));
@@ -98,7 +105,9 @@ async fn preview(
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     app.require(request.clone().into_operation().feature()).await?;
     app.await_linearizable().await?;
-    let (part, now_ms) = (Arc::clone(&app.part), app.part.group.now_ms());
+
+    let part = Arc::clone(&app.part);
+    let now_ms = app.part.group.now_ms();
     let answer = move || -> Result<_, Problem> {
         // The rows and the digest must come from the same state.
         let (plan, waits_in) = part.group.read(|state| -> Result<_, Rejection> {
@@ -115,13 +124,16 @@ async fn preview(
             Ok(plan) => plan,
             Err(payout) => return Ok(closed(&payout, false)),
         };
+
         let mut preview = draft.finish(&part.store, body.all_rows)?;
         preview.warnings.extend(waits_in.map(warnings::about_request));
-        preview
-            .warnings
-            .extend((request.price.is_some() && body.decimals.is_none()).then(warnings::about_missing_decimals));
+        if request.price.is_some() && body.decimals.is_none() {
+            preview.warnings.push(warnings::about_missing_decimals());
+        }
+
         let preview = Some(PayoutPreview { later, preview_digest: digest.map(|digest| digest.to_string()), ..preview });
         Ok(ChangeResponse(StatusCode::OK, PayoutAnswer { repeated: false, payout: None, preview }))
     };
+
     app.capacity.lists.run(app.capacity_timeout(), answer).await?
 }

@@ -39,6 +39,7 @@ pub async fn compute(app: &App, until_ms: u64) -> Result<(CutOff, MembersAndPoin
 fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), Problem> {
     // Opening a reader writes the queued results. The first one does most of that before the state is locked.
     drop(part.store.earnings_reader().map_err(store_failed)?);
+
     // No command is applied under this lock, so the balances and the history end with the same one.
     let (history, payouts, balances) = part.group.read(|state| -> Result<_, Problem> {
         check_time(state, until_ms)?;
@@ -47,12 +48,15 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
             members.map(|(node, member)| (*node, member.profile.number, member.hot.earned)).collect();
         Ok((part.store.earnings_reader().map_err(store_failed)?, state.payouts.len() as u32, balances))
     })?;
+
     let earners: Vec<_> = balances.iter().map(|&(node, number, _)| Earner { node, member: Some(number) }).collect();
     let since = history.earnings(&earners, &[until_ms, u64::MAX]).map_err(store_failed)?.ok_or_else(|| {
         refusal("history has too many single rounds or movements since then", "choose a later time, or no cut-off")
     })?;
     since.caveats.iter().flatten().try_for_each(check_caveat)?;
-    let (mut limits, mut later) = (Vec::with_capacity(balances.len()), MembersAndPoints::default());
+
+    let mut limits = Vec::with_capacity(balances.len());
+    let mut later = MembersAndPoints::default();
     for ((_, number, earned), periods) in balances.into_iter().zip(&since.income) {
         let income: i64 = periods.iter().map(|income| Amounts::of(income).points).sum();
         limits.push((number, Points(earned.0.saturating_sub(income))));
@@ -61,6 +65,7 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
             later.points = later.points.saturating_add(income.min(earned.0));
         }
     }
+
     Ok((CutOff::new(until_ms, payouts, limits), later))
 }
 
@@ -73,6 +78,7 @@ fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
     if until_ms > state.meta.stamp_ms {
         return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.meta.stamp_ms }).into());
     }
+
     let end_ms = |payout: &Payout| state.meta.ordered_ms(payout.index, payout.end_ms());
     // A payout that was returned as a whole has paid nothing, so its period can be closed again.
     let paid = state.payouts.values().filter(|payout| payout.has_paid());

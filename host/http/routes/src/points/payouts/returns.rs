@@ -37,32 +37,39 @@ pub async fn return_rows(
     let ReturnPayoutBody { address, dry_run, reason } = body;
     let address =
         address.as_deref().map(PayoutAddress::parse).transpose().map_err(|error| bad_field("address", error))?;
+
     app.require(Feature::PayoutReturns).await?;
     let change = PlannedChange::new(&app, by, reason.clone(), dry_run, request).await?;
     let payout = find(&app, name, ReadLevel::Linearizable).await?.body;
     let rows = unreturned_rows(&app, &payout, address).await?;
+
     let before = payout.clone();
     let plan = move |state: &Cluster| -> Result<_, Rejection> {
         state.check_reason(&reason)?;
-        let (planned, first) = (state.plan_return(&before.name, &rows)?, change.first_reply(state)?);
+        let planned = state.plan_return(&before.name, &rows)?;
+        let first = change.first_reply(state)?;
         Ok((planned, warnings::about_return(state, &before, &rows), first, rows, change))
     };
     let (planned, warnings, mut reply, rows, change) =
         app.read_limited(Freshness::LOCAL, &app.capacity.lists, plan).await?.body?;
+
     if !dry_run && reply.is_none() {
         let parts = rows.chunks(if change.is_whole { usize::MAX } else { RETURNED_ROWS });
         let parts =
             parts.map(|part| Operation::ReturnPayout { name: payout.name.clone(), rows: part.to_vec() }).collect();
         reply = change.propose(&app, parts).await?;
     }
+
     let (payout, returned) = match reply {
         Some(Reply::Payout { payout, returned, .. }) => (*payout, returned.unwrap_or(planned)),
         Some(reply) => return Err(unexpected_reply(&reply)),
         None => (payout, planned),
     };
+
     // The reply counts its rows, but does not name them.
     let own_rows = if returned.members as usize == rows.len() { rows } else { Vec::new() };
-    let (largest_rows, payout) = (ReturnAnswer::largest_of(&payout, &own_rows), PayoutView::of(&payout));
+    let largest_rows = ReturnAnswer::largest_of(&payout, &own_rows);
+    let payout = PayoutView::of(&payout);
     let answer = ReturnAnswer { dry_run, returned: returned.into(), largest_rows, warnings, payout };
     Ok(ChangeResponse(StatusCode::OK, answer))
 }
@@ -81,6 +88,7 @@ async fn unreturned_rows(
             return Err(Problem::new(Code::NotInPayout, detail));
         }
     }
+
     rows.retain(|(position, _)| !payout.is_returned(*position as usize));
     Ok(rows)
 }

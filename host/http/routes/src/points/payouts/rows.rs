@@ -66,22 +66,26 @@ pub async fn rows(
     if is_csv && (query.limit.is_some() || seek.is_some()) {
         return Err(csv_file::has_no_pages());
     }
+
     let is_descending = query.sort.as_deref().map(|text| parse_sort(text, &[("name", ())])).transpose()?.map(|by| by.1);
     let is_selection = query.search.is_some() || is_descending.is_some();
     if is_csv && is_selection {
         return Err(Problem::new(Code::BadQuery, "a CSV file has all rows: `search` and `sort` are not allowed"));
     }
+
     let found = find(&app, name, query.level()).await;
     let own = OwnNodes::of_address_reader(&app, caller).await?;
     if is_csv && own.is_some() {
         let problem = Problem::new(Code::NoToken, "the file has the addresses of all nodes, which are not public");
         return Err(problem.hint("use an operator's token; `pingward earnings` shows your own payouts"));
     }
+
     let only_own = own.as_ref().filter(|_| caller.only_about(&app).is_some());
     // Anybody can create a key, so one without nodes or rows must learn nothing.
     let is_stranger = only_own.is_some_and(OwnNodes::is_empty);
     let ReadResponse { freshness, applied, body: payout } =
         found.map_err(|problem| if is_stranger { not_own() } else { problem })?;
+
     if is_csv {
         let name = payout.name.clone();
         let read = move |start| read_csv(app.clone(), payout.clone(), start);
@@ -90,6 +94,7 @@ pub async fn rows(
         freshness.set_header(applied, &mut response);
         return Ok(response);
     }
+
     let body = if is_selection || only_own.is_some() {
         let all = match only_own {
             Some(own) => read_own_rows(&app, &payout, own).await?,
@@ -98,6 +103,7 @@ pub async fn rows(
         if is_stranger && all.is_empty() {
             return Err(not_own());
         }
+
         let answer = move || {
             let found = select(all, query.search.as_deref().unwrap_or_default(), is_descending);
             let (places, links) = page(seek, limit, found.len());
@@ -111,12 +117,15 @@ pub async fn rows(
         let rows = view_rows(&app, &payout, positions, own.as_ref()).await?;
         PayoutRows { payout: PayoutView::of(&payout), rows, total: None, links }
     };
+
     Ok(ReadResponse { freshness, applied, body }.into_response())
 }
 
 async fn read_own_rows(app: &App, payout: &Payout, own: &OwnNodes) -> Result<Vec<(usize, PayoutRow)>, Problem> {
-    let (payout, keys) = (payout.clone(), own.keys().collect());
+    let payout = payout.clone();
+    let keys = own.keys().collect();
     let read = move |store: &Store| store.payout_rows_of(&payout, &keys);
+
     let mut rows = app.history(Freshness::LOCAL, read, |rows, _| rows).await?.body;
     rows.retain(|(_, row)| own.has_row(row));
     Ok(rows)
@@ -149,6 +158,7 @@ fn select(rows: Vec<(usize, PayoutRow)>, search: &str, is_descending: Option<boo
             || has_key(&row.node)
             || row.owner.as_ref().is_some_and(has_key)
     };
+
     let mut found: Vec<_> = rows.into_iter().filter(|(_, row)| is_found(row)).collect();
     if let Some(is_descending) = is_descending {
         // Rows without a name come last in both directions.
@@ -170,6 +180,7 @@ fn page(seek: Option<Seek<u64>>, limit: usize, count: usize) -> (Range<usize>, P
             end.saturating_sub(limit)..end
         }
     };
+
     let next = (positions.end < count).then(|| positions.end.to_string());
     let previous = (positions.start > 0).then(|| (positions.start + 1).to_string());
     (positions, PageLinks { next, previous })
@@ -181,16 +192,17 @@ const COLUMNS: [&str; 6] = ["node", "name", "address", "points", "amount", "retu
 /// Leaves out the cells of the columns that a payout does not need.
 fn needed<T>(payout: &Payout, cells: [T; COLUMNS.len()]) -> impl Iterator<Item = T> + use<T> {
     let is_needed = [true, true, true, true, payout.price.is_some(), payout.returned.is_some()];
-    cells.into_iter().zip(is_needed).filter_map(|(cell, is_needed)| is_needed.then_some(cell))
+    cells.into_iter().zip(is_needed).filter(|(_, is_needed)| *is_needed).map(|(cell, _)| cell)
 }
 
 async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Part<usize>, Problem> {
     let count = payout.paid.members as usize;
     let end = count.min(start + usize::from(MAX_PAGE_ITEMS));
     let rows = view_rows(&app, &payout, start..end, None).await?;
+
     let line = |PayoutRowView { node, name, address, points, amount, returned, .. }| {
-        let (name, address) =
-            (plain::for_spreadsheet(&name.unwrap_or_default()), plain::address_for_spreadsheet(&address));
+        let name = plain::for_spreadsheet(&name.unwrap_or_default());
+        let address = plain::address_for_spreadsheet(&address);
         needed(&payout, [node, name, address, points.to_string(), amount.unwrap_or_default(), returned.to_string()])
     };
     let text = csv_file::lines((start == 0).then(|| needed(&payout, COLUMNS)), rows.into_iter().map(line))?;
@@ -207,6 +219,7 @@ mod tests {
             let (positions, PageLinks { next, previous }) = page(seek, 4, 10);
             format!("{} {positions:?} {}", previous.as_deref().unwrap_or("-"), next.as_deref().unwrap_or("-"))
         };
+
         assert_eq!(page(None), "- 0..4 4");
         assert_eq!(page(Some(Seek::After(4))), "5 4..8 8");
         assert_eq!(page(Some(Seek::After(8))), "9 8..10 -");

@@ -17,23 +17,29 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
                     `pingward owner payout-address`.";
         warnings.push(PayoutWarning::new(Code::Empty, text));
     }
+
     let own_words = words(&payout.name);
     if let Some(other) = state.payouts.values().rev().find(|other| words(&other.name) == own_words) {
         let text = format!("The name looks like that of the payout {}, but this closes another one.", other.name);
         warnings.push(PayoutWarning::new(Code::SimilarName, text));
     }
-    if let Some(month) = past_month(&payout.name, now_ms).filter(|_| payout.until_ms.is_none()) {
+
+    if payout.until_ms.is_none()
+        && let Some(month) = past_month(&payout.name, now_ms)
+    {
         let text = format!(
             "The month {month} is over, and this payout also takes the points that were earned since. To leave them for \
              the next one, pay until {month}."
         );
         warnings.push(PayoutWarning::new(Code::NoCutOff, text));
     }
+
     if !state.has(Feature::PayoutDigest) {
         let text = "Until all supers are upgraded, a close also pays addresses and compensations that change after this \
                     preview, and the minimum applies per node. Check the rows before you send money.";
         warnings.push(PayoutWarning::new(Code::NoDigest, text));
     }
+
     if payout.price.as_ref().is_some_and(|price| price.basis == Basis::Budget) && payout.waiting_points().0 > 0 {
         let text = format!(
             "This payout leaves {} waiting. Under a budget, points that wait do not keep the price of their period: they \
@@ -42,6 +48,7 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         );
         warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
     }
+
     for (earlier, price, points) in state.repriced_by(payout) {
         let text = format!(
             "The payout {} had {}, and left {} waiting. Points that wait do not keep the price of their period, and this \
@@ -53,6 +60,7 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         );
         warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
     }
+
     let changed = payout.returned_share();
     if changed.members > 0 {
         let text = format!(
@@ -63,6 +71,7 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         );
         warnings.push(PayoutWarning::new(Code::ChangedRows, text));
     }
+
     warnings
 }
 
@@ -103,14 +112,20 @@ fn past_month(name: &str, now_ms: u64) -> Option<String> {
     let numbers: Vec<Option<u32>> = words(name).iter().map(|word| word.parse().ok()).collect();
     let start = numbers.iter().position(Option::is_some)?;
     let [Some(year @ 2000..=9999), Some(month), rest @ ..] = numbers.get(start..)? else { return None };
-    let month = rest.iter().all(Option::is_none).then(|| format!("{year}-{month:02}"))?;
-    (Period::parse(None, Some(&month)).ok()?.to_ms <= now_ms).then_some(month)
+    if rest.iter().any(Option::is_some) {
+        return None;
+    }
+
+    let month = format!("{year}-{month:02}");
+    let is_over = Period::parse(None, Some(&month)).ok()?.to_ms <= now_ms;
+    is_over.then_some(month)
 }
 
 /// Warnings about the rounding of a planned payout.
 pub fn about_amounts(payout: &Payout, rows: &[PayoutRow]) -> Vec<PayoutWarning> {
     let mut warnings = Vec::new();
     let Some(price) = &payout.price else { return warnings };
+
     let mut sheet = Sheet::new(price.decimals);
     // The plan has checked that the amounts fit.
     if sheet.add(rows, Some(price), |position| payout.is_returned(position)).is_ok() {
@@ -124,6 +139,7 @@ pub fn about_amounts(payout: &Payout, rows: &[PayoutRow]) -> Vec<PayoutWarning> 
             warnings.push(PayoutWarning::new(Code::RoundedToZero, text));
         }
     }
+
     warnings
 }
 
@@ -135,22 +151,26 @@ pub fn about_return(state: &Cluster, payout: &Payout, rows: &[(u32, PayoutRow)])
         let count = rows.iter().filter(|(_, row)| is_affected(member(row), row)).count();
         (count > 0).then(|| pluralize(&count, "node", "nodes"))
     };
+
     let same_address = members(|member, row| member.is_none_or(|member| member.payout_address() == Some(&row.address)));
     let other_owner =
         members(|member, row| row.owner.is_some() && member.is_some_and(|member| member.owner_key() != row.owner));
-    let same_address = same_address.map(|members| {
+
+    let mut warnings = Vec::new();
+    if let Some(members) = same_address {
         let text = format!("The next payout pays {members} at the same address again, unless an owner changes it.");
-        PayoutWarning::new(Code::SameAddress, text)
-    });
-    let other_owner = other_owner.map(|members| {
+        warnings.push(PayoutWarning::new(Code::SameAddress, text));
+    }
+    if let Some(members) = other_owner {
         let text = format!("The owner of {members} has changed since the payout. The present owner gets the points.");
-        PayoutWarning::new(Code::OtherOwner, text)
-    });
-    let other_price = (payout.price.is_some() && !rows.is_empty()).then(|| {
+        warnings.push(PayoutWarning::new(Code::OtherOwner, text));
+    }
+    if payout.price.is_some() && !rows.is_empty() {
         let text = "The points do not keep the price of this payout: a later payout pays them at its own price.";
-        PayoutWarning::new(Code::PriceNotKept, text)
-    });
-    same_address.into_iter().chain(other_owner).chain(other_price).collect()
+        warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
+    }
+
+    warnings
 }
 
 #[cfg(test)]
@@ -166,6 +186,7 @@ mod tests {
         for name in ["2027-10", "2027-01b", "2027-01-2"] {
             assert_ne!(words(name), words("2027-01"), "{name}");
         }
+
         let february_ms = Period::parse(Some("2027-02"), None).unwrap().from_ms;
         for name in ["2027-01", "2027-1", "pay-2027.01b"] {
             assert_eq!(past_month(name, february_ms).as_deref(), Some("2027-01"), "{name}");
