@@ -82,15 +82,20 @@ impl Condition {
         let standing = Standing::parse(node.standing.as_deref()?)?;
         // A listed node serves its ban with the standing `suspended`.
         let standing = if detail.ban.is_some() { Standing::Banned } else { standing };
+
         let presence = node.presence.as_deref();
         let is_silent = presence == Presence::Down.name() || !node.connected;
         let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.is_active());
+
         // A node that returns may connect to other supers than the one that answers here.
         let is_returning =
             presence.is_none() && (node.queued || detail.place.as_deref() == Some(Place::Entering.name()));
-        let is_silenced_by_ban =
-            detail.ban.as_ref().map_or(self.is_silenced_by_ban && is_returning, |ban| !ban.missing);
+        let is_silenced_by_ban = match &detail.ban {
+            Some(ban) => !ban.missing,
+            None => self.is_silenced_by_ban && is_returning,
+        };
         let is_excused = is_silenced_by_ban || is_in_maintenance;
+
         let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
         let offline = match silent_ms {
             // A listed node has no stream. Its failed checks are reported as a warning.
@@ -102,6 +107,7 @@ impl Condition {
             }
             Some(_) | None => self.offline.clone(),
         };
+
         let objections = detail.earlier_objections.iter().chain(&detail.objection);
         let answer = objections.max_by_key(|objection| objection.answered_ms).and_then(|objection| {
             Some(Answer {
@@ -110,6 +116,7 @@ impl Condition {
                 text: objection.answer.clone()?,
             })
         });
+
         let check = node.check.as_ref().filter(|check| detail.warning.is_none() && check.warning().is_some());
         let check_cause = check.map(|_| WarningCause::FailedCheck.name().into());
         let mut next = Self {
@@ -127,6 +134,7 @@ impl Condition {
             is_dropped: node.list.as_ref().is_some_and(|list| list.dropped),
             is_silenced_by_ban,
         };
+
         let is_unchecked = node.check.as_ref().is_some_and(|check| check.outcome == CheckOutcome::Unknown.name());
         if presence != Presence::Up.name() || is_unchecked && self.check_reason.is_some() {
             next.keep_warning_of(self);
@@ -150,16 +158,20 @@ impl Condition {
 
     /// The condition to compare a first one with: current problems are then reported, and old news is not.
     pub fn without_problems(&self) -> Self {
-        let (answer, payout_address) = (self.answer.clone(), self.payout_address.clone());
+        let answer = self.answer.clone();
+        let payout_address = self.payout_address.clone();
         Self { answer, payout_address, is_retired: self.is_retired, ..Self::default() }
     }
 
     /// The notifications about the change from `before` to this condition.
     pub fn changes_since(&self, before: &Self, subject: Subject<'_>) -> Vec<Notification> {
         let mut all = Vec::new();
-        if let Some(answer) = self.answer.as_ref().filter(|_| self.answer != before.answer) {
+        if let Some(answer) = &self.answer
+            && self.answer != before.answer
+        {
             all.push(subject.answer(&answer.status, Some(&answer.text)));
         }
+
         // This is how an owner learns that a thief uses the key.
         if self.payout_address != before.payout_address {
             let (predicate, detail) = match self.payout_address.as_deref() {
@@ -169,10 +181,14 @@ impl Condition {
             };
             all.push(subject.notification(Kind::Alert, &format!("{predicate} payout address"), detail));
         }
+
         if self.is_retired {
-            all.extend((!before.is_retired).then(|| subject.retired(None)));
+            if !before.is_retired {
+                all.push(subject.retired(None));
+            }
             return all;
         }
+
         if self.is_dropped && !before.is_dropped {
             let alert =
                 subject.notification(Kind::Alert, "was dropped from its list", Some("it is neither checked nor paid"));
@@ -181,6 +197,7 @@ impl Condition {
             let resolved = subject.notification(Kind::Resolved, "is no longer dropped from its list", None);
             all.push(resolved.in_plural("are no longer dropped from their lists", ""));
         }
+
         match (&before.offline, &self.offline) {
             (None, Some(why)) => {
                 all.push(subject.notification(Kind::Offline, "is offline", Some(why)).in_plural("are offline", ""))
@@ -190,23 +207,34 @@ impl Condition {
             }
             (None, None) | (Some(_), Some(_)) => {}
         }
+
         if self.standing != before.standing {
             all.push(subject.standing(self.standing, self.reason.as_deref(), self.until_ms, self.cause.as_ref()));
         }
-        if let Some(warning) = self.warning.as_ref().filter(|_| self.has_new_warning(before)) {
-            let early = [WarningCause::Suspension, WarningCause::Ban, WarningCause::Hold].map(WarningCause::name);
-            let is_early = self.warning_causes.iter().any(|cause| early.contains(&cause.as_ref()));
-            let cause = self.cause.as_ref().filter(|_| is_early);
-            let is_failure = |cause: &str| early.contains(&cause) || cause == WarningCause::FailedCheck.name();
-            if self.warning_causes.iter().all(|cause| is_failure(cause)) {
-                all.push(subject.failure_warning(warning, cause));
-            } else {
-                all.push(subject.warning(warning, cause));
-            }
+
+        if let Some(warning) = &self.warning
+            && self.has_new_warning(before)
+        {
+            all.push(self.report_warning(warning, subject));
         } else if before.needs_attention() && !self.needs_attention() {
             all.push(subject.cleared());
         }
+
         all
+    }
+
+    /// Words a warning. Only an early warning of a suspension, ban or hold names what failed.
+    fn report_warning(&self, warning: &str, subject: Subject<'_>) -> Notification {
+        let early = [WarningCause::Suspension, WarningCause::Ban, WarningCause::Hold].map(WarningCause::name);
+        let is_early = self.warning_causes.iter().any(|cause| early.contains(&cause.as_ref()));
+        let cause = if is_early { self.cause.as_ref() } else { None };
+
+        let is_failure = |cause: &str| early.contains(&cause) || cause == WarningCause::FailedCheck.name();
+        if self.warning_causes.iter().all(|cause| is_failure(cause)) {
+            subject.failure_warning(warning, cause)
+        } else {
+            subject.warning(warning, cause)
+        }
     }
 
     /// Whether the warning is about another problem than the one before it. A countdown changes its text in each round,
@@ -215,6 +243,7 @@ impl Condition {
         if !self.needs_attention() {
             return false;
         }
+
         let has_new_cause = self.warning_causes.iter().any(|cause| !before.warning_causes.contains(cause));
         let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
         let (Some(text), Some(earlier)) = (&self.warning, &before.warning) else { return true };
@@ -245,14 +274,17 @@ mod tests {
             warning_causes: causes.iter().map(|cause| (*cause).into()).collect(),
             ..Condition::default()
         };
+
         let first = warned("suspended in about 10 s and banned in about 1 min", &["suspension", "ban"]);
         assert!(first.has_new_warning(&Condition::default()));
         assert!(!warned("banned in about 500 ms", &["ban"]).has_new_warning(&first));
         assert!(warned("banned in about 500 ms; update the node", &["ban", "outdated"]).has_new_warning(&first));
         assert!(!first.has_new_warning(&warned("stored by an older release", &[])));
+
         let of_older_super = |text: &str| warned(text, &[]).has_new_warning(&warned("banned in about 1 min", &[]));
         assert!(of_older_super("update the node") && !of_older_super("banned in about 50 s"));
         assert!(!warned("no points", &["no_points"]).has_new_warning(&Condition::default()));
+
         let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };
         assert!(failed(2).has_new_warning(&failed(1)) && !failed(1).has_new_warning(&failed(1)));
     }
@@ -273,6 +305,7 @@ mod tests {
             condition = next;
             changes.iter().map(|notification| notification.kind).collect::<Vec<_>>()
         };
+
         assert_eq!(update("passed", "up", false), []);
         assert_eq!(update("failed", "down", false), [Kind::Warning]);
         assert_eq!(update("failed", "down", true), [Kind::Alert]);
@@ -288,6 +321,7 @@ mod tests {
         let texts = |after: &Condition, before: &Condition| -> Vec<String> {
             after.changes_since(before, subject).into_iter().map(|notification| notification.text).collect()
         };
+
         assert!(texts(&with("mine"), &with("mine").without_problems()).is_empty());
         assert_eq!(texts(&with("theirs"), &with("mine")), ["node (00000000) has a new payout address: theirs"]);
         let hidden = "node (00000000) has a hidden payout address: this watcher cannot see whether it changes";

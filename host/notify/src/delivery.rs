@@ -145,13 +145,18 @@ impl Notifier {
 
     /// Queues notifications for all hooks; `None` if there is no hook.
     pub fn sink(&self) -> Option<Sink> {
-        let (queues, config) = (self.queues.clone(), self.config.clone());
+        if self.queues.is_empty() {
+            return None;
+        }
+
+        let queues = self.queues.clone();
+        let config = self.config.clone();
         let sink = Sink::new(move |notification| {
             if let Some(notification) = select(&config, notification) {
                 queues.iter().for_each(|queue| queue.push(notification.clone()));
             }
         });
-        (!self.queues.is_empty()).then(|| Sink { queues: self.queues.clone(), ..sink })
+        Some(Sink { queues: self.queues.clone(), ..sink })
     }
 
     /// Delivers the queued notifications within a short time limit, and stores the rest.

@@ -75,8 +75,9 @@ pub(crate) struct Stored {
 
 impl From<Notification> for Stored {
     fn from(mut notification: Notification) -> Self {
-        let (summary, alert, super_url) =
-            (notification.summary.take(), notification.alert.take(), notification.super_url.take());
+        let summary = notification.summary.take();
+        let alert = notification.alert.take();
+        let super_url = notification.super_url.take();
         Self { is_symptom: notification.is_symptom, notification, summary, alert, super_url }
     }
 }
@@ -107,6 +108,7 @@ impl Notification {
     pub fn new(kind: Kind, time_ms: u64, text: &str) -> Self {
         let text = plain::line(text).into_owned();
         let id = Digest::of(format!("{time_ms} {text}").as_bytes()).to_string();
+
         Self {
             id,
             kind,
@@ -189,7 +191,9 @@ impl Subject<'_> {
     pub fn notification(self, kind: Kind, predicate: &str, detail: Option<&str>) -> Notification {
         let detail = detail.filter(|detail| !detail.is_empty()).map(|detail| format!(": {detail}")).unwrap_or_default();
         let text = format!("{} ({}) {predicate}{detail}", self.name.unwrap_or("node"), self.node.short());
-        let (node, name) = (Some(self.node.to_string()), self.name.map(Into::into));
+
+        let node = Some(self.node.to_string());
+        let name = self.name.map(Into::into);
         Notification { node, name, ..Notification::new(kind, self.time_ms, &text) }
     }
 
@@ -213,6 +217,7 @@ impl Subject<'_> {
             self.caused(kind, &format!("is {standing}{why}{consequence}"), cause).in_plural(plural, &detail)
         };
         let recovered = |singular, plural| self.notification(Kind::Recovered, singular, None).in_plural(plural, "");
+
         match standing {
             Standing::Good => recovered("is in good standing again", "are in good standing again"),
             Standing::Probation => {

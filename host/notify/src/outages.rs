@@ -143,6 +143,7 @@ impl ReportedOutages {
             Phase::Up { since_ms } => round.time_ms.saturating_sub(since_ms) < STEADY_MS + tracked.proof_ms,
             _ => true,
         });
+
         let mut all = Vec::new();
         let mut present = Vec::new();
         for reading in readings {
@@ -152,16 +153,19 @@ impl ReportedOutages {
                 present.push(reading);
             }
         }
+
         present.iter().for_each(|reading| self.note_failure(reading, clock));
         all.extend(self.report_failures(&present, round));
         present.iter().for_each(|reading| self.note_return(reading, clock));
         all.extend(self.report_returns(round));
+
         let had_bans = !self.bans.is_empty();
         self.bans.release_into(&mut all, &self.nodes);
         // A restore sets the numbers of rounds back.
         if !all.is_empty() || had_bans || round.number < self.changed.number {
             self.changed = round;
         }
+
         all
     }
 
@@ -176,11 +180,13 @@ impl ReportedOutages {
         } else {
             Failure::None
         };
+
         let mut symptoms = self.symptoms.remove(&reading.key).unwrap_or_default();
         symptoms.classify(&mut notification, failure);
         if symptoms != Symptoms::default() {
             self.symptoms.insert(reading.key, symptoms);
         }
+
         // `gone` follows, and says the same.
         notification.is_symptom |= notification.reports_leaving && is_open;
         notification.list.clone_from(&reading.list);
@@ -188,10 +194,12 @@ impl ReportedOutages {
         if notification.kind != Kind::Banned || failure != Failure::Reported {
             return Some(notification);
         }
+
         let tracked = self.nodes.get_mut(&reading.key).filter(|tracked| tracked.is_open());
         if tracked.is_some_and(|tracked| std::mem::replace(&mut tracked.was_banned, true)) {
             return Some(Notification { is_symptom: true, ..notification });
         }
+
         self.bans.add(reading.key, notification);
         self.changed = self.last_round();
         None
@@ -224,12 +232,17 @@ impl ReportedOutages {
     }
 
     fn note_failure(&mut self, reading: &Reading, clock: Clock) {
-        let Some(outage) = reading.outage.as_ref().filter(|_| reading.is_confirmed) else { return };
+        let Some(outage) = &reading.outage else { return };
+        if !reading.is_confirmed {
+            return;
+        }
+
         let outages = match self.nodes.get(&reading.key) {
             None => 1,
             Some(Tracked { phase: Phase::Up { .. }, outages, .. }) => outages.saturating_add(1),
             Some(_) => return,
         };
+
         let interval_ms = clock.round.interval_ms;
         let due = clock.round_at(outage.from_ms.saturating_add(interval_ms.saturating_mul(2)));
         let tracked = Tracked {
@@ -242,6 +255,7 @@ impl ReportedOutages {
             is_unreported: reading.has_left_long_ago && clock.missed == 0,
             was_banned: self.bans.has(reading.key),
         };
+
         self.nodes.insert(reading.key, tracked);
         self.changed = clock.round;
     }
@@ -253,6 +267,7 @@ impl ReportedOutages {
             self.changed = clock.round;
             return;
         }
+
         let Round { time_ms, interval_ms, .. } = clock.round;
         let since_ms = match tracked.phase {
             Phase::Down if reading.outage.is_none() => {
@@ -263,6 +278,7 @@ impl ReportedOutages {
         };
         // The clock may have been set back.
         let since_ms = since_ms.min(time_ms);
+
         let phase = if reading.is_confirmed {
             Phase::Down
         } else if reading.outage.is_some() || time_ms - since_ms < tracked.proof_ms {
@@ -273,6 +289,7 @@ impl ReportedOutages {
             let due = clock.round_at(since_ms.saturating_add(tracked.proof_ms.max(interval_ms)));
             Phase::Returning { since_ms, due }
         };
+
         tracked.reading = Reading { outage: None, ..reading.clone() };
         if std::mem::replace(&mut tracked.phase, phase) != phase {
             self.changed = clock.round;
@@ -286,6 +303,7 @@ impl ReportedOutages {
             Phase::Failing { due } => Some((due, tracked)),
             _ => None,
         });
+
         let mut all = Vec::new();
         for tracked in gathered(waiting.collect(), &others, round) {
             tracked.phase = Phase::Down;
@@ -301,6 +319,7 @@ impl ReportedOutages {
             Phase::Returning { due, .. } => Some((due, tracked)),
             _ => None,
         });
+
         let mut all = Vec::new();
         for tracked in gathered(waiting.collect(), &others, round) {
             let Phase::Returning { since_ms, .. } = tracked.phase else { continue };
@@ -335,6 +354,7 @@ fn gathered<'a>(waiting: Vec<(u64, &'a mut Tracked)>, others: &BTreeSet<u64>, ro
         let mut companions = others.range(first.saturating_sub(1)..=first.saturating_add(1));
         round.interval_ms < LONG_ROUND_MS || companions.next().is_some()
     };
+
     let mut ready = Vec::new();
     for group in together::group(waiting, |(due, _)| RoundId(*due)) {
         let may_grow = group.iter().any(|(due, tracked)| *due == round.number && expects_others(tracked));

@@ -59,6 +59,7 @@ impl Reading {
         let now_ms = cluster.meta.settled_ms;
         let outage = member.lasting_outage();
         let is_old = outage.is_some_and(|outage| outage.duration_ms(now_ms) > LATELY_MS);
+
         let reading = Self {
             key: Key(*node),
             name: name_of(cluster, node),
@@ -76,6 +77,7 @@ impl Reading {
             ended_ms: member.profile.outages.as_ref().map(|outages| outages.ended_ms),
             has_left_long_ago: is_old && !member.hot.queue_state.is_queued(),
         };
+
         let is_missing = member.hot.standing == Standing::Banned && member.is_missing_despite_ban(&cluster.meta);
         reading.refined(Cause::of_member(node, member, None, cluster), is_missing)
     }
@@ -98,6 +100,7 @@ impl Reading {
             // The owner has asked for this very node.
             has_left_long_ago: false,
         };
+
         reading.refined(detail.cause.clone(), detail.ban.as_ref().is_some_and(|ban| ban.missing))
     }
 

@@ -36,6 +36,7 @@ impl Symptoms {
             *lasting = is_symptom;
             is_symptom
         };
+
         notification.is_symptom = match notification.kind {
             Kind::Warning => begin(&mut self.has_warning, has_failed && notification.warns_of_failure),
             Kind::Cleared => std::mem::take(&mut self.has_warning),

@@ -46,6 +46,7 @@ fn moved(number: u16, standing: Standing) -> Notification {
 fn down(number: u16, reason: &str) -> Notification {
     let cause = Cause::new(CauseKind::FailedCheck, Some(reason));
     let timed_reason = reason.ends_with("behind").then_some(1);
+
     let mut down = about(number, |subject| subject.notification(Kind::Down, "is down", None));
     down.summary = Some(Summary {
         predicate: None,
@@ -72,9 +73,11 @@ fn down(number: u16, reason: &str) -> Notification {
 /// The messages that a hook with these `kinds` gets.
 async fn delivered(kinds: &[&str], all: impl IntoIterator<Item = Notification>) -> Vec<Arc<Message>> {
     let config = NotifyConfig { kinds: kinds.iter().map(|kind| (*kind).into()).collect(), ..NotifyConfig::default() };
-    let (queue, seen) = (Queue::open(None, Audience::Programs), RefCell::new(Vec::new()));
+    let queue = Queue::open(None, Audience::Programs);
+    let seen = RefCell::new(Vec::new());
     all.into_iter().filter_map(|one| select(&config, one)).for_each(|one| queue.push(one));
     queue.close();
+
     let server = |message| {
         seen.borrow_mut().push(message);
         ready(Ok(()))
@@ -86,9 +89,11 @@ async fn delivered(kinds: &[&str], all: impl IntoIterator<Item = Notification>) 
 /// Delivers numbered notifications, of which 100 fill a text, to a server whose first answers are `failures`.
 /// Returns the first number and the count of dropped notifications in each attempt.
 async fn attempts(count: usize, failures: &[u16]) -> Vec<(u64, usize)> {
-    let (queue, seen) = (Queue::open(None, Audience::People), RefCell::new(Vec::new()));
+    let queue = Queue::open(None, Audience::People);
+    let seen = RefCell::new(Vec::new());
     (0..count).for_each(|number| queue.push(Notification::new(Kind::Banned, number as u64, "12345678")));
     queue.close();
+
     let server = |message: Arc<Message>| {
         let status = failures.get(seen.borrow().len()).copied().unwrap_or(204);
         seen.borrow_mut().push((message.notifications[0].time_ms, message.dropped.news));
@@ -113,6 +118,7 @@ async fn each_text_fits_a_chat_and_mentions_nobody() {
     all.extend(message(&original.repeat(100), 1).notifications);
     all.extend((0..300).map(|number| down(number, &format!("{} {original}", number % 30))));
     all.iter_mut().for_each(|one| one.name = Some("@here".into()));
+
     let bodies: Vec<Value> = delivered(&[], all).await.iter().map(|message| body(message)).collect();
     let texts: Vec<&str> = bodies.iter().map(|body| body["content"].as_str().unwrap()).collect();
     assert!(texts.iter().all(|text| !text.contains(['@', '<', '[']) && text.len() <= CONTENT_BYTES), "{texts:?}");
@@ -135,6 +141,7 @@ fn nodes_that_fail_together_are_named_by_cause_with_one_advice_and_one_link() {
     let causes = [(4, "2 h behind"), (10, "answered 404"), (9, "answered 404"), (5, "3 h behind"), (2, "answered 404")];
     let message =
         Message { notifications: causes.map(|(number, reason)| down(number, reason)).into(), ..Message::default() };
+
     let expected = "pingward: 5 nodes are down (since 1970-01-01 00:00:02Z):
 - failed its check: answered 404 (3): mirror-2, mirror-9, mirror-10
 - failed its check: 2 h behind, or similar (2): mirror-4, mirror-5
@@ -148,12 +155,14 @@ async fn thousands_of_nodes_are_one_message_with_all_names_that_fit() {
     let all = (0..5_000).map(|number| down(number, if number < 4_999 { "answered 404" } else { "rare" }));
     let messages = delivered(&[], all).await;
     assert_eq!((messages.len(), messages[0].notifications.len()), (1, 5_000));
+
     for limit in [CONTENT_BYTES, TEXT_BYTES] {
         let text = messages[0].text(limit);
         let rest = format!("and {} more: https://ward.example/#/outages?", 5_000 - text.matches("mirror-").count());
         assert!(text.contains(&rest) && text.contains("rare (1): mirror-4999"), "{text}");
         assert!((limit - 150..=limit).contains(&text.len()), "{}", text.len());
     }
+
     let mail = messages[0].text(MAIL_BYTES);
     assert_eq!(mail.matches("mirror-").count(), 5_000);
     assert!(mail.lines().all(|line| line.len() < 998));
@@ -173,8 +182,10 @@ async fn a_symptom_has_no_text_unless_the_hook_names_its_kind() {
         symptom.is_symptom = true;
         symptom
     };
+
     let alone = body(&delivered(&[], [symptom(Standing::Warned)]).await[0]);
     assert_eq!([&alone["text"], &alone["content"], &alone["notifications"][0]["kind"]], ["", "", "warned"]);
+
     let all = vec![symptom(Standing::Warned), down(1, "answered 404"), symptom(Standing::Suspended)];
     let message = delivered(&[], all.clone()).await.remove(0);
     assert_eq!(message.notifications, all);
@@ -184,8 +195,10 @@ async fn a_symptom_has_no_text_unless_the_hook_names_its_kind() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_refused_large_body_the_whole_text_arrives_and_the_rest_of_the_json_follows() {
-    let (queue, seen) = (Queue::open(None, Audience::Programs), RefCell::new(Vec::new()));
+    let queue = Queue::open(None, Audience::Programs);
+    let seen = RefCell::new(Vec::new());
     (0..250).for_each(|number| queue.push(down(number, "answered 404")));
+
     let server = |message: Arc<Message>| {
         // A message without a text is retried after 503, but not after a chat's 400.
         let status: u16 = [413, 204, 503, 400, 204, 204][seen.borrow().len()];
@@ -195,6 +208,7 @@ async fn after_a_refused_large_body_the_whole_text_arrives_and_the_rest_of_the_j
         seen.borrow_mut().push((names, body["notifications"].as_array().unwrap().len()));
         ready(answer(status))
     };
+
     assert!(timeout(Duration::from_secs(60), queue.deliver_all("test", server)).await.is_err());
     let seen = seen.into_inner();
     assert!(seen[1].0 > 100 && seen[1].1 == 0, "{seen:?}");
@@ -203,14 +217,17 @@ async fn after_a_refused_large_body_the_whole_text_arrives_and_the_rest_of_the_j
 
 #[tokio::test(start_paused = true)]
 async fn people_get_no_empty_message_and_the_text_alone_if_the_receiver_limits_the_size() {
-    let (queue, seen) = (Queue::open(None, Audience::People), RefCell::new(Vec::new()));
+    let queue = Queue::open(None, Audience::People);
+    let seen = RefCell::new(Vec::new());
     let symptom = Notification { is_symptom: true, ..moved(1, Standing::Warned) };
     (0..500).for_each(|number| queue.push(down(number, "answered 404")));
+
     let server = |message: Arc<Message>| {
         queue.push(symptom.clone());
         seen.borrow_mut().push(body(&message));
         ready(answer(if message.to_json().len() > 4_096 { 400 } else { 200 }))
     };
+
     assert!(timeout(Duration::from_secs(3_600), queue.deliver_all("test", server)).await.is_err());
     let seen = seen.into_inner();
     assert!(seen.len() == 2 && seen[1]["text"].as_str().unwrap().starts_with("pingward: 500 nodes are down"));
@@ -222,20 +239,23 @@ async fn people_get_no_empty_message_and_the_text_alone_if_the_receiver_limits_t
 async fn what_was_not_delivered_is_sent_after_a_restart_and_only_then() {
     let folder = tempfile::tempdir().unwrap();
     let run = async |all: Vec<Notification>, status: u16| {
-        let (mut notifier, seen) =
-            (Notifier::new(&NotifyConfig::default()), Arc::new(tokio::sync::Mutex::new(Vec::new())));
+        let mut notifier = Notifier::new(&NotifyConfig::default());
+        let seen = Arc::new(tokio::sync::Mutex::new(Vec::new()));
         let shared = Arc::clone(&seen);
         notifier.add_hook("test".into(), Some(folder.path().join("queue.json")), move |message: Arc<Message>| {
             shared.try_lock().unwrap().push(message.text(TEXT_BYTES));
             ready(answer(status))
         });
+
         let sink = notifier.sink().unwrap();
         all.into_iter().for_each(|notification| sink.send(notification));
         notifier.finish().await;
         seen.lock().await.clone()
     };
+
     let outage = vec![down(1, "answered 404"), down(2, "answered 404")];
     let text = Message { notifications: outage.clone(), ..Message::default() }.text(TEXT_BYTES);
+
     run(outage, 503).await;
     assert_eq!(run(Vec::new(), 200).await, [text]);
     assert!(run(Vec::new(), 200).await.is_empty());

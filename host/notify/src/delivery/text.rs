@@ -40,6 +40,7 @@ impl<'a> Paragraphs<'a> {
         let mut paragraphs = Vec::<Paragraph<'a>>::new();
         let mut next_of_node = BTreeMap::new();
         let mut bytes = 0;
+
         for notification in notifications {
             // A node's changes stay in order, so that the last word about it is true.
             let next = next_of_node.entry(&notification.node).or_insert(0);
@@ -49,6 +50,7 @@ impl<'a> Paragraphs<'a> {
                 *next = at + 1;
                 continue;
             }
+
             let paragraph = Paragraph::new(notification);
             bytes += paragraph.min_bytes;
             if bytes > MIN_BYTES {
@@ -57,6 +59,7 @@ impl<'a> Paragraphs<'a> {
             paragraphs.push(paragraph);
             *next = paragraphs.len();
         }
+
         Self(paragraphs)
     }
 
@@ -70,12 +73,14 @@ impl<'a> Paragraphs<'a> {
         // Small paragraphs are written first, and leave the rest of their share to the large ones.
         let mut unwritten: Vec<_> = self.0.iter().enumerate().collect();
         unwritten.sort_by_key(|(_, paragraph)| Reverse(paragraph.all.len()));
+
         let mut texts = BTreeMap::new();
         while let Some((at, paragraph)) = unwritten.pop() {
             let text = paragraph.text(paragraph.min_bytes - 1 + spare / (unwritten.len() + 1));
             spare = (spare + paragraph.min_bytes).saturating_sub(text.len() + 1);
             texts.insert(at, text);
         }
+
         Vec::from_iter(texts.into_values()).join("\n")
     }
 }
@@ -98,10 +103,12 @@ impl<'a> Paragraph<'a> {
         if self.all.len() == 1 {
             return sentence(self.first, max_bytes);
         }
+
         let earliest = self.all.iter().min_by_key(|one| one.outage.as_ref().map(|outage| outage.from_ms));
         let link = earliest.and_then(|one| one.overview_link());
         let mut text =
             format!("{PREFIX}{} nodes {}{}:", self.all.len(), self.predicate(), self.time().unwrap_or_default());
+
         let fixed_bytes = text.len() + MORE_BYTES + link.as_ref().map_or(0, String::len);
         let (names, named) = fill(&self.causes(), max_bytes.saturating_sub(fixed_bytes));
         text += &names;
@@ -109,6 +116,7 @@ impl<'a> Paragraph<'a> {
             let link = link.map(|link| format!(": {link}")).unwrap_or_default();
             return format!("{text}\nand {} more{link}", self.all.len() - named);
         }
+
         let advice = self.advice().filter(|advice| fixed_bytes + names.len() + advice.len() <= max_bytes);
         Vec::from_iter([text].into_iter().chain(advice).chain(link)).join("\n")
     }
@@ -143,6 +151,7 @@ impl<'a> Paragraph<'a> {
     fn causes(&self) -> Vec<NamesOfCause> {
         let mut namesakes = BTreeMap::<_, usize>::new();
         self.all.iter().for_each(|one| *namesakes.entry(&one.name).or_default() += 1);
+
         let mut by_cause = BTreeMap::<_, NamesOfCause>::new();
         for one in by_name(self.all.iter().copied(), |one| one.name.as_deref()) {
             let Some(summary) = &one.summary else { continue };
@@ -161,6 +170,7 @@ impl<'a> Paragraph<'a> {
             }
             cause.names.push(name(one, namesakes.get(&one.name) == Some(&1)));
         }
+
         let mut causes = Vec::from_iter(by_cause.into_values());
         causes.sort_by_key(|cause| Reverse(cause.names.len()));
         if causes.len() > CAUSES {
@@ -211,12 +221,14 @@ fn fill(causes: &[NamesOfCause], mut max_bytes: usize) -> (String, usize) {
                 Some((_, last)) if last.len() + name.len() > LINE_BYTES => format!(",\n  {name}"),
                 Some(_) => format!(", {name}"),
             };
+
             let Some(rest) = max_bytes.checked_sub(addition.len()) else { return (lines.concat(), named) };
             max_bytes = rest;
             line.push_str(&addition);
             named += 1;
         }
     }
+
     (lines.concat(), named)
 }
 

@@ -40,6 +40,7 @@ impl WaitingBans {
         if self.is_empty() {
             return;
         }
+
         let banned: Vec<_> = self.bans.iter().map(|(key, _)| nodes.get(key).filter(|it| it.is_open())).collect();
         let began: BTreeSet<u64> = banned.iter().flatten().map(|tracked| tracked.outage.round).collect();
         let may_follow = |tracked: &Tracked| {
@@ -47,10 +48,13 @@ impl WaitingBans {
             let near = round.saturating_sub(GATHER_ROUNDS)..=round.saturating_add(GATHER_ROUNDS);
             tracked.phase == Phase::Down && !tracked.was_banned && began.range(near).next().is_some()
         };
+
         let has_ended = banned.iter().any(Option::is_none);
         let awaits_down = banned.iter().flatten().any(|tracked| matches!(tracked.phase, Phase::Failing { .. }));
         let may_grow = self.quiet_rounds < GATHER_ROUNDS && self.rounds < MAX_ROUNDS && nodes.values().any(may_follow);
-        (self.rounds, self.quiet_rounds) = (self.rounds + 1, self.quiet_rounds + 1);
+
+        self.rounds += 1;
+        self.quiet_rounds += 1;
         if has_ended || !awaits_down && !may_grow {
             all.extend(std::mem::take(self).bans.into_iter().map(|(_, ban)| ban.into()));
             all.sort_by_key(|one| (one.kind != Kind::Down, one.kind != Kind::Banned));

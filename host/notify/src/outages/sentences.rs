@@ -20,11 +20,13 @@ impl Tracked {
         } else {
             (None, format!("The outage began at {from}"))
         };
+
         // While checks are not enforced, a follower that fails them is up.
         let text = match self.reading.state.unwrap_or(NodeState::Unknown) {
             NodeState::Up => format!("{cause}. {history}. {cure}"),
             state => format!("is {state}: it {cause}. {history}. {cure}"),
         };
+
         let summary = Summary {
             predicate,
             detail: cause.clone(),
@@ -44,6 +46,7 @@ impl Tracked {
         } else {
             (format!("is back after {}", format_duration(outage.duration_ms)), "are back")
         };
+
         // No further text follows when a ban or a suspension ends, so this one says how long it lasts.
         let until = self.reading.until_ms.map(|ms| format!(" until about {}", format_utc(ms)));
         let detail = match self.reading.state.unwrap_or(NodeState::Unknown) {
@@ -59,6 +62,7 @@ impl Tracked {
                 detail
             }
         };
+
         self.notification(Kind::Up, &text, outage, time_ms)
             .in_plural(plural, &detail)
             .lasting_until(self.reading.until_ms)

@@ -24,6 +24,7 @@ fn reading(node: NodeId, rounds: &str, interval_ms: u64) -> Reading {
         never_served: served == 0,
         count: 1,
     };
+
     let mut detail =
         NodeDetail { outage: (failed > 0).then_some(outage), outage_confirmed: failed > 1, ..NodeDetail::default() };
     detail.node.name = Some("attic".into());
@@ -37,6 +38,7 @@ fn reading(node: NodeId, rounds: &str, interval_ms: u64) -> Reading {
         Some('d') => NodeState::Dropped,
         _ => NodeState::Up,
     });
+
     Reading::of_detail(node, &detail)
 }
 
@@ -112,9 +114,11 @@ fn a_lone_change_does_not_wait_for_a_long_round() {
 fn a_node_that_leaves_while_it_is_down_gets_an_end() {
     assert_eq!(texts(".xxxddd")[1..], ["is dropped, which ends its outage"]);
     assert_eq!(sent(&["...ddd"], 1_000), []);
+
     let reported = &mut ReportedOutages::default();
     play(reported, &[".xxx"], 1_000);
     reported.replace_key(key(0), key(1));
+
     assert_eq!(reported.forget(key(0), 9_000), None);
     let end = reported.forget(key(1), 9_000).unwrap();
     assert!(end.kind == Gone && end.text.ends_with("is no longer in the network, which ends its outage"), "{end:?}");
@@ -127,8 +131,10 @@ fn a_node_that_flaps_falls_silent_and_its_last_word_is_true() {
     let broken = texts(&(flapping.clone() + "xxxxxxxxxxxx"));
     assert_eq!(broken.len(), 7);
     assert!(broken[6].contains("It keeps failing, so the next message comes when it has served for 10 s"));
+
     let repaired = texts(&(flapping + "............"));
     assert_eq!(repaired[7..], ["is back, and has served since 1970-01-01 00:02:20Z (state: up)"]);
+
     assert_eq!([5, 6, u32::MAX].map(|outages| proof_ms(outages, 1_000)), [20_000, 40_000, STEADY_MS]);
     assert_eq!(
         sent(&[&"xx........".repeat(6)], 3_600_000).len(),
@@ -148,11 +154,13 @@ fn the_end_of_a_suspension_is_no_news_even_if_it_outlasts_the_outage() {
             assert!(notification.list.is_some() && notification.url.is_some());
             notification.is_symptom
         };
+
         let reported = &mut ReportedOutages::default();
         assert!(is_symptom(reported, ".xxx", Standing::Suspended));
         assert!(is_symptom(reported, rounds, Standing::Good));
         assert!(!is_symptom(reported, rounds, Standing::Suspended), "no outage explains this one");
     }
+
     assert!(texts(".xxxss")[1].ends_with(", but suspended, without traffic or pay until the ban policy ends that"));
 }
 
@@ -163,14 +171,17 @@ fn bans_of_one_outage_share_a_message_and_a_second_ban_has_no_text() {
     for number in 2..12 {
         let rounds = format!(".{}", "x".repeat(number - 1));
         let readings = [0, 1, 2].map(|node| reading(key(node), &rounds, 1_000));
+
         // A guardrail allows one ban in each round, and the first node is banned again.
         let banned = number.checked_sub(6).filter(|at| *at < 4).map(|at| &readings[at % 3]);
         let ban =
             banned.and_then(|it| reported.annotate(it.subject(0).standing(Standing::Banned, None, None, None), it));
         assert!(ban.is_none_or(|ban| ban.is_symptom));
+
         let round = Round { number: number as u64, time_ms: number as u64 * 1_000, interval_ms: 1_000 };
         messages.push(reported.update(&readings, round).iter().map(|sent| sent.kind).collect::<Vec<_>>());
     }
+
     messages.retain(|kinds| !kinds.is_empty());
     assert_eq!(messages, [[Down; 3], [Kind::Banned; 3]]);
 }

@@ -59,7 +59,8 @@ impl OwnOutages {
     fn read(&mut self, service: Service, condition: &Condition, ended: Option<u64>, subject: Subject<'_>) -> Reading {
         let state = match service {
             Service::Works => {
-                (self.outage, self.is_confirmed) = (None, false);
+                self.outage = None;
+                self.is_confirmed = false;
                 if condition.standing == Standing::Suspended { NodeState::Suspended } else { NodeState::Up }
             }
             Service::Fails { cause, is_lasting, state } => {
@@ -81,6 +82,7 @@ impl OwnOutages {
             Service::Unknown if condition.standing == Standing::Banned => NodeState::Banned,
             Service::Unknown => NodeState::Unknown,
         };
+
         let reading = Reading {
             key: Key(subject.node),
             name: subject.name.map(Into::into),

@@ -42,8 +42,10 @@ impl ReportedMembers {
         } else if round.number <= self.outages.last_round().number {
             return Vec::new();
         }
+
         let mut all = self.follow_keys(state);
         all.extend(self.end_warnings(state));
+
         let mut readings = Vec::new();
         for (node, member) in state.members.iter() {
             let has_outage = member.lasting_outage().is_some();
@@ -52,6 +54,7 @@ impl ReportedMembers {
                 readings.push(Reading::of_member(node, member, state));
             }
         }
+
         all.extend(self.outages.update(&readings, round));
         self.is_unsaved |= self.outages.has_changed() || !all.is_empty();
         all
@@ -85,6 +88,7 @@ impl ReportedMembers {
             }
             _ => return None,
         };
+
         self.is_unsaved = true;
         self.annotated(notification, &node, state)
     }
@@ -100,6 +104,7 @@ impl ReportedMembers {
     fn follow_keys(&mut self, state: &State) -> Vec<Notification> {
         let known = self.outages.nodes().chain(self.warnings.iter().map(|key| key.0));
         let missing: BTreeSet<NodeId> = known.filter(|node| !state.members.contains_key(node)).collect();
+
         let mut all = Vec::new();
         for node in missing {
             if let Some(new) = successor(&node, state) {
@@ -123,6 +128,7 @@ impl ReportedMembers {
         };
         let lasts = |node: &NodeId| state.members.get(node).is_some_and(|member| is_away(node, member));
         let ended: Vec<NodeId> = self.warnings.iter().map(|key| key.0).filter(|node| !lasts(node)).collect();
+
         let mut all = Vec::new();
         for node in ended {
             self.warnings.remove(&Key(node));
@@ -144,11 +150,13 @@ fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subjec
 
 fn about_owner(event: &OwnerEvent, subject: Subject<'_>) -> Option<Notification> {
     let maintenance = |verb: &str, plural| {
-        let (start, end) = (format_utc(event.start_ms?), format_utc(event.end_ms?));
+        let start = format_utc(event.start_ms?);
+        let end = format_utc(event.end_ms?);
         let window = format!("from {start} to {end}");
         let notification = subject.notification(Kind::Maintenance, &format!("{verb} maintenance {window}"), None);
         Some(notification.in_plural(plural, &window))
     };
+
     let reason = event.reason.as_deref();
     match OwnerEventKind::parse(&event.what)? {
         OwnerEventKind::Maintenance => maintenance("has declared", "have declared maintenance"),

@@ -76,6 +76,7 @@ impl Reported {
         let subject = Subject { node, name: detail.and_then(|detail| detail.node.name.as_deref()), time_ms };
         let last = watched.condition.clone().unwrap_or_default();
         let condition = detail.and_then(|detail| last.updated(detail, offline_after));
+
         let (Some(detail), Some(condition)) = (detail, condition) else {
             watched.reading = None;
             let mut all = Vec::from_iter(self.outages.forget(node, time_ms));
@@ -86,12 +87,16 @@ impl Reported {
             }
             return all;
         };
-        let is_back = std::mem::take(&mut watched.has_removal_alert);
-        let mut all =
-            Vec::from_iter(is_back.then(|| subject.notification(Kind::Resolved, "is in the network again", None)));
+
+        let mut all = Vec::new();
+        if std::mem::take(&mut watched.has_removal_alert) {
+            all.push(subject.notification(Kind::Resolved, "is in the network again", None));
+        }
+
         let before = watched.condition.take().unwrap_or_else(|| condition.without_problems());
         all.extend(condition.changes_since(&before, subject));
         watched.condition = Some(condition);
+
         let reading = watched.reading.insert(Reading::of_detail(node, detail));
         all.into_iter().filter_map(|notification| self.outages.annotate(notification, reading)).collect()
     }
@@ -108,11 +113,14 @@ impl Reported {
 
     /// Watches a node by its new key from now on.
     pub fn replace_key(&mut self, old: NodeId, new: NodeId, time_ms: u64) -> Notification {
-        let (old_text, new_text) = (old.to_string(), new.to_string());
+        let old_text = old.to_string();
+        let new_text = new.to_string();
+
         self.keys.values_mut().filter(|key| **key == old_text).for_each(|key| key.clone_from(&new_text));
         let watched = self.nodes.remove(&old_text).unwrap_or_default();
         self.nodes.entry(new_text).or_insert(WatchedNode { reading: None, ..watched });
         self.outages.replace_key(old, new);
+
         let subject = Subject { node: old, name: None, time_ms };
         subject.notification(Kind::Alert, &format!("has the new key {new}, at the request of its owner"), None)
     }
@@ -149,10 +157,12 @@ mod tests {
     fn read(reported: &mut Reported, standing: Option<&'static str>, presence: &'static str) -> Vec<Kind> {
         *reported = restarted(reported);
         let detail = standing.map(|standing| {
-            let (standing, presence) = (Some(standing.into()), Some(presence.into()));
+            let standing = Some(standing.into());
+            let presence = Some(presence.into());
             let node = NodeView { standing, presence, last_answer_ago_ms: Some(60_000), ..NodeView::default() };
             NodeDetail { node, ..NodeDetail::default() }
         });
+
         let node = reported.key_of("attic").unwrap();
         let all = [reported.update(node, detail.as_ref(), Duration::from_secs(60), 1), reported.end_round(1)].concat();
         assert!(all.iter().all(|sent| !sent.is_symptom), "an older super records no outages, so each kind has a text");
@@ -163,6 +173,7 @@ mod tests {
     fn an_owner_reads_one_text_about_an_outage_and_one_about_its_end_across_restarts() {
         let of_older_release = r#"{"keys":{},"nodes":{},"has_outage_alert":false}"#;
         let mut reported: Reported = serde_json::from_str(of_older_release).unwrap();
+
         let mut texts = |state: Option<NodeState>| -> Vec<Kind> {
             reported = restarted(&reported);
             let mut detail = NodeDetail::default();
@@ -170,6 +181,7 @@ mod tests {
             let dropped = state == Some(NodeState::Dropped);
             detail.node.list = Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped });
             detail.node.standing = Some("good".into());
+
             if state == Some(NodeState::Down) {
                 let cause = Cause::new(CauseKind::NoConnection, None);
                 detail.outage = Some(OutageView {
@@ -186,10 +198,12 @@ mod tests {
                 detail.outage_confirmed = true;
                 detail.node.standing = Some("suspended".into());
             }
+
             let changes = reported.update(NodeId::parse(KEY).unwrap(), state.and(Some(&detail)), Duration::MAX, 1);
             let all = [changes, reported.end_round(1)].concat();
             all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind).collect()
         };
+
         assert_eq!(texts(Some(NodeState::Down)), [Kind::Down]);
         assert_eq!(texts(Some(NodeState::Down)), []);
         assert_eq!(texts(Some(NodeState::Up)), [Kind::Up]);
@@ -214,7 +228,9 @@ mod tests {
     fn a_node_is_watched_by_its_new_key_with_its_open_problems() {
         let reported = &mut Reported::default();
         assert_eq!(read(reported, Some("warned"), "up"), [Kind::Warned]);
-        let (old, new) = (NodeId::parse(KEY).unwrap(), net::keys::NodeKey::from_seed(&[9; 32]).id());
+
+        let old = NodeId::parse(KEY).unwrap();
+        let new = net::keys::NodeKey::from_seed(&[9; 32]).id();
         assert!(reported.replace_key(old, new, 1).text.contains(&new.to_string()));
         assert_eq!((reported.nodes(), reported.key_of("attic")), (vec![new], Some(new)));
         assert!(reported.nodes[&new.to_string()].condition.is_some());
