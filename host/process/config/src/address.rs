@@ -54,6 +54,7 @@ pub fn parse_address(text: &str) -> Result<PeerAddress, AddressError> {
         let scheme = before.rsplit_once('@').map_or(before, |(_, scheme)| scheme);
         return Err(AddressError::HasScheme(scheme.into()));
     }
+
     let (key, rest) = match text.split_once('@') {
         Some((key, rest)) => {
             let key = NodeId::parse(key).map_err(AddressError::InvalidKey)?;
@@ -61,16 +62,19 @@ pub fn parse_address(text: &str) -> Result<PeerAddress, AddressError> {
         }
         None => (None, text),
     };
+
     let (host, port) = rest.rsplit_once(':').ok_or(AddressError::MissingPort)?;
     let port = port.parse().ok().filter(|port| *port != 0).ok_or(AddressError::InvalidPort)?;
     let without_brackets = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     if without_brackets.is_none() && host.contains(':') {
         return Err(AddressError::MissingBrackets { host: host.into(), port });
     }
+
     let host = without_brackets.unwrap_or(host);
     let is_valid = |c: char| c.is_ascii_alphanumeric() || ".-_:%".contains(c);
     if host.is_empty() || host.len() > 253 || !host.chars().all(is_valid) {
         return Err(AddressError::InvalidHost);
     }
+
     Ok(PeerAddress { key, host: host.into(), port })
 }

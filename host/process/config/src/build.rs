@@ -25,6 +25,7 @@ impl Config {
         let values = Values::default();
         let defaults = Self::from_values(role, &values);
         let free = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+
         Self {
             name: name.into(),
             data_dir: data_dir.into(),
@@ -58,6 +59,7 @@ pub fn build(values: &mut Values) -> Result<Config, ConfigError> {
         let hint = "write, in a section [node]: role = \"super\", or \"follower\", \"validator\", \"bootstrap\"";
         values.report(keys::ROLE.name, message, hint);
     }
+
     Err(ConfigError::new(std::mem::take(&mut values.problems)))
 }
 
@@ -69,11 +71,13 @@ fn derive(values: &mut Values) -> Config {
     if config.name.is_empty() {
         config.name = role.name().into();
     }
+
     // The default super is only for a node that has no other way to a cluster.
     let uses_bootstrap = keys::JOINING_ROLES.contains(&role) && values.is_set(&keys::BOOTSTRAP);
     if (role == Role::Super || uses_bootstrap) && !values.is_set(&keys::SUPERS) {
         config.supers.clear();
     }
+
     // Other nodes fetch records from validators, so a validator stores all records unless the config sets a limit.
     if role == Role::Validator && !values.is_set(&keys::KEEP_BYTES) {
         config.records.keep_bytes = 0;
@@ -81,21 +85,26 @@ fn derive(values: &mut Values) -> Config {
     if role == Role::Follower && config.storage == Storage::Memory && !values.is_set(&keys::KEEP_BYTES) {
         config.records.keep_bytes = kernel::records::budget::MEMORY_BYTES;
     }
+
     apply_settings(values, &mut config);
     config.advertise = advertise(values);
+
     config.policies = policies(values);
     config.default_policies = policies(values);
     config.default_policies.retain(|slot, _| {
         let (component_key, config_key) = policy_keys(*slot);
         !values.is_set(&component_key) && !values.is_set(&config_key)
     });
+
     config.service = service(values);
     config.tls = tls(values);
+
     config.warnings = unused_keys(values, role).collect();
     if role == Role::Super {
         config.warnings.extend(mode_without_component(values, &config));
         config.missing_components = missing_components(values, &config);
     }
+
     config
 }
 
@@ -113,7 +122,11 @@ fn apply_settings(values: &mut Values, config: &mut Config) {
 }
 
 fn advertise(values: &mut Values) -> Option<PeerAddress> {
-    let text = Some(values.get(&keys::ADVERTISE)).filter(|text| !text.is_empty())?;
+    let text = values.get(&keys::ADVERTISE);
+    if text.is_empty() {
+        return None;
+    }
+
     let hint = match parse_address(&text) {
         Ok(address) if address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) => {
             "write the name or the IP address that other machines use for this one".into()
@@ -121,6 +134,7 @@ fn advertise(values: &mut Values) -> Option<PeerAddress> {
         Ok(address) => return Some(PeerAddress { key: None, ..address }),
         Err(hint) => hint.to_string(),
     };
+
     values.report(keys::ADVERTISE.name, format!("{} is not an address to connect to", keys::ADVERTISE), &hint);
     None
 }
@@ -144,12 +158,15 @@ fn policies(values: &Values) -> BTreeMap<Slot, PolicySource> {
         let config = if has_config { values.get(&config_key) } else { "{}".into() };
         Some((slot, PolicySource { component: component?, config }))
     };
+
     Slot::ALL.into_iter().filter_map(policy).collect()
 }
 
 fn service(values: &mut Values) -> Option<Service> {
     let port = values.get(&keys::SERVICE_PORT);
-    let (path, name) = (values.get(&keys::SERVICE_PATH), values.get(&keys::SERVICE_NAME));
+    let path = values.get(&keys::SERVICE_PATH);
+    let name = values.get(&keys::SERVICE_NAME);
+
     for (key, value, read_alone) in [
         (keys::SERVICE_PATH, &path, Service::new(port, &path, "")),
         (keys::SERVICE_NAME, &name, Service::new(port, "", &name)),
@@ -162,6 +179,7 @@ fn service(values: &mut Values) -> Option<Service> {
             Ok(_) | Err(_) => {}
         }
     }
+
     let scheme = values.get(&keys::SERVICE_TLS).then_some(Transport::Https);
     if scheme.is_some() && port == 0 {
         report_missing(
@@ -171,6 +189,7 @@ fn service(values: &mut Values) -> Option<Service> {
             "add the port of the service, such as port = 443",
         );
     }
+
     Service::new(port, &path, &name).ok().map(|service| Service { scheme, ..service })
 }
 
@@ -215,6 +234,7 @@ fn missing_components(values: &Values, config: &Config) -> Vec<ConfigProblem> {
         Component::File(path) => Some((policy_keys(*slot).0, path)),
         Component::Builtin(_) => None,
     });
+
     let missing = files.filter(|(_, path)| !path.is_file()).map(|(key, path)| ConfigProblem {
         location: values.location(key.name),
         message: format!("{key}: there is no file {}", path.display()),
@@ -232,6 +252,7 @@ fn check(values: &mut Values, config: &Config) {
         let message = format!("{} is empty, and a {} must know a super", keys::SUPERS, config.role);
         values.report(keys::SUPERS.name, message, "name one, such as [\"127.0.0.1:7001\"]");
     }
+
     if config.role == Role::Follower {
         check_connect_port(values, config);
     } else {
@@ -247,6 +268,7 @@ fn check_listen_addresses(values: &mut Values, config: &Config) {
         let message = format!("{} needs the address at which other nodes reach this one", keys::AUTO_JOIN);
         values.report(keys::AUTO_JOIN.name, message, "set listen.advertise, such as \"super-1:7001\"");
     }
+
     if ports_conflict(config.grpc, config.rest) {
         let key = if values.is_set(&keys::REST) { keys::REST } else { keys::GRPC };
         let message = format!("{} {} and {} {} are the same port", keys::GRPC, config.grpc, keys::REST, config.rest);
@@ -265,6 +287,7 @@ fn check_service_checks(values: &mut Values, config: &Config) {
         let hint = "name the component, such as component = \"builtin:check-http\"";
         report_missing(values, &keys::CHECK_CONFIG, &keys::CHECK_COMPONENT, hint);
     }
+
     if config.check_filter.ports.is_empty() {
         let message = format!("{} is empty, so every check would fail", keys::ALLOW_PORTS);
         let hint = "list the ports of the services, or leave the key out; `checks.mode` switches checks off";
@@ -279,6 +302,7 @@ fn check_connect_port(values: &mut Values, config: &Config) {
         let hint = format!("name the port that the service listens on, or change {}", keys::CONNECT_PORT);
         values.report(keys::SERVICE_PORT.name, message, &hint);
     }
+
     // A follower does not listen on `listen.grpc`, so the default of that key is no conflict.
     let grpc = values.is_set(&keys::GRPC).then_some((keys::GRPC, config.grpc));
     for (key, address) in [(keys::REST, config.rest)].into_iter().chain(grpc) {

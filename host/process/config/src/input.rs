@@ -107,7 +107,8 @@ pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
 
 /// Reads a line with its end. The result is empty at the end of the source. Bytes that are not UTF-8 are replaced.
 pub fn read_line(source: &mut impl BufRead, max_bytes: u64) -> io::Result<String> {
-    let (mut source, mut line) = (Limited::new(source, "the line", max_bytes), Vec::new());
+    let mut source = Limited::new(source, "the line", max_bytes);
+    let mut line = Vec::new();
     source.read_until(b'\n', &mut line)?;
     source.check(source.read_bytes)?;
     Ok(String::from_utf8_lossy(&line).into_owned())
@@ -143,6 +144,7 @@ impl<R: Read> TextPieces<R> {
     fn read_piece(&mut self, mut bytes: Vec<u8>) -> io::Result<String> {
         let is_last = (self.source.by_ref().take(PIECE_BYTES).read_to_end(&mut bytes)? as u64) < PIECE_BYTES;
         let next_start = (!is_last).then(|| split_last_character(&mut bytes));
+
         let decoded = if self.is_lossy { decode_lossy(&bytes) } else { decode(&bytes) };
         let text = decoded.map_err(|mut error| {
             if let DecodeError::NotUtf8 { line } = &mut error {
@@ -150,6 +152,7 @@ impl<R: Read> TextPieces<R> {
             }
             io::Error::new(ErrorKind::InvalidData, error)
         })?;
+
         self.lines += text.matches('\n').count();
         self.start = next_start;
         Ok(text.into_owned())
@@ -196,6 +199,7 @@ fn split_last_character(bytes: &mut Vec<u8>) -> Vec<u8> {
     } else {
         (UTF8_MARK, last_bytes.position(|byte| byte & 0xc0 != 0x80).map_or(0, |at| at + 1))
     };
+
     [mark, &bytes.split_off(bytes.len() - length)].concat()
 }
 
@@ -250,6 +254,7 @@ mod tests {
                 assert_eq!(text_of(&bytes).unwrap(), text);
             }
         }
+
         let late = [b"line\n".repeat(30_000), b"M\xfcller".to_vec()].concat();
         assert_eq!(text_of(&late).unwrap_err().to_string(), "line 30001 is not UTF-8");
     }

@@ -34,12 +34,14 @@ pub fn canonical(json: &str) -> Result<String, JsonError> {
     if json.len() > 4 * CONFIG_BYTES {
         return Err(JsonError::TooLong(json.len()));
     }
+
     let value: Value =
         serde_json::from_str(json).map_err(|error| JsonError::Syntax(JsonInputError::new(json, &error).to_string()))?;
     if !value.is_object() {
         return Err(JsonError::NotAnObject);
     }
     check("", &value)?;
+
     let text = canonical_text(&value);
     if text.len() > CONFIG_BYTES { Err(JsonError::TooLong(text.len())) } else { Ok(text) }
 }
@@ -77,6 +79,7 @@ fn write(value: &Value, out: &mut String) {
         }
         out.push(close);
     };
+
     match value {
         Value::Array(items) => list('[', ']', &mut items.iter().map(|item| (None, item))),
         Value::Object(map) => {

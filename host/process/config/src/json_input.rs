@@ -38,6 +38,7 @@ impl JsonInputError {
         if error.is_data() {
             return Self { message: error.to_string(), hint: None };
         }
+
         let line_start: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
         let hint = match lookalike_in_line(text, line_start) {
             Some(found) => Some(format!("the text has {found}: {}", found.hint())),
@@ -53,6 +54,7 @@ fn syntax_hint(text: &str, position: usize, error: &serde_json::Error) -> Option
     // A shell removes quotes, escapes or doubles them, or ends an argument at a space. Arguments have one line.
     let may_be_from_shell = !text.contains('\n')
         && (!text.contains(['"', '\'']) || rest.starts_with('\\') || before.ends_with("\"\"") || error.is_eof());
+
     if rest.starts_with(['}', ']']) && before.trim_end().ends_with(',') {
         Some("JSON has no comma after the last item: delete it")
     } else if ["//", "/*", "#"].iter().any(|mark| rest.starts_with(mark)) {
@@ -75,6 +77,7 @@ pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonInputErr
         "" => "{}",
         _ => &text,
     };
+
     let hint = match text.trim_start().chars().next() {
         Some('{') => return serde_json::from_str(text).map_err(|error| JsonInputError::new(text, &error)),
         Some('\'') => Some("cmd.exe does not remove single quotes: save the JSON to a file, and send that"),
@@ -157,10 +160,13 @@ mod tests {
             assert_eq!(error.message, message);
             assert!(error.hint.as_ref().unwrap().contains(hint), "{error}");
         }
+
         let gzip = parse_object::<Body>(b"\x1f\x8b\x08").unwrap_err();
         assert_eq!(gzip.to_string(), "this is compressed with gzip, not text; decompress it first");
+
         let unknown = parse_object::<Body>(b"{\"reasons\":1}").unwrap_err();
         assert!(unknown.message.starts_with("unknown field `reasons`") && unknown.hint.is_none(), "{unknown}");
+
         let list = parse_object::<Body>(format!("[{}]", "1,".repeat(40)).as_bytes()).unwrap_err();
         assert!(list.message.ends_with("1…`") && list.hint.is_none(), "{list}");
     }

@@ -26,6 +26,7 @@ fn read_source(path: &Path) -> Result<String, ConfigError> {
     let problem = |message: String, hint: String| {
         ConfigError::new(vec![ConfigProblem { location: SourceLocation::File(path.into()), message, hint }])
     };
+
     input::read_text(path, FILE_BYTES).map_err(|error| {
         let kind = error.kind();
         let hint = if let Some(hint) = input::text_hint(&error) {
@@ -69,6 +70,7 @@ pub struct EffectiveValue {
 pub fn explain(path: &Path, env: &[(String, String)]) -> Result<Vec<EffectiveValue>, ConfigError> {
     let mut values = Values::read(path, &read_source(path)?, env);
     let role = build::build(&mut values)?.role;
+
     let explained = schema().iter().filter(|entry| entry.roles.contains(&role)).map(|entry| {
         let (text, source) = match values.configured(&entry.name) {
             Some((value, location)) => {

@@ -64,12 +64,14 @@ impl WebhookUrl {
             .authority()
             .filter(|authority| is_http && !authority.host().is_empty())
             .ok_or(WebhookUrlError::NotHttp)?;
+
         if authority.as_str().contains('@') {
             return Err(WebhookUrlError::HasCredentials);
         }
         if authority.as_str() != authority.host() && authority.port_u16().is_none_or(|port| port == 0) {
             return Err(WebhookUrlError::InvalidPort);
         }
+
         Ok(Self(uri))
     }
 
@@ -108,15 +110,18 @@ pub(super) fn hide_secrets(line: &str, before: &str) -> String {
     let section = before.lines().rfind(|line| line.trim_start().starts_with('[')).unwrap_or_default();
     let (key, value) = line.split_at(line.find(['=', ':', '"', '\'']).unwrap_or(0));
     let is_about_hooks = section.contains("notif") || key.contains("notif") || line.contains("hook");
+
     // The list of a command can have several lines. Only its first line begins with a letter.
     let last_key = before.lines().rfind(|line| line.trim_start().starts_with(char::is_alphabetic)).unwrap_or_default();
     let is_command = key.contains("command") || key.trim().is_empty() && last_key.contains("command");
+
     if !(is_about_hooks || is_command)
         || ["kinds", "audience"].contains(&key.trim())
         || !line.contains(['/', '=', '"', '\''])
     {
         return line.into();
     }
+
     key.chars().chain(value.chars().map(|c| if c.is_alphanumeric() { '*' } else { c })).collect()
 }
 
@@ -179,6 +184,7 @@ mod tests {
         let valid = config("webhook = \"https://chat.example/SECRET?key=SECRET\"").unwrap();
         assert!(!format!("{valid:?}").contains("SECRET"));
         assert_eq!(valid.notify.webhook.unwrap().to_string(), "https://chat.example/***");
+
         for (line, expected) in [
             ("webhook = \"chat.example/SECRET\"", "begins with https://"),
             ("webhook = \"https://chat.example:99999/SECRET\"", "the port"),

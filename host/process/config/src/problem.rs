@@ -51,6 +51,7 @@ impl SourceLocation {
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let text = source.get(line_start..).unwrap_or_default().lines().next().unwrap_or_default();
         let end = char_start(source, span.end).min(line_start + text.len()).max(start);
+
         Self::Line {
             file: file.to_path_buf(),
             line: before.matches('\n').count() + 1,
@@ -114,6 +115,7 @@ impl fmt::Display for ConfigProblem {
                 let pad = " ".repeat(number.len());
                 let indent: String =
                     text.chars().take(column - 1).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
+
                 write!(f, "{}:{line}:{column}: {}", file.display(), self.message)?;
                 write!(f, "\n {pad} |\n {number} | {text}\n {pad} | {indent}{}", "^".repeat(*width))?;
                 if !self.hint.is_empty() {
@@ -123,6 +125,7 @@ impl fmt::Display for ConfigProblem {
             }
             SourceLocation::Variable(_) | SourceLocation::File(_) => write!(f, "{}{}", self.location, self.message)?,
         }
+
         if !self.hint.is_empty() {
             write!(f, "\n = {}", self.hint)?;
         }

@@ -30,14 +30,17 @@ pub fn parse_public_url(text: &str) -> Result<String, PublicUrlError> {
     if scheme != "http" && scheme != "https" {
         return Err(PublicUrlError::Scheme);
     }
+
     let url = format!("{scheme}://{}", rest.trim_end_matches('/'));
     if url.len() > PUBLIC_URL_BYTES {
         return Err(PublicUrlError::TooLong);
     }
+
     let uri: Uri = url.parse().map_err(|_| PublicUrlError::Malformed)?;
     let authority = uri.authority().ok_or(PublicUrlError::Malformed)?;
     let host = authority.host();
     let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().ok();
+
     let is_plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte));
     let has_valid_host = ip.is_some() || !host.is_empty() && is_plain(host);
     let has_valid_port = authority.as_str() == host || authority.port_u16().is_some_and(|port| port != 0);
@@ -45,6 +48,7 @@ pub fn parse_public_url(text: &str) -> Result<String, PublicUrlError> {
     if !has_valid_host || !has_valid_port || !is_plain(uri.path()) || url.contains(['@', '?', '#']) {
         return Err(PublicUrlError::Malformed);
     }
+
     if ip.is_some_and(|ip| ip.is_unspecified()) { Err(PublicUrlError::Unspecified) } else { Ok(url) }
 }
 
@@ -55,6 +59,7 @@ impl Config {
         if self.public_url.is_some() {
             return self.public_url.clone();
         }
+
         let advertised = parse_address(address).ok()?.host;
         let is_local = advertised == "localhost" || advertised.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let host = match rest.ip() {
@@ -63,6 +68,7 @@ impl Config {
             ip if ip.is_unspecified() || ip == self.grpc.ip() => advertised,
             ip => ip.to_string(),
         };
+
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         parse_public_url(&format!("{scheme}://{host}:{}", rest.port())).ok()
@@ -85,6 +91,7 @@ mod tests {
         ] {
             assert_eq!(parse_public_url(text).as_deref(), Ok(url));
         }
+
         let long = format!("https://a.example/{}", "a".repeat(PUBLIC_URL_BYTES));
         for (text, error) in [
             ("ward.example.org", PublicUrlError::Scheme),
@@ -119,6 +126,7 @@ mod tests {
             let config = Config { grpc: grpc.parse().unwrap(), ..config.clone() };
             assert_eq!(config.announced_url(rest.parse().unwrap(), address).as_deref(), url, "{rest}, {address}");
         }
+
         let url = |config: &Config| config.announced_url("0.0.0.0:8443".parse().unwrap(), "a.example:7001");
         let with_tls = Config { tls: Some(TlsFiles { cert: "cert".into(), key: "key".into() }), ..config };
         assert_eq!(url(&with_tls).as_deref(), Some("https://a.example:8443"));

@@ -77,6 +77,7 @@ impl Values {
     fn read_file(&mut self, path: &Path, source: &str) {
         let (table, errors) = DeTable::parse_recoverable(source);
         self.has_syntax_error = !errors.is_empty();
+
         for error in errors {
             let mut span = error.span().unwrap_or(source.len()..source.len());
             let mut message = format!("this is not TOML: {}", error.message());
@@ -90,12 +91,14 @@ impl Values {
                 message = format!("{found} is only allowed within quotes");
                 hint = found.hint().into();
             }
+
             let problem = ConfigProblem { location: SourceLocation::of(path, source, &span), message, hint };
             // The parser may report several errors for the same cause.
             if self.problems.last() != Some(&problem) {
                 self.problems.push(problem);
             }
         }
+
         // After a syntax error the rest of the table is a guess, so keys are checked only in valid TOML.
         if !self.has_syntax_error {
             self.read_table("", table.get_ref(), &|span| SourceLocation::of(path, source, span));
@@ -156,13 +159,14 @@ impl Values {
             let name = variable.strip_prefix(PREFIX).unwrap_or_default().replace("__", ".").to_lowercase();
             let Some(entry) = schema().iter().find(|entry| entry.name == name) else {
                 let near = nearest(&name, schema().iter().map(|entry| entry.name.as_str()));
-                let hint = near.map_or_else(
-                    || "unset it; `pingward config show` then lists the keys".into(),
-                    |near| format!("did you mean {}?", variable_of(near)),
-                );
+                let hint = match near {
+                    Some(near) => format!("did you mean {}?", variable_of(near)),
+                    None => "unset it; `pingward config show` then lists the keys".into(),
+                };
                 self.problems.push(ConfigProblem { location, message: format!("there is no key `{name}`"), hint });
                 continue;
             };
+
             match from_text(entry.kind, text) {
                 Ok(value) => {
                     self.values.insert(&entry.name, (value, location));
@@ -208,15 +212,19 @@ fn describe_unknown_key(section: &str, key: &str, is_table: bool) -> (String, St
     if is_table && (section.is_empty() || section == "policy") {
         let near = nearest(&name, SECTIONS.iter().map(|(known, _)| *known));
         let known: Vec<&str> = SECTIONS.iter().map(|(known, _)| *known).collect();
-        let hint = near
-            .map_or_else(|| format!("the sections are {}", known.join(", ")), |near| format!("did you mean [{near}]?"));
+        let hint = match near {
+            Some(near) => format!("did you mean [{near}]?"),
+            None => format!("the sections are {}", known.join(", ")),
+        };
         return (format!("there is no section [{name}]"), hint);
     }
+
     let message = if section.is_empty() {
         format!("there is no key `{key}` outside a section")
     } else {
         format!("there is no key `{key}` in [{section}]")
     };
+
     let section_keys: Vec<&ConfigKey> = schema().iter().filter(|entry| entry.section() == section).collect();
     if let Some(near) = nearest(key, section_keys.iter().map(|entry| entry.key())) {
         return (message, format!("did you mean `{near}`?"));
@@ -225,6 +233,7 @@ fn describe_unknown_key(section: &str, key: &str, is_table: bool) -> (String, St
     if let Some(elsewhere) = schema().iter().find(|entry| entry.key() == key) {
         return (message, format!("`{key}` belongs to [{}]", elsewhere.section()));
     }
+
     let keys: Vec<&str> = section_keys.iter().map(|entry| entry.key()).collect();
     let hint =
         if keys.is_empty() { "every key is in a section".into() } else { format!("the keys are {}", keys.join(", ")) };

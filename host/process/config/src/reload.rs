@@ -33,9 +33,11 @@ impl Config {
     /// The node settings whose value differs in `new`, except those that every reload applies.
     pub(crate) fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
         let service = |config: &Self| config.service.clone().unwrap_or_default();
-        let (old_service, new_service) = (service(self), service(new));
+        let old_service = service(self);
+        let new_service = service(new);
         // A reload replaces a certificate, but does not switch TLS on or off.
         let switches_tls = self.tls.is_some() != new.tls.is_some();
+
         let mut keys = self.compare_fields(new);
         keys.extend([
             (keys::ADVERTISE.name, self.advertise != new.advertise),
@@ -46,6 +48,7 @@ impl Config {
             (keys::TLS_CERT.name, switches_tls),
             (keys::TLS_KEY.name, switches_tls),
         ]);
+
         keys.into_iter().filter(|(key, differs)| *differs && !RELOADED.contains(key)).map(|(key, _)| key).collect()
     }
 }

@@ -175,8 +175,11 @@ fn cluster_keys() -> impl Iterator<Item = ConfigKey> {
         scope: Scope::Cluster,
         roles: &[Role::Super],
     };
-    let (default, doc) = (Settings::default().accept_versions, "protocol versions of nodes that may connect");
+
+    let default = Settings::default().accept_versions;
+    let doc = "protocol versions of nodes that may connect";
     let versions = describe(Settings::ACCEPT_VERSIONS, Kind::Text(TextKind::Versions), default.to_string(), doc);
+
     std::iter::once(versions).chain(Settings::KEYS.iter().map(move |key| {
         let kind = match key.words {
             [] if key.is_bool => Kind::Switch,
@@ -223,6 +226,7 @@ mod tests {
             assert!(SECTIONS.iter().any(|(section, _)| *section == entry.section()), "{}", entry.name);
             assert!(!entry.doc.is_empty() && entry.default.is_some() != (entry.name == "node.role"), "{}", entry.name);
         }
+
         names.sort_unstable();
         let count = names.len();
         names.dedup();

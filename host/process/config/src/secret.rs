@@ -39,6 +39,7 @@ mod tests {
             std::fs::write(&file, bytes).unwrap();
             assert_eq!(read_secret(file.path()).unwrap(), Secret::parse("my token").unwrap());
         }
+
         std::fs::write(&file, "my token\nmy token\n").unwrap();
         let message = read_secret(file.path()).unwrap_err().to_string();
         assert!(message.contains("several lines") && !message.contains("my token"), "{message}");

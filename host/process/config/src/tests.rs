@@ -40,6 +40,7 @@ fn a_role_is_the_only_required_key() {
     assert_eq!(config.rest.to_string(), "127.0.0.1:8080");
     assert_eq!(config.settings, Settings::default());
     assert!(config.supers.is_empty() && config.configured_settings.is_empty() && config.warnings.is_empty());
+
     let ban = &config.policies[&Slot::Ban];
     assert_eq!(ban.component.to_string(), "builtin:ban-strikes");
     assert_eq!(ban.config, r#"{"ban":5,"suspend":3,"warn":2}"#);
@@ -48,6 +49,7 @@ fn a_role_is_the_only_required_key() {
         (signing.component.to_string().as_str(), signing.config.as_str()),
         ("builtin:sign-basic", r#"{"max_bytes":65536}"#)
     );
+
     let follower = read("[node]\nrole = \"follower\"").unwrap();
     assert_eq!(follower.connect_port, 7_101);
     assert_eq!(follower.supers[0].to_string(), "127.0.0.1:7001");
@@ -86,6 +88,7 @@ lab/node.toml:4:1: there is no key `intervall_ms` in [round]
    = did you mean `interval_ms`?
 ",
     );
+
     check(
         "[node]\nrole = \"super\"\ninterval_ms = 1000\n",
         "
@@ -96,6 +99,7 @@ lab/node.toml:3:1: there is no key `interval_ms` in [node]
    = `interval_ms` belongs to [round]
 ",
     );
+
     check(
         "[node]\nrole = \"super\"\n[policy.rewards]\n",
         "
@@ -106,6 +110,7 @@ lab/node.toml:3:9: there is no section [policy.rewards]
    = did you mean [policy.reward]?
 ",
     );
+
     check(
         "role = \"super\"\n[node]\nrole = \"super\"\n",
         "
@@ -130,6 +135,7 @@ lab/node.toml:4:15: `round.interval_ms` is text, expected a whole number, 500 to
    = write 1000 without quotes
 ",
     );
+
     check(
         "[node]\nrole = \"super\"\n[round]\nsuspect_share_bp = 0.3\nrequire_declared_port = 1\n",
         "
@@ -145,6 +151,7 @@ lab/node.toml:5:25: `round.require_declared_port` is a whole number, expected tr
    |                         ^
 ",
     );
+
     check(
         "round = 3\n[node]\nrole = \"super\"\n",
         "
@@ -166,6 +173,7 @@ fn all_problems_are_reported_in_the_order_of_the_file() {
     .unwrap_err();
     let messages: Vec<(String, String)> =
         error.problems.iter().map(|problem| (problem.message.clone(), problem.hint.clone())).collect();
+
     let expected = [
         ("`node.role` is `supper`", "did you mean \"super\"?"),
         ("there is no key `nane` in [node]", "did you mean `name`?"),
@@ -185,6 +193,7 @@ lab/node.toml: `node.role` is missing; it is the only key without a default
  = write, in a section [node]: role = \"super\", or \"follower\", \"validator\", \"bootstrap\"
 ",
     );
+
     check(
         "[node]\nrole = \"observer\"\n",
         "
@@ -217,6 +226,7 @@ lab/node.toml:2:7: a no-break space (U+00A0) is only allowed within quotes
    = replace it with a normal space
 ",
     );
+
     check(
         "[node]\nrole = “super”\n",
         "
@@ -240,6 +250,7 @@ fn a_file_is_read_in_the_encodings_of_common_programs() {
         assert_eq!(load(&path, &[]).unwrap().role, Role::Super);
         assert!(explain(&path, &[]).unwrap().iter().any(|value| value.key == "node.role" && value.source != "default"));
     }
+
     std::fs::write(&path, b"[node]\nname = \"M\xfcller\"\n").unwrap();
     let error = load(&path, &[]).unwrap_err();
     assert_eq!(error.problems[0].message, "cannot be read: line 2 is not UTF-8");
@@ -267,6 +278,7 @@ fn variables_override_the_file() {
         ],
     )
     .unwrap();
+
     assert_eq!(
         (config.role, config.settings.interval_ms, config.settings.requires_declared_port()),
         (Role::Follower, 1_000, false)
@@ -279,6 +291,7 @@ fn variables_override_the_file() {
         config.configured_settings,
         [("round.interval_ms", "1000"), ("round.require_declared_port", "false")].map(|(k, v)| (k.into(), v.into()))
     );
+
     let error = read_with("[node]\nrole = \"super\"", &[("PINGWARD_ROUND__INTERVAL_MS", "fast")]).unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -312,6 +325,7 @@ lab/node.toml:6:16: `follower.connect_port` 7101 is the port of `listen.rest` 12
    = one port cannot do both: change one of them, or use 0 for any free port
 ",
     );
+
     check(
         "[node]\nrole = \"super\"\n[listen]\nrest = \"0.0.0.0:7001\"\n",
         "
@@ -334,8 +348,10 @@ fn a_node_that_joins_needs_a_super_or_a_bootstrap_node() {
         let error = read(&format!("[node]\nrole = \"{role}\"\n{supers}\n")).unwrap_err();
         assert!(error.to_string().contains(&format!("a {role} must know a super")), "{error}");
     }
+
     let config = read(&format!("[node]\nrole = \"super\"\n{bootstrap}\n")).unwrap();
     assert!(config.warnings[0].contains("`cluster.bootstrap` is not read by a super"), "{:?}", config.warnings);
+
     let error = read(&format!("[node]\nrole = \"bootstrap\"\n{supers}\n")).unwrap_err();
     assert!(error.to_string().contains("a bootstrap must know a super"), "{error}");
 }
@@ -347,6 +363,7 @@ fn only_a_validator_stores_records_without_limit_by_default() {
     assert_eq!(records("follower", "").keep_bytes, 1 << 30);
     assert_eq!(records("follower", "storage = \"memory\"").keep_bytes, 32 << 20);
     assert_eq!(records("validator", "storage = \"memory\"").keep_bytes, 0);
+
     let configured =
         records("validator", "[records]\nkeep_bytes = 5\nkeep = \"none\"\nraw = \"open\"\nkeep_days = 2\n");
     let expected = RecordsConfig { keep: false, keep_bytes: 5, keep_days: 2, raw_open: true, streams: 64 };
@@ -358,8 +375,10 @@ fn invalid_addresses_get_a_hint() {
     let key = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
     let pinned = format!("[node]\nrole = \"follower\"\n[cluster]\nsupers = [\"{key}@a.example:1\"]\n");
     assert_eq!(read(&pinned).unwrap().supers[0].key, NodeId::parse(key).ok());
+
     let copied = format!(" 0x{}@ a.example:1 ", key.to_uppercase());
     assert_eq!(parse_address(&copied), parse_address(&format!("{key}@a.example:1")));
+
     let pinned_url = format!("{key}@https://a:1");
     for (address, hint) in [
         ("a.example", "write host:port, such as 10.0.0.1:7001"),
@@ -385,6 +404,7 @@ fn equal_policy_configs_give_equal_bytes() {
         assert_eq!(read(text).unwrap().policies[&Slot::Ban].config, expected);
     }
     assert_eq!(json::canonical(r#" { "warn":1, "list":[1,"a",true],"inner":{"b":2,"a":1}}"#).unwrap(), expected);
+
     check(
         "[node]\nrole = \"super\"\n[policy.ban]\nconfig = { warn = 1.5 }\n",
         "
@@ -395,6 +415,7 @@ lab/node.toml:4:19: `policy.ban.config` has a number with a fraction; policies g
    = use a smaller unit, such as basis points
 ",
     );
+
     for (text, error) in [
         ("[1]", "a policy's config is a JSON object, such as {\"warn\":2}"),
         (
@@ -421,6 +442,7 @@ fn a_component_path_is_relative_to_the_config_and_must_exist() {
     assert!(error.to_string().contains("node.toml:4:13: `policy.ban.component`: there is no file"), "{error}");
     // A running cluster has its policies in the log, so a missing file is no error there.
     assert_eq!(load(&file, &[]).unwrap().missing_components, error.problems);
+
     std::fs::create_dir(dir.path().join("rules")).unwrap();
     std::fs::write(dir.path().join("rules/ban.wasm"), "").unwrap();
     let config = load_complete(&file, &[]).unwrap();
@@ -439,6 +461,7 @@ fn a_super_needs_no_restart_for_more_supers_or_for_keys_of_other_roles() {
 fn every_changed_node_setting_is_reported() {
     let before = read("[node]\nrole = \"super\"").unwrap();
     assert_eq!(before.changed_node_settings(&before), Vec::<&str>::new());
+
     let keys = schema::schema().iter().filter(|entry| entry.scope == schema::Scope::Node);
     for key in keys.map(|entry| entry.name.as_str()).filter(|key| !key.starts_with("policy.")) {
         let (section, name) = key.split_once('.').unwrap();
@@ -476,6 +499,7 @@ fn every_changed_node_setting_is_reported() {
             "history.statements_days" => "30",
             _ => "\"other\"",
         };
+
         // Every role accepts every key, even if the role does not use the key.
         let role = if key == "node.role" { "" } else { "node.role = \"super\"\n" };
         let after = read(&format!("{role}[{section}]\n{name} = {value}\n"));
@@ -507,16 +531,20 @@ fn tls_needs_both_files_and_a_reload_does_not_switch_it() {
     let with = |keys: &str| read(&format!("[node]\nrole = \"super\"\n[rest]\n{keys}"));
     let plain = with("tls_cert = \"\"").unwrap();
     assert_eq!((&plain.tls, plain.public_reads, plain.admin_token), (&None, true, true));
+
     for (given, missing) in [("tls_cert", "tls_key"), ("tls_key", "tls_cert")] {
         let error = with(&format!("{given} = \"a.pem\"")).unwrap_err().to_string();
         assert!(error.contains(&format!("`rest.{given}` needs `rest.{missing}`")), "{error}");
     }
+
     let mut running = with("tls_cert = \"a.pem\"\ntls_key = \"/b.pem\"").unwrap();
     assert_eq!(running.tls, Some(TlsFiles { cert: "lab/a.pem".into(), key: "/b.pem".into() }));
+
     let renewed = with("tls_cert = \"c.pem\"\ntls_key = \"c.pem\"\nadmin_token = false").unwrap();
     assert!(running.changed_node_settings(&renewed).is_empty());
     running.adopt_access(&renewed);
     assert_eq!((&running.tls, running.admin_token), (&renewed.tls, false));
+
     running.adopt_access(&plain);
     assert_eq!(running.tls, renewed.tls);
 }
@@ -529,8 +557,10 @@ fn origins_and_proxies_are_lists_of_text() {
     assert_eq!(config.allowed_origins, ["https://dash.example.org"]);
     let networks: Vec<String> = config.trusted_proxies.iter().map(ToString::to_string).collect();
     assert_eq!(networks, ["10.0.0.5/32", "10.1.0.0/16"]);
+
     let error = parse(Path::new("node.toml"), text, &proxies("[\"10.0.0.5:80\"]")).unwrap_err().to_string();
     assert!(error.contains("not an IP address or a network: `10.0.0.5:80`"), "{error}");
+
     let error = read("[node]\nrole = \"super\"\n[rest]\nallowed_origins = \"https://a.example\"\n").unwrap_err();
     assert!(error.to_string().contains("write a list: [\"https://a.example\"]"), "{error}");
 }

@@ -121,6 +121,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Inva
     let found = value.get_ref();
     let wrong_type =
         || invalid(format!("is {}, expected {}", type_name(found), kind.expected()), type_hint(kind, found));
+
     let read = match (kind, found) {
         (Kind::Text(kind), DeValue::String(text)) => read_text(kind, text),
         (Kind::Switch, DeValue::Boolean(on)) => Ok(Value::Switch(*on)),
@@ -136,6 +137,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Inva
         }
         _ => Err(wrong_type()),
     };
+
     read.map_err(|why| vec![(value.span(), why)])
 }
 
@@ -148,6 +150,7 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, Invalid> {
         let not_toml = invalid(format!("{shown} is not valid, expected {}", kind.expected()), "");
         read.map_err(|problems| problems.into_iter().next().map_or(not_toml, |(_, why)| why))
     };
+
     match kind {
         Kind::Text(kind) => read_text(kind, text),
         Kind::List(kind) if kind != ListKind::Command && !text.trim_start().starts_with('[') => {
@@ -165,7 +168,8 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, Invalid> {
 
 /// Reads the entries of a list, or reports all that are invalid.
 fn read_list(kind: ListKind, list: &[Spanned<DeValue<'_>>]) -> Result<Value, InvalidParts> {
-    let (mut entries, mut problems) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut problems = Vec::new();
     for item in list {
         let found = item.get_ref();
         let port = found.as_integer().filter(|_| kind == ListKind::Ports).map(ToString::to_string);
@@ -181,6 +185,7 @@ fn read_list(kind: ListKind, list: &[Spanned<DeValue<'_>>]) -> Result<Value, Inv
             Err(why) => problems.push((item.span(), why)),
         }
     }
+
     if problems.is_empty() { Ok(Value::Texts(entries)) } else { Err(problems) }
 }
 
@@ -227,6 +232,7 @@ fn read_number(kind: Kind, number: i128) -> Result<Value, Invalid> {
         Kind::Setting(key) => (key.min..=key.max).contains(value) || (key.default == 0 && *value == 0),
         Kind::Text(_) | Kind::List(_) | Kind::Switch | Kind::Json => false,
     };
+
     let value = u64::try_from(number).ok().filter(is_valid).map(Value::Number);
     value.ok_or_else(|| invalid(format!("is {number}, out of bounds"), format!("expected {}", kind.expected())))
 }
@@ -236,6 +242,7 @@ fn read_text(kind: TextKind, text: &str) -> Result<Value, Invalid> {
         invalid(format!("is `{text}`"), hint.unwrap_or_else(|| format!("expected {}", kind.expected())))
     };
     let accept_if = |is_valid: bool| if is_valid { Ok(Value::Text(text.into())) } else { Err(wrong(None)) };
+
     match kind {
         TextKind::Word(words) => match words.iter().enumerate().find(|(_, word)| **word == text) {
             Some((index, word)) => Ok(Value::Word(index, word)),
@@ -273,6 +280,7 @@ fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> serd
         problems.push((value.span(), invalid(message, hint)));
         serde_json::Value::Null
     };
+
     match value.get_ref() {
         DeValue::String(text) => text.as_ref().into(),
         DeValue::Boolean(on) => (*on).into(),

@@ -32,6 +32,7 @@ pub fn parse_origin(text: &str) -> Result<String, OriginError> {
     if text == "null" {
         return Err(OriginError::Null);
     }
+
     let uri: Uri = text.parse().map_err(|_| OriginError::Malformed)?;
     let authority =
         uri.authority().filter(|authority| !authority.host().is_empty() && !authority.as_str().contains('@'));
@@ -42,7 +43,9 @@ pub fn parse_origin(text: &str) -> Result<String, OriginError> {
     if uri.path() != "/" || uri.query().is_some() {
         return Err(OriginError::HasPath { scheme: scheme.into(), authority: authority.clone() });
     }
-    let (scheme, host) = (scheme.to_ascii_lowercase(), authority.host().to_ascii_lowercase());
+
+    let scheme = scheme.to_ascii_lowercase();
+    let host = authority.host().to_ascii_lowercase();
     let default_port = match scheme.as_str() {
         "http" => Some(80),
         "https" => Some(443),
@@ -78,6 +81,7 @@ mod tests {
         ] {
             assert_eq!(parse_origin(text).as_deref(), Ok(origin), "{text}");
         }
+
         for (text, hint) in [
             ("dash.example.org", "https://dash.example.org"),
             ("localhost:3000", "http://localhost:3000"),
