@@ -13,11 +13,13 @@ pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAdd
     if address.port != grpc.port() {
         return false;
     }
+
     // A name that cannot be resolved does not belong to this super.
     let Ok(resolved) = crate::connect::resolve(&address.host, address.port).await else { return false };
     if !grpc.ip().is_unspecified() {
         return resolved.iter().any(|to| to.ip() == grpc.ip());
     }
+
     let interfaces = interface_ips().unwrap_or_else(|error| {
         tracing::warn!(
             %error,

@@ -117,6 +117,7 @@ pub fn run(
                 sleep(RETRY_INTERVAL).await;
             }
         };
+
         tokio::select! {
             () = stop.cancelled() => {}
             () = announcing => {}
@@ -159,6 +160,7 @@ mod tests {
             nodes.insert(NodeId(key), info("a"));
             tokio::time::advance(Duration::from_millis(1)).await;
         }
+
         let current = nodes.current();
         assert_eq!((current.len(), current.contains_key(&NodeId([0; 32]))), (MAX_NODES, false));
     }

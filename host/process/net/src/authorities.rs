@@ -74,6 +74,7 @@ pub fn read_for_checks() -> CertificateResult {
     if named_file().and_then(|file| fs::metadata(file).ok()).is_some_and(|file| !file.is_file()) {
         return none;
     }
+
     read().unwrap_or_else(|error| {
         if let AuthoritiesError::Unreadable { file, source } = error {
             let kind = ErrorKind::Io { inner: source, path: file };
@@ -89,6 +90,7 @@ pub fn read_file(file: &Path) -> Result<CertificateResult, AuthoritiesError> {
         .map_err(|source| AuthoritiesError::Unreadable { file: file.into(), source })?;
     // The comments of a bundle may have any encoding.
     let pem = tidy_pem(&decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)));
+
     let mut found = CertificateResult::default();
     found.certs.extend(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
     if found.certs.is_empty() {
@@ -110,11 +112,14 @@ mod tests {
             fs::write(folder.path().join("ca.pem"), pem).unwrap();
             folder
         });
+
         let trusted = |file: Option<&Path>, folders: &[PathBuf]| -> Vec<u8> {
             let found = read_named(file, folders, || load_certs_from_paths(None, Some(system.path())));
             found.unwrap().certs.iter().map(|certificate| certificate[0]).collect()
         };
-        let (file, folders) = (file.path().join("ca.pem"), [folder.path().to_owned()]);
+
+        let file = file.path().join("ca.pem");
+        let folders = [folder.path().to_owned()];
         assert_eq!(trusted(None, &[]), [3]);
         assert_eq!(trusted(Some(&file), &[]), [1, 3]);
         assert_eq!(trusted(None, &folders), [2, 3]);

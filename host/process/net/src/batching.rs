@@ -49,16 +49,21 @@ impl<T> Batcher<T> {
             Some(first) => first,
             None => self.items.recv().await?,
         };
+
         let limits = get_limits();
         let deadline = Instant::now() + limits.wait;
         let (mut records, mut bytes) = (self.size)(&first);
-        let (mut batch, mut permit, mut ended) = (vec![first], None, false);
+        let mut batch = vec![first];
+        let mut permit = None;
+        let mut ended = false;
+
         let permit = loop {
             let full = ended || self.leftover.is_some() || records >= limits.records || bytes >= limits.bytes;
             if let Some(permit) = permit.take_if(|_| full) {
                 break permit;
             }
-            let deadline = Some(deadline).filter(|_| records >= self.previous_records);
+
+            let deadline = if records >= self.previous_records { Some(deadline) } else { None };
             tokio::select! {
                 // Take all queued items first, before sending the batch.
                 biased;
@@ -81,6 +86,7 @@ impl<T> Batcher<T> {
                 }
             }
         };
+
         self.previous_records = records;
         Some((batch, permit))
     }
@@ -129,6 +135,7 @@ mod tests {
         let (to, mut batcher) = batcher(2);
         to.send((1, 1)).await.unwrap();
         let (_, permit) = batcher.next(limits).await.unwrap();
+
         to.send((1, 1)).await.unwrap();
         let start = Instant::now();
         let (next, ()) = tokio::join!(batcher.next(limits), async {
@@ -143,6 +150,7 @@ mod tests {
         let (to, mut batcher) = batcher(2);
         to.send((3, 1)).await.unwrap();
         let (_, first) = batcher.next(limits).await.unwrap();
+
         let start = Instant::now();
         let (second, ()) = tokio::join!(batcher.next(limits), async {
             for _ in 0..3 {
@@ -152,6 +160,7 @@ mod tests {
         });
         let (batch, second) = second.unwrap();
         assert_eq!((batch.len(), start.elapsed()), (3, 6 * WAIT));
+
         drop(first);
         to.send((1, 1)).await.unwrap();
         let (third, ()) = tokio::join!(batcher.next(limits), async {
@@ -166,6 +175,7 @@ mod tests {
         let (to, mut batcher) = batcher(1);
         to.send((1, 1)).await.unwrap();
         let (_, permit) = batcher.next(limits).await.unwrap();
+
         let start = Instant::now();
         let (next, ()) = tokio::join!(batcher.next(limits), async {
             for _ in 0..3 {
@@ -184,6 +194,7 @@ mod tests {
             to.send(size).await.unwrap();
         }
         drop(to);
+
         let mut sizes = Vec::new();
         while let Some((batch, _permit)) = batcher.next(limits).await {
             sizes.push(batch.len());

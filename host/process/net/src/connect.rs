@@ -73,6 +73,7 @@ pub fn connect(
                 return Err(ConnectError::Unreachable(io::Error::other(why)));
             }
         }
+
         connect_to_first(&addresses, from, within).await
     })
 }
@@ -106,11 +107,13 @@ async fn connect_to_first(
             if is_taken && from.port != 0 { ConnectError::LocalPort(error) } else { ConnectError::Unreachable(error) }
         })
     };
+
     let stream = dial(addresses, MAX_ADDRESSES, within, attempt).await.map_err(|errors| {
         // An address without a route fails first, and its error says least.
         let most_useful = errors.into_iter().max_by_key(|error| matches!(error, ConnectError::LocalPort(_)));
         most_useful.unwrap_or_else(|| ConnectError::Resolve(io::ErrorKind::NotFound.into()))
     })?;
+
     // Small messages must not wait for more data.
     let _best_effort = stream.set_nodelay(true);
     Ok(stream)
@@ -139,6 +142,7 @@ fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, Connect
         _ if from.port != 0 => ConnectError::LocalPort(error),
         _ => ConnectError::Unreachable(error),
     };
+
     if from.port != 0 {
         // Otherwise the system would keep a closed connection for a while, and this port could not connect to the same
         // address again until then.
@@ -177,12 +181,14 @@ mod tests {
         let (dropping, _waiting) = dropping_listener().await;
         let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addresses = [dropping.local_addr().unwrap(), open.local_addr().unwrap()];
+
         for port in [0, crate::dial::free_port().unwrap()] {
             let connecting = connect_to_first(&addresses, LocalEndpoint { address: None, port }, HOUR);
             let stream = timeout(Duration::from_secs(60), connecting).await.unwrap().unwrap();
             assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
             assert!(port == 0 || stream.local_addr().unwrap().port() == port);
         }
+
         let error = connect_to_first(&addresses[..1], LocalEndpoint::ANY, Duration::from_millis(50)).await.unwrap_err();
         assert_eq!(error.to_string(), "no answer within 0.05 s");
     }
@@ -195,6 +201,7 @@ mod tests {
             let from = LocalEndpoint { address: source.parse().ok(), port: 0 };
             connect("127.0.0.1", port, from, HOUR).await.map(drop).map_err(|error| error.to_string())
         };
+
         assert_eq!(from("0.0.0.0").await, Ok(()));
         assert!(from("::").await.unwrap_err().contains("no IPv6 address"));
         assert!(from("192.0.2.1").await.unwrap_err().contains("not an address of this machine"));
@@ -210,6 +217,7 @@ mod tests {
             let began = Instant::now();
             (first_success(attempts.iter().copied().map(attempt).collect()).await, began.elapsed().as_millis())
         };
+
         assert_eq!(race(&[(9_000, Err('a')), (9_000, Err('b')), (10, Ok('c'))]).await, (Ok('c'), 510));
         assert_eq!(race(&[(20, Err('a')), (10, Ok('b'))]).await, (Ok('b'), 30));
         assert_eq!(race(&[(400, Ok('a')), (400, Ok('b'))]).await, (Ok('a'), 400), "a slow attempt continues");

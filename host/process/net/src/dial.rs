@@ -156,6 +156,7 @@ async fn open_tls(
     let socket = network_faults.wrap(socket, key.id(), to.key.or(known_key));
     let mut client_tls = ClientTls::new(key, to.key.or(known_key))?;
     adjust(&mut client_tls);
+
     let handshake =
         timeout(within, TlsConnector::from(client_tls.config.clone()).connect(client_tls.name.clone(), socket)).await;
     let unreachable = |source| DialError::Connect { address: address.clone(), source };
@@ -170,6 +171,7 @@ async fn open_tls(
             return Err(unreachable(source));
         }
     };
+
     let presented = tls::peer(stream.get_ref().1).map_err(|error| unreachable(io::Error::other(error)))?;
     check_key(known, to, presented)?;
     Ok((Box::new(stream), presented))
@@ -193,6 +195,7 @@ async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress, window: Wind
         let io = io.take();
         async move { io.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
     });
+
     Endpoint::from_static("http://pingward.node")
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE_ANSWER)

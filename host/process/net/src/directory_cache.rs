@@ -84,8 +84,8 @@ impl DirectoryCache {
             // The addresses help even if the directory is from an earlier cluster incarnation.
             dialer.known.set_directory_supers(directory.super_addresses());
             let ours = dialer.known.cluster().map(|cluster| cluster.to_string());
-            current = Some(directory).filter(|directory| ours.is_none_or(|ours| ours == directory.cluster));
-            if current.is_some() {
+            if ours.is_none_or(|ours| ours == directory.cluster) {
+                current = Some(directory);
                 envelope = stored;
             }
         }
@@ -133,6 +133,7 @@ impl DirectoryCache {
             let known = self.known().cluster().map(|cluster| cluster.to_string());
             let cluster = known.unwrap_or_else(|| self.inner.cluster_id.clone());
             let (envelope, sender) = self.request(to, &cluster).await?;
+
             match self.accept(envelope.clone(), sender, &cluster, &BTreeSet::new()) {
                 Err(DirectoryError::UnknownSigner(signer)) if signers.contains(&signer) => {
                     // The directory announces a restore. Its signer may have been removed while this node was away.
@@ -185,11 +186,13 @@ impl DirectoryCache {
         if self.known().is_removed(signer) {
             return Err(DirectoryError::RemovedSigner(signer));
         }
+
         let malformed = |error: &dyn std::fmt::Display| DirectoryError::Malformed(error.to_string());
         let presented: ClusterId = directory.cluster.parse().map_err(|error| malformed(&error))?;
         let ancestors: Vec<Genesis> =
             directory.ancestors.iter().filter_map(|ancestor| parse_genesis(ancestor)).collect();
         let may_follow = self.known().may_follow(&presented, &ancestors);
+
         // A bootstrap node may have no stored cluster. Its incarnation is then that of its directory.
         let is_restored = may_follow
             || self.known().cluster().is_none()
@@ -201,6 +204,7 @@ impl DirectoryCache {
             // The sender belongs to an earlier incarnation that still runs.
             return Err(DirectoryError::OtherCluster { found: directory.cluster, expected: cluster.to_owned() });
         }
+
         let cluster = if may_follow { directory.cluster.as_str() } else { cluster };
         let mut trusted = self.known().listed_keys();
         trusted.insert(sender);
@@ -209,6 +213,7 @@ impl DirectoryCache {
         }
         directory.check_trust(signer, &trusted, cluster, self.platform().time_ms())?;
         self.known().learn_ancestors(&presented, &ancestors);
+
         let directory = Arc::new(directory);
         if before
             .as_ref()
@@ -217,18 +222,21 @@ impl DirectoryCache {
             // The node already has a newer directory, so there is nothing to update.
             return Ok(directory);
         }
+
         self.known().learn_supers(&SuperList {
             cluster: directory.cluster.clone(),
             index: Some(directory.version),
             supers: directory.super_addresses(),
             is_live: false,
         });
+
         let is_first = before.is_none_or(|before| before.cluster != directory.cluster);
         if let Some(file) = &self.inner.file
             && let Err(error) = store(file, &envelope, is_first.then_some(&presented))
         {
             tracing::warn!(file = %file.display(), %error, "cannot store the directory for the next start");
         }
+
         self.inner.envelope.send_replace(envelope);
         self.inner.current.send_replace(Some(Arc::clone(&directory)));
         Ok(directory)
@@ -237,12 +245,14 @@ impl DirectoryCache {
     /// Asks the bootstrap nodes until one sends a valid directory.
     pub fn fetch_first<'a>(&'a self, bootstrap: &'a [PeerAddress]) -> BoxFuture<'a, Arc<Directory>> {
         Box::pin(async move {
-            let (mut retry, mut logged) = (RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY), BTreeSet::new());
+            let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+            let mut logged = BTreeSet::new();
             loop {
                 let errors = match self.fetch_from_any(bootstrap).await {
                     Ok(directory) => return directory,
                     Err(errors) => errors,
                 };
+
                 for (to, error) in errors {
                     let why = error.to_string();
                     if logged.insert((to.to_string(), why.clone())) {
@@ -269,6 +279,7 @@ impl DirectoryCache {
                 if is_needed.wait_for(|is_needed| *is_needed).await.is_err() {
                     std::future::pending::<()>().await;
                 }
+
                 let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
                 loop {
                     let current = supers.borrow().clone();
@@ -293,6 +304,7 @@ impl DirectoryCache {
                     }
                 }
             };
+
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = refreshing => {}
@@ -331,7 +343,8 @@ fn read_stored(file: &Path) -> io::Result<(Vec<u8>, Directory)> {
 /// The genesis of a directory, if it belongs to another incarnation of this cluster.
 fn earlier_genesis(directory: &Directory, current: &ClusterId) -> Option<Genesis> {
     let cluster: ClusterId = directory.cluster.parse().ok()?;
-    (cluster.id == current.id && cluster.genesis != current.genesis).then_some(cluster.genesis)
+    let is_earlier = cluster.id == current.id && cluster.genesis != current.genesis;
+    is_earlier.then_some(cluster.genesis)
 }
 
 /// The last signed directory of each earlier incarnation in a data folder; at most the [`ANCESTORS`] newest.
@@ -393,16 +406,20 @@ mod tests {
     fn only_a_known_super_can_announce_a_restored_cluster() {
         let known = KnownPeers::in_memory();
         known.pin_cluster(&cluster(1)).unwrap();
-        let (cache, ours) = (cache(&known), cluster(1).to_string());
+        let cache = cache(&known);
+        let ours = cluster(1).to_string();
         cache.accept(signed(1, &[]), key().id(), &ours, &BTreeSet::new()).unwrap();
+
         let stranger = cache.accept(signed(2, &[1]), key().id(), &ours, &BTreeSet::new());
         assert!(matches!(stranger, Err(DirectoryError::UnknownSigner(_))), "{stranger:?}");
         let other = cache.accept(signed(2, &[3]), key().id(), &ours, &[key().id()].into());
         assert!(matches!(other, Err(DirectoryError::OtherCluster { .. })), "{other:?}");
         assert_eq!(known.cluster(), Some(cluster(1)));
+
         cache.accept(signed(2, &[1]), key().id(), &ours, &[key().id()].into()).unwrap();
         assert_eq!(known.cluster(), Some(cluster(2)));
         assert_eq!(cache.directory().borrow().as_ref().unwrap().cluster, cluster(2).to_string());
+
         cache.accept(signed(4, &[1]), key().id(), &cluster(2).to_string(), &[key().id()].into()).unwrap();
         assert_eq!(known.cluster(), Some(cluster(4)), "the same backup was restored again");
     }
@@ -412,9 +429,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(FILE);
         let [first, second] = [signed(1, &[]), signed(2, &[1])];
+
         store(&file, &first, Some(&cluster(1))).unwrap();
         assert!(earlier_directories(folder.path(), &cluster(1)).is_empty());
         assert_eq!(earlier_directories(folder.path(), &cluster(2)), std::slice::from_ref(&first), "before the new one");
+
         store(&file, &second, Some(&cluster(2))).unwrap();
         assert_eq!(earlier_directories(folder.path(), &cluster(2)), [first]);
         assert_eq!(std::fs::read(&file).unwrap(), second);
@@ -435,10 +454,13 @@ mod tests {
     fn a_removed_super_signs_no_directory() {
         let known = KnownPeers::in_memory();
         known.pin_cluster(&cluster(1)).unwrap();
-        let (cache, ours) = (cache(&known), cluster(1).to_string());
+        let cache = cache(&known);
+        let ours = cluster(1).to_string();
         cache.accept(signed(1, &[]), key().id(), &ours, &BTreeSet::new()).unwrap();
+
         let other = PeerAddress { key: Some(NodeKey::from_seed(&[3; 32]).id()), host: "10.0.0.3".into(), port: 7001 };
         known.learn_supers(&SuperList { cluster: ours.clone(), index: Some(2), supers: vec![other], is_live: true });
+
         for envelope in [signed(1, &[]), signed(2, &[1])] {
             let refused = cache.accept(envelope, key().id(), &ours, &[key().id()].into());
             assert!(matches!(refused, Err(DirectoryError::RemovedSigner(_))), "{refused:?}");

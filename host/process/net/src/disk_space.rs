@@ -48,6 +48,7 @@ fn used_by_at_most(folder: &Path, mut entries_left: usize) -> Option<u64> {
         };
         entries_left = entries_left.checked_sub(1)?;
         let entry = entry.ok()?;
+
         // The node can delete a file at any moment, and only root can read the `lost+found` of a volume.
         let Ok(metadata) = entry.metadata() else { continue };
         if metadata.is_dir() {
@@ -56,6 +57,7 @@ fn used_by_at_most(folder: &Path, mut entries_left: usize) -> Option<u64> {
             blocks = blocks.saturating_add(metadata.blocks());
         }
     }
+
     Some(blocks.saturating_mul(BLOCK_BYTES))
 }
 
@@ -87,6 +89,7 @@ mod tests {
         std::fs::create_dir(folder.join("history")).unwrap();
         std::os::unix::fs::symlink(folder, folder.join("history/loop")).unwrap();
         assert_eq!(used_by(folder), Some(0));
+
         let sizes = ["state", "history/1"].map(|name| {
             std::fs::write(folder.join(name), [7; 10_000]).unwrap();
             folder.join(name).metadata().unwrap().blocks() * 512

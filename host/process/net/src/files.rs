@@ -83,6 +83,7 @@ fn write_draft(path: &Path, bytes: &[u8]) -> io::Result<PathBuf> {
     if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
         create_private_dir(dir)?;
     }
+
     let (draft, mut file) = create_draft(path)?;
     let written = file.write_all(bytes).and_then(|()| file.sync_all());
     if written.is_err() {

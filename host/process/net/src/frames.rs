@@ -89,6 +89,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin, F: Frame> FrameConnection<Io, F> {
             if let Poll::Ready(next) = self.poll_read(cx) {
                 return Poll::Ready(next);
             }
+
             let timeout = self.last_frame + READ_TIMEOUT;
             let due = timeout.min(self.last_write + KEEP_ALIVE);
             if self.timer.deadline() != due {
@@ -98,6 +99,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin, F: Frame> FrameConnection<Io, F> {
             if due == timeout {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
+
             self.last_write = Instant::now();
             if self.sending == Sending::Open && self.unsent.is_empty() {
                 self.put(&F::default()).map_err(io::Error::other)?;
@@ -131,6 +133,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin, F: Frame> FrameConnection<Io, F> {
                 self.last_write = Instant::now();
             }
             ready!(Pin::new(&mut self.io).poll_flush(cx))?;
+
             if self.sending == Sending::Ending {
                 return Pin::new(&mut self.io).poll_shutdown(cx);
             }
@@ -154,6 +157,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin, F: Frame> FrameConnection<Io, F> {
                     return Poll::Ready(Err(io::Error::other("too many keep-alives")));
                 }
             }
+
             self.received.reserve(READ_BYTES);
             if ready!(pin!(self.io.read_buf(&mut self.received)).poll(cx))? == 0 {
                 return Poll::Ready(Ok(None));
@@ -221,6 +225,7 @@ mod tests {
             }
             poll_fn(|cx| writer.poll_send(cx, &mut LastFrames(Vec::new()))).await;
         });
+
         for seconds in pauses_s {
             assert_eq!(next(&mut reader).await.unwrap(), Some(frame(seconds)));
         }
@@ -231,8 +236,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_last_frames_arrive_although_they_need_many_writes() {
         let (io, mut reader) = connection();
-        let (mut writer, mut source) = (Connection::new(io), LastFrames((0..100).map(frame).collect()));
+        let mut writer = Connection::new(io);
+        let mut source = LastFrames((0..100).map(frame).collect());
         tokio::spawn(poll_fn(move |cx| writer.poll_send(cx, &mut source)));
+
         for number in 0..100 {
             assert_eq!(next(&mut reader).await.unwrap(), Some(frame(number)));
         }
@@ -241,13 +248,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_peer_that_completes_no_frame_times_out() {
-        let ((mut io, mut reader), began) = (connection(), Instant::now());
+        let (mut io, mut reader) = connection();
+        let began = Instant::now();
         let trickle = async {
             for bytes in [&[0, 0][..], &[0, 9], &[1]] {
                 sleep(READ_TIMEOUT / 3).await;
                 io.write_all(bytes).await.unwrap();
             }
         };
+
         let (read, ()) = tokio::join!(next(&mut reader), trickle);
         assert_eq!((read.unwrap_err().kind(), began.elapsed()), (io::ErrorKind::TimedOut, READ_TIMEOUT / 3 * 4));
     }

@@ -118,12 +118,14 @@ impl NodeServices {
         request.extensions_mut().insert(peer.clone());
         let name = request.uri().path().split('/').nth(1);
         let route = self.routes.iter().find(|route| name == Some(route.name));
+
         let request = if route.is_some_and(|route| route.is_stream) {
             request.map(Body::new)
         } else {
             peer.mark_used();
             request.map(|body| self.buffers.track(body, peer))
         };
+
         let answering = route.map(|route| route.service.clone().call(request));
         Box::pin(async move {
             let mut answer = match answering {
@@ -160,7 +162,9 @@ impl NodeServices {
         tls: Arc<ServerConfig>,
         stop: CancellationToken,
     ) -> BoxFuture<'static, ()> {
-        let (services, shared_gate, shared_stop) = (Arc::new(self), Arc::clone(&gate), stop.clone());
+        let services = Arc::new(self);
+        let shared_gate = Arc::clone(&gate);
+        let shared_stop = stop.clone();
         let serve = move |tls, peer| {
             Arc::clone(&services).serve_connection(Arc::clone(&shared_gate), tls, peer, shared_stop.clone())
         };
@@ -179,9 +183,12 @@ pub fn accept_nodes(
     stop: CancellationToken,
     serve: Arc<dyn Fn(Connection, Peer) -> BoxFuture<'static, ()> + Send + Sync>,
 ) -> BoxFuture<'static, ()> {
-    let (acceptor, shared_gate) = (TlsAcceptor::from(tls), Arc::clone(&gate));
+    let acceptor = TlsAcceptor::from(tls);
+    let shared_gate = Arc::clone(&gate);
     Box::pin(accept(listener, gate, stop, move |socket, from| {
-        let (gate, acceptor, serve) = (Arc::clone(&shared_gate), acceptor.clone(), Arc::clone(&serve));
+        let gate = Arc::clone(&shared_gate);
+        let acceptor = acceptor.clone();
+        let serve = Arc::clone(&serve);
         async move {
             // The boxes keep the future of a follower small: a super has thousands of them.
             let Some((tls, node)) = Box::pin(handshake(&gate, &acceptor, socket)).await else { return };
@@ -196,6 +203,7 @@ async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Op
         gate.count_rejected();
         return None;
     }
+
     let slot = gate.acquire_handshake(&socket).await?;
     // The slot covers the answer to the client's first message, and one turn of all other tasks. So handshakes that
     // have begun go first, and a client that is far away or stalls occupies no slot.
@@ -203,6 +211,7 @@ async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Op
         tokio::task::yield_now().await;
         drop(slot);
     };
+
     match join(timeout(gate.limits().handshake_timeout, acceptor.accept(socket)), releasing).await.0 {
         Ok(Ok(tls)) => match tls::peer(tls.get_ref().1) {
             Ok(node) => return Some((Box::new(tls), node)),
@@ -211,6 +220,7 @@ async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Op
         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
         Err(_) => tracing::debug!("TLS handshake timed out"),
     }
+
     gate.count_rejected();
     None
 }
@@ -221,6 +231,7 @@ async fn connection(gate: &Gate, tls: Connection, peer: Peer, server: Arc<NodeSe
     let calls = server.max_calls;
     let service = service_fn(move |request| Arc::clone(&server).call(request, &shared_peer));
     let mut connection = std::pin::pin!(http2_bounded(calls).serve_connection(TokioIo::new(tls), service));
+
     tokio::select! {
         biased;
         () = peer.wait_until_must_close() => return,
@@ -237,6 +248,7 @@ async fn connection(gate: &Gate, tls: Connection, peer: Peer, server: Arc<NodeSe
             return;
         }
     }
+
     connection.as_mut().graceful_shutdown();
     // A client that does not read its last messages in time is disconnected.
     tokio::select! {

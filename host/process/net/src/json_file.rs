@@ -52,7 +52,10 @@ impl JsonFile {
         };
 
         match written {
-            Ok(json) => (self.stored, self.is_failing) = (Some(json), false),
+            Ok(json) => {
+                self.stored = Some(json);
+                self.is_failing = false;
+            }
             Err(_) if self.is_failing => {}
             Err(error) => {
                 tracing::warn!(file = %path.display(), %error, "cannot write file; check its folder and the free disk space");
@@ -79,11 +82,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("value.json");
         let open = || JsonFile::open::<Vec<u8>>(Some(path.clone()));
+
         let (mut file, value) = open();
         file.store(&value).await;
         assert!(!path.exists(), "an unchanged value is not written");
+
         file.store(&[1, 2]).await;
         assert_eq!(open().1, [1, 2]);
+
         std::fs::write(&path, "[1, 2").unwrap();
         assert!(open().1.is_empty());
     }

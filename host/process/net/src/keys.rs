@@ -138,6 +138,7 @@ impl NodeKey {
         if !is_private(mode, metadata.uid(), rustix::process::geteuid().as_raw()) {
             return Err(KeyError::FileNotPrivate { path: path_text(path), mode });
         }
+
         // Allocate once: a buffer that grows would leave copies of the key in memory.
         let mut pem = Zeroizing::new(Vec::with_capacity(FILE_BYTES as usize + 1));
         let not_a_key = || KeyError::NotAKey { path: path_text(path) };
@@ -198,6 +199,7 @@ impl NodeKey {
             // A comment beside the key may have any encoding.
             Err(_) => pem,
         };
+
         let der = PrivatePkcs8KeyDer::from_pem_slice(pem).ok()?;
         let seed = der.secret_pkcs8_der().strip_prefix(&PKCS8)?;
         let seed: Zeroizing<[u8; 32]> = Zeroizing::new(seed.try_into().ok()?);
@@ -291,16 +293,19 @@ pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
     if mode & 0o077 == 0 {
         return Ok(());
     }
+
     let is_empty = std::fs::read_dir(dir).map_err(disk)?.next().is_none();
     if is_empty && std::fs::set_permissions(dir, Permissions::from_mode(0o700)).is_ok() {
         return Ok(());
     }
+
     let has_our_files = has_node_data(dir) || dir.join(crate::files::TOKEN_FILE).exists();
     let is_ours = has_our_files && metadata.uid() == rustix::process::geteuid().as_raw();
     if is_ours && mode & 0o007 == 0 && remove_group_access(dir).is_ok() {
         tracing::warn!(folder = %dir.display(), "removed the group's access to the data folder");
         return Ok(());
     }
+
     Err(KeyError::FolderNotPrivate { path: path_text(dir), mode })
 }
 
@@ -317,6 +322,7 @@ fn remove_group_access(path: &Path) -> io::Result<()> {
     if metadata.uid() != rustix::process::geteuid().as_raw() {
         return Ok(());
     }
+
     if metadata.is_dir() {
         for entry in std::fs::read_dir(path)? {
             let entry = entry?;
@@ -325,6 +331,7 @@ fn remove_group_access(path: &Path) -> io::Result<()> {
             }
         }
     }
+
     std::fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o707))
 }
 
@@ -354,6 +361,7 @@ mod tests {
         assert!(is_new);
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(std::fs::metadata(dir.path().join("deep")).unwrap().permissions().mode() & 0o777, 0o700);
+
         let (again, is_new) = NodeKey::load_or_create(&path).unwrap();
         assert_eq!((again.id(), is_new), (key.id(), false));
         assert_eq!(std::fs::read_dir(dir.path().join("deep")).unwrap().count(), 1, "no draft is left");
@@ -363,11 +371,14 @@ mod tests {
     fn a_node_that_lost_its_key_gets_no_new_one() {
         for file in JOINED_NODE_FILES {
             let dir = tempfile::tempdir().unwrap();
-            let (key, data) = (dir.path().join("node.key"), dir.path().join("data"));
+            let key = dir.path().join("node.key");
+            let data = dir.path().join("data");
             create_private_dir(&data).unwrap();
             assert!(NodeKey::load_or_create_for(&key, &data).unwrap().1, "a new node gets a key");
+
             std::fs::write(data.join(file), "").unwrap();
             assert!(!NodeKey::load_or_create_for(&key, &data).unwrap().1);
+
             std::fs::remove_file(&key).unwrap();
             let error = NodeKey::load_or_create_for(&key, &data).unwrap_err().to_string();
             assert!(error.contains("is missing") && error.contains("pingward key new"), "{error}");
@@ -415,11 +426,13 @@ mod tests {
         let data = dir.path().join("deep/data");
         create_data_dir(&data).unwrap();
         assert_eq!(mode(&data), 0o700);
+
         for open in [0o755, 0o750, 0o701] {
             std::fs::set_permissions(&data, Permissions::from_mode(open)).unwrap();
             create_data_dir(&data).unwrap();
             assert_eq!(mode(&data), 0o700, "other users lose their access to an empty folder");
         }
+
         std::fs::write(data.join("notes.txt"), "").unwrap();
         create_data_dir(&data).unwrap();
         std::fs::set_permissions(&data, Permissions::from_mode(0o750)).unwrap();
@@ -434,6 +447,7 @@ mod tests {
         }
         create_data_dir(&data).unwrap();
         assert_eq!((mode(&data), mode(&state)), (0o700, 0o600), "the group loses its access to a node's folder");
+
         std::fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
         assert!(create_data_dir(&data).is_err(), "an operator must learn that everybody could read it");
     }

@@ -129,6 +129,7 @@ impl KnownData {
         if fields.remove(CHECKSUM).is_some_and(|stored| stored != checksum(&fields)) {
             return Err(InvalidFile::Checksum);
         }
+
         let mut data: Self = serde_json::from_value(fields.into())?;
         for (address, key) in &data.keys {
             NodeId::parse(key).map_err(|source| InvalidFile::Key { address: address.clone(), source })?;
@@ -136,9 +137,11 @@ impl KnownData {
         if let Some(cluster) = &data.cluster {
             cluster.parse::<ClusterId>().map_err(InvalidFile::Cluster)?;
         }
+
         // Without `cluster`, the node may join another one, which has other supers.
         if data.cluster.is_none() {
-            (data.earlier, data.knows_ancestors) = (Vec::new(), false);
+            data.earlier = Vec::new();
+            data.knows_ancestors = false;
             data.supers = None;
             data.token_supers.clear();
             data.urls.clear();
@@ -222,6 +225,7 @@ impl KnownPeers {
             Err(error) if error.kind() == io::ErrorKind::NotFound => KnownData::default(),
             Err(source) => return Err(disk(source)),
         };
+
         Ok(Self { path: Some(path), data: Arc::new(Mutex::new(data)), ..Self::in_memory() })
     }
 
@@ -351,15 +355,18 @@ impl KnownPeers {
         if !change(&mut data) && !data.is_unsaved {
             return;
         }
+
         let written = self.write(&data);
         let was_unsaved = std::mem::replace(&mut data.is_unsaved, written.is_err());
         drop(data);
+
         if let Err(error) = written
             && !was_unsaved
         {
             let error = &error as &dyn std::error::Error;
             tracing::warn!(error, "cannot store what this node has learned; a restart would lose it");
         }
+
         self.changes.send_replace(());
         self.restart_if_due();
     }
@@ -419,6 +426,7 @@ mod tests {
             let known = KnownPeers::open(dir.path()).unwrap();
             assert_eq!((known.cluster(), known.key("a:1")), (None, None));
             assert_eq!(std::fs::read_to_string(dir.path().join(UNREADABLE)).unwrap(), text);
+
             known.pin_key("a:1", id(1)).unwrap();
             assert_eq!(KnownPeers::open(dir.path()).unwrap().key("a:1"), Some(id(1)));
         }
@@ -431,11 +439,13 @@ mod tests {
         let data = KnownData { cluster: Some(cluster.to_string()), keys, ..KnownData::default() };
         let bytes = data.to_json().unwrap();
         assert_eq!(KnownData::parse(&bytes).unwrap(), data);
+
         for bit in 0..8 * bytes.len() {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             assert!(KnownData::parse(&damaged).ok().is_none_or(|read| read == data), "bit {bit}");
         }
+
         let without_checksum = serde_json::to_vec(&data).unwrap();
         assert_eq!(KnownData::parse(&without_checksum).unwrap(), data);
     }
@@ -443,10 +453,11 @@ mod tests {
     #[test]
     fn the_timing_and_a_retirement_are_kept_across_starts() {
         let dir = tempfile::tempdir().unwrap();
-        let (known, timing) =
-            (KnownPeers::open(dir.path()).unwrap(), RoundTiming { interval_ms: 500, backoff_cap_ms: 1_000 });
+        let known = KnownPeers::open(dir.path()).unwrap();
+        let timing = RoundTiming { interval_ms: 500, backoff_cap_ms: 1_000 };
         known.learn_timing(timing);
         known.set_retired(id(1));
+
         let known = KnownPeers::open(dir.path()).unwrap();
         assert_eq!((known.timing(), known.is_retired(id(1)), known.is_retired(id(2))), (Some(timing), true, false));
     }

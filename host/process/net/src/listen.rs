@@ -174,10 +174,12 @@ impl Gate {
             self.count_overloaded("connections");
             return None;
         }
+
         let network = if is_super { None } else { self.limited_network(from) };
         if !self.count(&mut open, network) {
             return None;
         }
+
         open.total += 1;
         Some(Permit { gate: Arc::clone(self), network, is_connection: true })
     }
@@ -193,6 +195,7 @@ impl Gate {
         if !self.count(&mut open, network) {
             return Err(TooManyRequests::OfThisAddress);
         }
+
         open.requests += 1;
         Ok(Permit { gate: Arc::clone(self), network, is_connection: false })
     }
@@ -241,10 +244,12 @@ impl Gate {
             self.count_overloaded("handshakes");
             return None;
         }
+
         // The unread bytes keep the socket ready, so this does not wait.
         if socket.ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
             return slot;
         }
+
         self.count_rejected();
         None
     }
@@ -285,6 +290,7 @@ impl Drop for Permit {
         let mut open = self.gate.open.lock();
         let count = if self.is_connection { &mut open.total } else { &mut open.requests };
         *count = count.saturating_sub(1);
+
         if let Some(network) = self.network
             && let Some(count) = open.by_network.get_mut(&network)
         {
@@ -342,6 +348,7 @@ pub async fn accept<F>(
             },
         }
     }
+
     drop(listener);
     let remaining = async {
         while let Some(ended) = connections.join_next().await {

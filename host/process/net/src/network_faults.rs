@@ -94,9 +94,11 @@ impl NetworkFaults {
     /// side, if known.
     pub fn wrap(&self, socket: impl Io, from: NodeId, to: Option<NodeId>) -> Box<dyn Io> {
         let (Some(faults), Some(to)) = (&self.faults, to) else { return Box::new(socket) };
+
         let (ours, theirs) = duplex(CHUNK_BYTES);
         let (from_node, to_node) = tokio::io::split(theirs);
         let (from_socket, to_socket) = tokio::io::split(socket);
+
         let direction = |faults: &Arc<watch::Sender<Faults>>| Direction { faults: faults.subscribe(), a: from, b: to };
         relay(from_node, to_socket, direction(faults), false);
         relay(from_socket, to_node, direction(faults), true);
@@ -121,9 +123,11 @@ where
 {
     let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_CHUNKS);
     let faults = direction.faults.clone();
-    let (a, b) = (direction.a, direction.b);
+    let a = direction.a;
+    let b = direction.b;
     let ended = CancellationToken::new();
     let guard = ended.clone().drop_guard();
+
     tokio::spawn(async move {
         let _guard = guard;
         let mut buffer = vec![0; CHUNK_BYTES];
@@ -138,6 +142,7 @@ where
             }
         }
     });
+
     tokio::spawn(async move {
         while let Some((due, chunk)) = chunks.recv().await {
             sleep_until(due).await;
@@ -149,6 +154,7 @@ where
                 break;
             }
         }
+
         if delays_close {
             let _is_healed = direction.faults.wait_for(|faults| !faults.is_cut(a, b)).await.is_ok();
         }
@@ -181,15 +187,18 @@ mod tests {
         let (mut near, mut far) = connected(&network_faults).await;
         near.write_all(b"1").await.unwrap();
         assert_eq!(timeout(HANG, far.read_u8()).await.unwrap().unwrap(), b'1');
+
         network_faults.partition(vec![BTreeSet::from([A, C])]);
         near.write_all(b"2").await.unwrap();
         far.write_all(b"3").await.unwrap();
         let mut byte = [0];
         assert!(timeout(Duration::from_millis(100), far.read(&mut byte)).await.is_err());
         assert!(timeout(Duration::from_millis(100), near.read(&mut byte)).await.is_err());
+
         assert!(network_faults.heal() && !network_faults.heal());
         assert_eq!(timeout(HANG, far.read_u8()).await.unwrap().unwrap(), b'2');
         assert_eq!(timeout(HANG, near.read_u8()).await.unwrap().unwrap(), b'3');
+
         drop(near);
         assert_eq!(timeout(HANG, far.read(&mut byte)).await.unwrap().unwrap(), 0, "the end of the connection arrives");
     }

@@ -98,6 +98,7 @@ impl Meter {
             Some(last) if now >= last.end + PAUSE => self.samples.clear(),
             _ => {}
         }
+
         if self.samples.len() > SAMPLES {
             self.samples.pop_front();
         }
@@ -105,12 +106,11 @@ impl Meter {
     }
 
     fn larger_window(&self, window: Window, now: Instant) -> Option<Window> {
-        let carried = self.samples.iter().filter_map(|sample| {
-            let bytes = sample.bytes.saturating_sub(sample.buffered_bytes);
-            // Each step costs a download a new connection, so a running sample counts only if it allows the last step.
-            (sample.end <= now || bytes >= Window::LARGEST.bytes()).then_some(bytes)
-        });
-        window.grown(carried.max()?)
+        let carried = |sample: &Sample| sample.bytes.saturating_sub(sample.buffered_bytes);
+        // Each step costs a download a new connection, so a running sample counts only if it allows the last step.
+        let counted =
+            self.samples.iter().filter(|sample| sample.end <= now || carried(sample) >= Window::LARGEST.bytes());
+        window.grown(counted.map(carried).max()?)
     }
 
     /// Only steady traffic shrinks a window. An idle connection delays no ping, and keeps its window.

@@ -95,6 +95,7 @@ impl Tasks {
                 () = killed.cancelled() => return,
                 ended = catch_panic(task) => ended,
             };
+
             match ended {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tasks.fail(format!("{name}: {error}")),
@@ -242,6 +243,7 @@ mod tests {
             nothing.map(|_| ()).ok_or("no time")
         });
         assert_eq!(tasks.wait_until_failed().await, "clock: no time");
+
         let tasks = Tasks::new();
         tasks.spawn::<String>("rounds", async { panic!("no leader") });
         assert_eq!(tasks.wait_until_failed().await, "rounds panicked: no leader");
@@ -263,6 +265,7 @@ mod tests {
             let _sender = sender;
             std::future::pending::<Result<(), String>>().await
         });
+
         tasks.kill();
         assert!(dropped.await.is_err(), "the future was dropped with its contents");
         tasks.wait_until_ended().await;

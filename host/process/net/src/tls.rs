@@ -52,6 +52,7 @@ pub fn server_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
         .with_client_cert_verifier(verifier)
         .with_single_cert(vec![certificate], private)
         .map_err(TlsError::Setup)?;
+
     config.alpn_protocols = vec![ALPN.to_vec()];
     // Connections last long, so tickets for resumption would only cost memory.
     config.send_tls13_tickets = 0;
@@ -93,9 +94,11 @@ impl ClientTls {
             .with_custom_certificate_verifier(Arc::clone(&verifier) as Arc<dyn ServerCertVerifier>)
             .with_client_auth_cert(vec![certificate], private)
             .map_err(TlsError::Setup)?;
+
         config.alpn_protocols = vec![ALPN.to_vec()];
         // In a resumed session, the server does not present its certificate.
         config.resumption = Resumption::disabled();
+
         let name = ServerName::try_from(NAME).map_err(|_| TlsError::Setup(Error::General("server name".into())))?;
         Ok(Self { config: Arc::new(config), name, verifier })
     }
@@ -284,12 +287,14 @@ mod tests {
             let stream = TlsConnector::from(client_tls.config).connect(client_tls.name, b).await?;
             peer(stream.get_ref().1).map_err(io::Error::other)
         };
+
         tokio::join!(accept, connect)
     }
 
     #[tokio::test]
     async fn each_side_learns_the_others_key() {
-        let (ours, theirs) = (NodeKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
+        let ours = NodeKey::from_seed(&[1; 32]);
+        let theirs = NodeKey::from_seed(&[2; 32]);
         for expected in [None, Some(ours.id())] {
             let client_tls = ClientTls::new(&theirs, expected).unwrap();
             let (server, client) = handshake(&ours, client_tls.clone()).await;
@@ -300,7 +305,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_key_other_than_the_pinned_one_is_rejected_and_reported() {
-        let (ours, theirs) = (NodeKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]));
+        let ours = NodeKey::from_seed(&[1; 32]);
+        let theirs = NodeKey::from_seed(&[2; 32]);
         let client_tls = ClientTls::new(&theirs, Some(theirs.id())).unwrap();
         let (server, client) = handshake(&ours, client_tls.clone()).await;
         assert!(server.is_err() && client.is_err());
@@ -319,8 +325,10 @@ mod tests {
     #[tokio::test]
     async fn a_stolen_certificate_is_rejected() {
         // The client presents the victim's certificate and signs the handshake with its own key.
-        let (ours, victim, thief) =
-            (NodeKey::from_seed(&[1; 32]), NodeKey::from_seed(&[2; 32]), NodeKey::from_seed(&[3; 32]));
+        let ours = NodeKey::from_seed(&[1; 32]);
+        let victim = NodeKey::from_seed(&[2; 32]);
+        let thief = NodeKey::from_seed(&[3; 32]);
+
         #[derive(Debug)]
         struct Stolen(Arc<rustls::sign::CertifiedKey>);
         impl rustls::client::ResolvesClientCert for Stolen {
@@ -331,9 +339,11 @@ mod tests {
                 true
             }
         }
+
         let stolen = certificate(&victim).unwrap().0;
         let signer = ring::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(thief.pkcs8().to_vec())).unwrap();
         let resolver = Stolen(Arc::new(rustls::sign::CertifiedKey::new(vec![stolen], signer)));
+
         let mut client_tls = ClientTls::new(&thief, None).unwrap();
         let config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
@@ -342,6 +352,7 @@ mod tests {
             .with_custom_certificate_verifier(Arc::new(KeyVerifier::new(None)))
             .with_client_cert_resolver(Arc::new(resolver));
         client_tls.config = Arc::new(config);
+
         let (server, _client) = handshake(&ours, client_tls).await;
         assert!(server.is_err());
     }

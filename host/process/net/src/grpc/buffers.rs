@@ -88,7 +88,8 @@ struct Call {
 
 impl Call {
     fn new(buffers: &ReceiveBuffers, peer: &Peer) -> Self {
-        let (buffers, peer) = (buffers.clone(), peer.clone());
+        let buffers = buffers.clone();
+        let peer = peer.clone();
         Self { buffers, peer, number: None, largest_bytes: SMALL_BYTES, prefix: (0, 0), missing_bytes: 0 }
     }
 
@@ -98,9 +99,11 @@ impl Call {
             self.missing_bytes -= skipped;
             let Some((byte, rest)) = bytes.get(skipped..).and_then(<[u8]>::split_first) else { return };
             bytes = rest;
+
             self.prefix = (self.prefix.0 + 1, self.prefix.1 << 8 | u32::from(*byte));
             if let (PREFIX_BYTES, length) = self.prefix {
-                (self.prefix, self.missing_bytes) = ((0, 0), length as usize);
+                self.prefix = (0, 0);
+                self.missing_bytes = length as usize;
                 if self.missing_bytes > self.largest_bytes {
                     self.grow(self.missing_bytes);
                 }
@@ -113,9 +116,11 @@ impl Call {
         let mut buffers = self.buffers.lock();
         buffers.last_number += 1;
         let number = *self.number.get_or_insert(buffers.last_number);
+
         buffers.remove(number);
         buffers.calls.insert(number, (bytes, self.peer.clone()));
         buffers.total_bytes += bytes;
+
         while buffers.total_bytes > TOTAL_BYTES
             && let Some(peer) = buffers.remove_largest()
         {
@@ -165,6 +170,7 @@ mod tests {
             let mut call = call(&buffers, 1, 0);
             messages.chunks(piece).for_each(|bytes| call.receive(bytes));
             assert_eq!(buffers.lock().total_bytes, 9_000, "pieces of {piece} bytes");
+
             drop(call);
             assert_eq!(buffers.lock().total_bytes, 0);
         }
@@ -172,10 +178,13 @@ mod tests {
 
     #[test]
     fn the_address_with_the_most_memory_loses_its_oldest_large_call() {
-        let (buffers, eighth) = (ReceiveBuffers::default(), TOTAL_BYTES / 8);
-        let (small, other) = (call(&buffers, 1, SMALL_BYTES), call(&buffers, 2, 3 * eighth));
+        let buffers = ReceiveBuffers::default();
+        let eighth = TOTAL_BYTES / 8;
+        let small = call(&buffers, 1, SMALL_BYTES);
+        let other = call(&buffers, 2, 3 * eighth);
         let many = [(); 5].map(|()| call(&buffers, 1, eighth));
         assert!(!many.iter().any(is_closed));
+
         let newest = call(&buffers, 3, eighth);
         assert_eq!(many.each_ref().map(is_closed), [true, false, false, false, false]);
         assert_eq!([&small, &other, &newest].map(is_closed), [false; 3]);

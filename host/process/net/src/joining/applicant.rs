@@ -66,12 +66,16 @@ impl Application {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let candidacy = candidacy.as_deref();
-            let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
-            let (key, known) = (&self.key, &known);
+            let mut delay = RetryDelay::new(FIRST_DELAY, MAX_DELAY);
+            let mut log = ErrorLog::default();
+            let key = &self.key;
+            let known = &known;
+
             for first in (0..supers.len()).cycle() {
                 if candidacy.is_some_and(Candidacy::is_decided) {
                     break;
                 }
+
                 let request =
                     pb::AdmitRequest { replica: candidacy.and_then(Candidacy::replica), ..self.request.clone() };
                 let mut attempts = Vec::new();
@@ -81,6 +85,7 @@ impl Application {
                         connected.map(|client| (to, client)).map_err(|error| (to, error))
                     });
                 }
+
                 let (to, mut client) = match first_success(attempts).await {
                     Ok(connected) => connected,
                     Err(errors) => {
@@ -89,15 +94,19 @@ impl Application {
                         continue;
                     }
                 };
+
                 let ask = async {
                     // The invitation comes from the leader, which may have joined after this node's config was written.
-                    if let Some(candidacy) = candidacy.filter(|_| to.key.is_some()) {
+                    if to.key.is_some()
+                        && let Some(candidacy) = candidacy
+                    {
                         for address in client.describe(None).await?.supers {
                             address.key.inspect(|key| candidacy.expect_super(*key, &address));
                         }
                     }
                     client.admit(request).await
                 };
+
                 match ask.await {
                     Ok(()) => {
                         tracing::info!(address = self.request.address, "this node has joined the cluster");
@@ -112,6 +121,7 @@ impl Application {
                 }
                 sleep(delay.after_failure()).await;
             }
+
             remove_token(&self.token_file);
         })
     }
@@ -131,8 +141,10 @@ async fn next_secret(file: &Path, refused: &[u8]) -> Vec<u8> {
 /// second cluster would split the network.
 pub fn others_are_empty<'a>(key: &'a NodeKey, others: &'a [PeerAddress]) -> BoxFuture<'a, bool> {
     Box::pin(async move {
-        let (mut delay, mut log) = (RetryDelay::new(FIRST_DELAY, MAX_DELAY), ErrorLog::default());
+        let mut delay = RetryDelay::new(FIRST_DELAY, MAX_DELAY);
+        let mut log = ErrorLog::default();
         let known = KnownPeers::in_memory();
+
         loop {
             let asked =
                 others.iter().map(|to| async { SetupClient::connect(key, &known, to, 0).await?.describe(None).await });
@@ -143,6 +155,7 @@ pub fn others_are_empty<'a>(key: &'a NodeKey, others: &'a [PeerAddress]) -> BoxF
             if answers.iter().all(Result::is_ok) {
                 return true;
             }
+
             for (to, error) in others.iter().zip(answers).filter_map(|(to, answer)| Some((to, answer.err()?))) {
                 log.report(to, &error, "waiting for all supers before creating a cluster");
             }

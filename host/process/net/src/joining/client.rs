@@ -110,14 +110,18 @@ impl SetupClient {
         from: LocalEndpoint,
     ) -> Result<Self, SetupError> {
         tls::install_provider();
+
         // Only the node's usual connections store keys. This one may run in another process, or as another user.
         let to = PeerAddress { key: to.key.or_else(|| known.key(&host_port(to))), ..to.clone() };
         let dialed = dial(key, &KnownPeers::in_memory(), &NetworkFaults::default(), &to, from, CONNECT_TIMEOUT).await;
         let (channel, key) = dialed.map_err(|error| {
             // Only the cause shows whether the chosen address is at fault.
-            let cause = std::error::Error::source(&error).filter(|_| from.address.is_some());
-            SetupError::Failed(cause.map_or_else(|| error.to_string(), |cause| format!("{error} ({cause})")))
+            SetupError::Failed(match std::error::Error::source(&error) {
+                Some(cause) if from.address.is_some() => format!("{error} ({cause})"),
+                _ => error.to_string(),
+            })
         })?;
+
         Ok(Self { client: pb::setup_client::SetupClient::new(channel), key })
     }
 
@@ -134,12 +138,18 @@ impl SetupClient {
     ) -> BoxFuture<'_, Result<Description, SetupError>> {
         let request =
             pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from), invitation: invitation.into() };
+
         Box::pin(async move {
             let start = Instant::now();
             let answer = await_answer(DESCRIBE_TIMEOUT, self.client.describe(request)).await?;
+
             let invalid = || SetupError::Failed("the super's answer is invalid".into());
             let cluster = Some(answer.cluster).filter(|cluster| !cluster.is_empty());
-            let not_admitted = answer.not_admitted.as_ref().map_or(Ok(None), read_admission).map_err(|_| invalid())?;
+            let not_admitted = match &answer.not_admitted {
+                Some(refusal) => read_admission(refusal).map_err(|_| invalid())?,
+                None => None,
+            };
+
             Ok(Description {
                 not_admitted,
                 ancestors: answer

@@ -114,6 +114,7 @@ impl FromStr for JoinToken {
         let parts = text.trim_end_matches('.').strip_prefix("pingward-").and_then(|rest| rest.split_once('.'));
         let (name, encoded) = parts.ok_or(TokenError::NotAToken)?;
         let role = Role::parse(name).ok_or(TokenError::NotAToken)?;
+
         let decode = || {
             let bytes = BASE64.decode(encoded).ok()?;
             let (content, _) = bytes.split_last_chunk().filter(|(content, sum)| checksum(role, content) == **sum)?;
@@ -144,6 +145,7 @@ mod tests {
             secret: vec![9; 24],
             expires_ms: Some(5),
         };
+
         let text = token.to_string();
         let (start, end) = text.split_at(70);
         for copied in [
@@ -156,6 +158,7 @@ mod tests {
         ] {
             assert!(copied.parse::<JoinToken>().as_ref() == Ok(&token), "{copied}");
         }
+
         assert!((0..text.len()).all(|end| text[..end].parse::<JoinToken>().is_err()));
         assert_eq!(text.replace("validator", "super").parse::<JoinToken>().err(), Some(TokenError::Damaged));
         assert_eq!("ab".repeat(32).parse::<JoinToken>().err(), Some(TokenError::NotAToken));

@@ -51,6 +51,7 @@ impl KnownPeers {
         if own.id != restored.id || own == *restored || ancestors.is_empty() || self.is_earlier(restored) {
             return false;
         }
+
         let data = self.lock();
         // A node that joined after a restore may not know its ancestors. It then relies on the super, which it trusts.
         !data.knows_ancestors
@@ -65,10 +66,12 @@ impl KnownPeers {
         if !self.may_follow(restored, ancestors) {
             return Ok(from == *restored);
         }
+
         self.change(|data| {
             data.move_to(restored);
             data.add_ancestors(restored, ancestors);
         })?;
+
         tracing::info!(%from, to = %restored, "the cluster was restored from a backup; restarting to join it");
         self.lock().is_restart_due = true;
         self.restart_if_due();
@@ -121,15 +124,18 @@ mod tests {
         let restart = CancellationToken::new();
         let start = || KnownPeers::open(dir.path()).unwrap().with_restart(Some(restart.clone()));
         assert!(!follows(&start(), 2, &[1]), "the node belongs to no cluster yet");
+
         start().pin_cluster(&lab(1)).unwrap();
         assert!(!start().may_follow(&ClusterId { id: "other".into(), ..lab(2) }, &[lab(1).genesis]));
         assert!(!follows(&start(), 2, &[]), "a cluster that was created again");
         assert!(!start().is_restarting());
+
         for (genesis, ancestors) in [(2, &[1][..]), (3, &[1]), (4, &[1, 2]), (5, &[1]), (7, &[1, 3, 6])] {
             assert!(follows(&start(), genesis, ancestors), "{genesis}");
             assert_eq!(start().cluster(), Some(lab(genesis)));
         }
         assert!(start().is_restarting());
+
         for (genesis, ancestors) in [(1, &[][..]), (2, &[1]), (5, &[1]), (6, &[1, 3]), (9, &[8])] {
             assert!(!follows(&start(), genesis, ancestors), "{genesis}");
         }
@@ -152,12 +158,14 @@ mod tests {
             host: format!("10.0.0.{seed}"),
             port: 7001,
         });
+
         let known = KnownPeers::in_memory();
         known.set_configured(&[one.clone(), two.clone()]);
         known.pin_cluster(&lab(1)).unwrap();
         let learn = |genesis, supers| {
             known.learn_supers(&SuperList { cluster: lab(genesis).to_string(), index: Some(5), supers, is_live: true });
         };
+
         learn(1, vec![one.clone(), two.clone()]);
         learn(1, vec![one.clone()]);
         for genesis in [2, 3] {
@@ -165,6 +173,7 @@ mod tests {
             learn(genesis, vec![one.clone()]);
             assert_eq!(known.restore_signers(), one.key.into_iter().collect());
         }
+
         known.join_cluster(&lab(4), std::slice::from_ref(&two)).unwrap();
         assert_eq!((known.cluster(), known.restore_signers()), (Some(lab(4)), two.key.into_iter().collect()));
     }

@@ -81,6 +81,7 @@ impl KnownData {
         if list.supers.is_empty() || self.cluster.as_ref().is_some_and(|ours| *ours != list.cluster) {
             return false;
         }
+
         let listed: Vec<String> = list.supers.iter().map(ToString::to_string).collect();
         let mut next = self.supers.clone().unwrap_or_default();
         let is_same_cluster = next.cluster == list.cluster;
@@ -90,7 +91,9 @@ impl KnownData {
         if is_outdated && !self.listed().is_empty() {
             return false;
         }
-        (next.index, next.is_confirmed) = (index, next.is_confirmed || list.is_live);
+
+        next.index = index;
+        next.is_confirmed |= list.is_live;
         let has_changed = !is_same_cluster || next.listed != listed;
         if has_changed {
             let keys: Vec<String> = list.supers.iter().filter_map(|to| Some(to.key?.to_string())).collect();
@@ -100,9 +103,11 @@ impl KnownData {
             }
             next.removed.retain(|key| !keys.contains(key));
             next.removed.drain(..next.removed.len().saturating_sub(MAX_REMOVED));
+
             let configured = self.configured.iter().filter_map(|to| Some(to.key?.to_string()));
             next.unlisted = configured.filter(|key| !keys.contains(key) && !next.removed.contains(key)).collect();
-            (next.cluster, next.listed) = (list.cluster.clone(), listed);
+            next.cluster = list.cluster.clone();
+            next.listed = listed;
         }
         self.supers = Some(next);
 
@@ -262,9 +267,11 @@ mod tests {
         known.learn_supers(&list(9, &[1, 2]));
         let text = serde_json::to_string(&*known.lock()).unwrap();
         std::fs::write(dir.path().join(FILE), text.replace("\"listed", "\"liqted")).unwrap();
+
         let known = start(dir.path(), &[]);
         known.set_directory_supers(vec![at(1)]);
         assert_eq!(known.supers(), [at(1)]);
+
         let known = start(dir.path(), &[]);
         known.learn_supers(&SuperList { is_live: false, ..list(8, &[1, 2]) });
         assert_eq!(known.supers(), [1, 2].map(at));
@@ -303,8 +310,10 @@ mod tests {
     fn an_edit_of_the_config_after_the_last_list_applies() {
         let dir = tempfile::tempdir().unwrap();
         start(dir.path(), &[at(1)]).learn_supers(&list(5, &[1, 2]));
-        let (moved, new_key) = (PeerAddress { port: 7011, ..at(2) }, PeerAddress { key: Some(id(9)), ..at(1) });
+        let moved = PeerAddress { port: 7011, ..at(2) };
+        let new_key = PeerAddress { key: Some(id(9)), ..at(1) };
         let known = start(dir.path(), &[moved.clone(), new_key.clone()]);
+
         // A bootstrap node still has the directory from before the restore.
         known.learn_supers(&SuperList { is_live: false, ..list(7, &[1, 2]) });
         assert_eq!(known.supers(), [moved, new_key, at(1), at(2)]);
@@ -345,11 +354,13 @@ mod tests {
     #[test]
     fn a_list_that_cannot_be_written_applies_and_is_written_later() {
         let dir = tempfile::tempdir().unwrap();
-        let (known, file) = (start(dir.path(), &[]), dir.path().join(FILE));
+        let known = start(dir.path(), &[]);
+        let file = dir.path().join(FILE);
         std::fs::remove_file(&file).unwrap();
         std::fs::create_dir(&file).unwrap();
         known.learn_supers(&list(5, &[1]));
         assert_eq!(known.supers(), [at(1)]);
+
         std::fs::remove_dir(&file).unwrap();
         known.learn_supers(&list(6, &[1]));
         assert_eq!(start(dir.path(), &[]).supers(), [at(1)]);

@@ -11,6 +11,7 @@ impl KnownPeers {
     pub fn learn_url(&self, key: NodeId, url: Option<&str>) {
         let listed = self.listed_keys();
         let url = url.and_then(|url| parse_public_url(url).ok());
+
         self.remember(|data| {
             let before = data.urls.clone();
             data.urls
@@ -50,6 +51,7 @@ mod tests {
             is_live: true,
         };
         let stored = || KnownPeers::read_only(dir.path()).super_urls();
+
         let known = KnownPeers::open(dir.path()).unwrap();
         known.pin_cluster(&cluster).unwrap();
         known.learn_supers(&list(1, &[one, two, three]));
@@ -57,8 +59,10 @@ mod tests {
         known.learn_url(two, Some("https://two.example"));
         known.learn_url(three, Some("javascript:alert(1)"));
         assert_eq!(stored().len(), 2);
+
         known.learn_supers(&list(2, &[one, three]));
         assert_eq!(stored(), [(one, "https://one.example".into())]);
+
         known.learn_url(one, None);
         assert_eq!(stored(), []);
     }

@@ -87,6 +87,7 @@ impl Certificate {
     pub fn load(files: &TlsFiles) -> Result<Self, CertificateError> {
         let mut chain = read_chain(&files.cert).map_err(|fault| fault.of_certificate(files))?;
         let key = read_key(&files.key).map_err(|fault| fault.of_key(files))?;
+
         let unusable = |error| FileFault::Unusable(error).of_certificate(files);
         let has_key =
             |own: &CertificateDer<'static>| CertifiedKey::new(vec![own.clone()], Arc::clone(&key)).keys_match();
@@ -96,12 +97,14 @@ impl Certificate {
                 Some(Ok(_)) | None => FileFault::Mismatch(files.cert.clone()).of_key(files),
             });
         };
+
         // TLS sends the server's own certificate first.
         let own = chain.remove(own);
         let validity = read_validity(&own);
         let ended = validity.filter(|validity| validity.has_ended(system_time_ms()));
         let expired = ended.and_then(|ended| jiff::Timestamp::from_millisecond(ended.until_ms.try_into().ok()?).ok());
         let expired = expired.map(|at| FileFault::Expired(at).of_certificate(files));
+
         chain.insert(0, own);
         let resolver = rustls::sign::SingleCertAndKey::from(CertifiedKey::new(chain.clone(), key));
         let mut config = ServerConfig::builder_with_provider(crate::tls::provider())
@@ -210,6 +213,7 @@ fn read_validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
             Ok(()) | Err(_) => None,
         }
     };
+
     Some(Validity { from_ms: violated_date_ms(0).unwrap_or(0), until_ms: violated_date_ms(u64::MAX)? })
 }
 
@@ -221,7 +225,8 @@ mod tests {
 
     /// A certificate that is valid until this year, and its key.
     fn pair(year: i32) -> (String, String) {
-        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::new(["localhost".into()]).unwrap());
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::new(["localhost".into()]).unwrap();
         params.not_after = date_time_ymd(year, 2, 3);
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     }
@@ -235,7 +240,9 @@ mod tests {
 
     #[test]
     fn files_are_read_as_people_save_them() {
-        let (folder, (cert, key), (other, _)) = (tempfile::tempdir().unwrap(), pair(4000), pair(4000));
+        let folder = tempfile::tempdir().unwrap();
+        let (cert, key) = pair(4000);
+        let (other, _) = pair(4000);
         let own = CertificateDer::from_pem_slice(cert.as_bytes()).unwrap();
         let savers: [fn(&str) -> Vec<u8>; 5] = [
             |text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into(),
@@ -244,10 +251,12 @@ mod tests {
             |text| format!("Bag Attributes\n    friendlyName: ward\n{text}").into(),
             |text| text.trim_end().into(),
         ];
+
         for save in savers {
             let loaded = Certificate::load(&write(folder.path(), save(&cert), save(&key))).unwrap();
             assert_eq!((loaded.chain, loaded.expired.is_none()), (vec![own.clone()], true));
         }
+
         let all = format!("{key}{}{cert}", other.trim_end());
         let chain = Certificate::load(&write(folder.path(), &all, &all)).unwrap().chain;
         assert_eq!((chain.len(), &chain[0]), (2, &own), "the certificate of the key comes first");
@@ -255,9 +264,13 @@ mod tests {
 
     #[test]
     fn an_error_names_the_file_and_its_fault() {
-        let (folder, (cert, key), (_, other_key)) = (tempfile::tempdir().unwrap(), pair(4000), pair(4000));
+        let folder = tempfile::tempdir().unwrap();
+        let (cert, key) = pair(4000);
+        let (_, other_key) = pair(4000);
         let block = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n").into_bytes();
-        let (cert, key) = (cert.into_bytes(), key.into_bytes());
+        let cert = cert.into_bytes();
+        let key = key.into_bytes();
+
         for (cert, key, setting, words) in [
             (&key[..], &cert[..], "rest.tls_cert", "has no certificate"),
             (&[], &key, "rest.tls_cert", "has no certificate"),
@@ -278,17 +291,22 @@ mod tests {
 
     #[test]
     fn an_expired_certificate_starts_a_node_but_replaces_no_other() {
-        let (folder, (cert, key), (old_cert, old_key)) = (tempfile::tempdir().unwrap(), pair(4000), pair(2001));
+        let folder = tempfile::tempdir().unwrap();
+        let (cert, key) = pair(4000);
+        let (old_cert, old_key) = pair(2001);
         let expired = Certificate::load(&write(folder.path(), &old_cert, &old_key)).unwrap();
         assert!(expired.expired.as_ref().unwrap().to_string().contains("expired at 2001-02-03"));
         let end_ms = expired.validity.unwrap().until_ms;
         assert_eq!(expired.expiry_warning(end_ms - 8 * 86_400_000), None);
         assert!(expired.expiry_warning(end_ms - 6 * 86_400_000).unwrap().contains("expires at 2001-02-03"));
+
         let served = ServedCertificate::new(expired);
         assert!(served.expiry_warning().unwrap().contains("expired at 2001-02-03"));
+
         let files = write(folder.path(), cert, key);
         assert_eq!([served.reload(&files).unwrap(), served.reload(&files).unwrap()], [true, false]);
         assert_eq!(served.expiry_warning(), None);
+
         let error = served.reload(&write(folder.path(), old_cert, old_key)).unwrap_err();
         assert!(matches!(error.fault, FileFault::Expired(_)), "{error}");
     }

@@ -112,6 +112,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for HalfClosable<I> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let filled = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf))?;
+
         if buf.filled().len() == filled && buf.remaining() > 0 {
             let mut state = self.request.0.lock();
             if state.phase != Phase::Open {

@@ -43,6 +43,7 @@ impl HandshakeQueue {
             slots.waiting.insert(number, grant);
             HandshakeSlot { queue: self, number }
         };
+
         let _granted = granted.await;
         slot
     }
@@ -54,6 +55,7 @@ impl Drop for HandshakeSlot<'_> {
         if slots.waiting.remove(&self.number).is_some() {
             return;
         }
+
         match slots.waiting.pop_last() {
             // If that client is leaving at this moment, its own drop passes the slot on.
             Some((_, grant)) => grant.send(()).unwrap_or_default(),
@@ -74,6 +76,7 @@ mod tests {
         let slot = queue.acquire().now_or_never().unwrap();
         let mut clients = [(); 4].map(|()| Box::pin(queue.acquire()));
         assert!(clients.iter_mut().all(|client| client.now_or_never().is_none()));
+
         let [mut oldest, mut newer, leaves_late, leaves_early] = clients;
         drop((leaves_early, slot, leaves_late));
         assert!(oldest.as_mut().now_or_never().is_none());

@@ -92,10 +92,12 @@ impl Peer {
         if !self.is_trusted_proxy() {
             request.extensions_mut().insert(ConnectInfo(self.address));
             let needs_permit = request.version() == Version::HTTP_2 && !is_grpc(request);
-            return needs_permit.then(|| self.admit_request(self.address.ip())).transpose();
+            return if needs_permit { self.admit_request(self.address.ip()).map(Some) } else { Ok(None) };
         }
+
         let client = self.gate.proxies.client(self.address.ip(), request.headers());
         let permit = self.admit_request(client)?;
+
         let forwarded = ForwardedRequest::of(request.headers());
         let extensions = request.extensions_mut();
         extensions.insert(forwarded);
@@ -149,10 +151,13 @@ async fn respond(peer: Option<&Peer>, router: Router, mut request: Request<Body>
     if request.version() == Version::HTTP_11 && request.headers().get_all(HOST).iter().count() > 1 {
         return Problem::of(Code::BadHost).into_response();
     }
-    let permit = match peer.map_or(Ok(None), |peer| peer.identify_client(&mut request)) {
-        Ok(permit) => permit,
-        Err(busy) => return busy.into_response(),
+
+    let permit = match peer.map(|peer| peer.identify_client(&mut request)) {
+        Some(Ok(permit)) => permit,
+        Some(Err(busy)) => return busy.into_response(),
+        None => None,
     };
+
     let response = router.oneshot(request).await.into_response();
     match permit {
         Some(permit) => response.map(|body| with_permit(body, permit)),
@@ -182,9 +187,13 @@ pub fn serve_https(
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (shared_gate, stopping) = (Arc::clone(&gate), stop.clone());
+        let shared_gate = Arc::clone(&gate);
+        let stopping = stop.clone();
         accept(listener, gate, stop, move |socket, from| {
-            let (gate, router, grpc, stop) = (Arc::clone(&shared_gate), router.clone(), grpc.clone(), stopping.clone());
+            let gate = Arc::clone(&shared_gate);
+            let router = router.clone();
+            let grpc = grpc.clone();
+            let stop = stopping.clone();
             let certificate = certificate.clone();
             async move {
                 let limits = gate.limits_for(from.ip());
@@ -195,12 +204,14 @@ pub fn serve_https(
                     },
                     None => Either::Right(socket),
                 };
+
                 let mut first_bytes = [0; HTTP2_PREFACE.len()];
                 if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_)))
                 {
                     gate.count_rejected();
                     return;
                 }
+
                 let (reads, writes) = tokio::io::split(socket);
                 let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
                 let peer = Peer { address: from, gate };
@@ -232,13 +243,15 @@ where
     let calls_after_shutdown = calls_in_progress.clone();
     let must_close = CancellationToken::new();
     let closer = ConnectionCloser(must_close.clone());
+
     let service = service_fn(move |mut request: Request<Incoming>| {
         // The connection of a proxy also has the requests of other clients, so one client must not close it.
         if !peer.is_trusted_proxy() {
             request.extensions_mut().insert(closer.clone());
         }
         let router = if is_grpc(&request) { grpc.clone() } else { router.clone() };
-        let (call, peer) = (CallGuard::start(&calls), peer.clone());
+        let call = CallGuard::start(&calls);
+        let peer = peer.clone();
         async move {
             let response = respond(Some(&peer), router, request.map(Body::new)).await;
             // The call is in progress until the connection has received the last byte of the answer. So the body owns
@@ -246,6 +259,7 @@ where
             Ok::<_, Infallible>(response.map(|body| with_guard(body, call)))
         }
     });
+
     let io = TokioIo::new(WriteTimeout::new(limits.write_timeout, io));
     let mut connection = pin!(http2_bounded(CALLS).serve_connection(io, service));
     let is_idle = tokio::select! {
@@ -267,6 +281,7 @@ where
             true
         }
     };
+
     connection.as_mut().graceful_shutdown();
     // The client must read its last messages within `CLOSE_WITHIN`. If it started a call just before the shutdown of an
     // idle connection, that call is served to its end, unless the node stops.
@@ -341,8 +356,12 @@ pub async fn serve_http_connection<I>(
     let keep_alive = HeaderValue::from_str(&format!("timeout={idle_s}")).ok();
     let current = CurrentRequest::default();
     let io = HalfClosable::new(io, current.clone());
+
     let service = service_fn(move |request: Request<Incoming>| {
-        let (peer, router, current, keep_alive) = (peer.clone(), router.clone(), current.clone(), keep_alive.clone());
+        let peer = peer.clone();
+        let router = router.clone();
+        let current = current.clone();
+        let keep_alive = keep_alive.clone();
         async move {
             let request = current.track_request(request.map(Body::new));
             let mut response = respond(peer.as_ref(), router, request).await;
@@ -350,6 +369,7 @@ pub async fn serve_http_connection<I>(
             Ok::<_, Infallible>(current.track_response(response))
         }
     });
+
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.first_bytes_timeout)
@@ -357,6 +377,7 @@ pub async fn serve_http_connection<I>(
         .max_buf_size(HEAD_BYTES)
         .serve_connection(TokioIo::new(WriteTimeout::new(limits.write_timeout, io)), service);
     let mut connection = pin!(connection);
+
     let ended = tokio::select! {
         ended = &mut connection => ended,
         () = stop.cancelled() => {
@@ -444,6 +465,7 @@ mod tests {
             let request = Request::builder().version(version).header(CONTENT_TYPE, kind);
             peer.identify_client(&mut request.body(Body::empty()).unwrap())
         };
+
         let json = "application/json";
         let mut permits = Vec::new();
         for _ in 0..2 {
@@ -453,10 +475,12 @@ mod tests {
         assert_eq!(identify("192.0.2.1", Version::HTTP_2, json).unwrap_err().code, Code::Busy);
         assert!(identify("192.0.2.1", Version::HTTP_11, json).unwrap().is_none(), "its connection counts");
         assert!(identify("192.0.2.1", Version::HTTP_2, "application/grpc").unwrap().is_none());
+
         for other in ["192.0.2.2", "127.0.0.1", "127.0.0.1", "127.0.0.1"] {
             permits.extend(identify(other, Version::HTTP_2, json).unwrap());
         }
         assert_eq!(permits.len(), 6, "other addresses have their own limit, and loopback has none");
+
         permits.clear();
         assert!(identify("192.0.2.1", Version::HTTP_2, json).unwrap().is_some());
     }

@@ -36,6 +36,7 @@ pub(super) async fn handshake(
         Box::pin(serve_http_connection(socket, None, hint, limits, stop.clone())).await;
         return None;
     }
+
     let accepting = certificate.acceptor().accept(WriteTimeout::new(limits.write_timeout, socket));
     let accepted = stop.run_until_cancelled(timeout(limits.handshake_timeout, accepting)).await?.ok()?;
     accepted.inspect_err(|error| tracing::debug!(%error, "a TLS handshake of a REST client failed")).ok()

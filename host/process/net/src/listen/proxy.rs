@@ -35,6 +35,7 @@ impl TrustedProxies {
         if hops.is_empty() {
             hops = forwarded_values(headers, "for");
         }
+
         let mut client = proxy;
         for hop in hops.into_iter().rev() {
             // A proxy may hide its client, as `unknown` or `_name`. Then the last known hop stands for the client.
@@ -63,6 +64,7 @@ impl ForwardedRequest {
         // If there are several proxies, the first one knows the host that the client used.
         let first = |items: Vec<&str>| items.first().map(ToString::to_string);
         let host = first(list_items(headers, "x-forwarded-host")).or_else(|| first(forwarded_values(headers, "host")));
+
         let prefix = first(list_items(headers, "x-forwarded-prefix")).unwrap_or_default();
         let prefix = prefix.trim_end_matches('/');
         // The prefix is written into pages, so it may only have characters that mean nothing there. `//` would start
@@ -115,6 +117,7 @@ mod tests {
     fn the_client_is_the_last_address_that_is_not_a_trusted_proxy() {
         let proxies = TrustedProxies::from(vec!["10.0.0.0/8".parse().unwrap(), "2001:db8::5/128".parse().unwrap()]);
         assert!(proxies.contains("::ffff:10.0.0.5".parse().unwrap()) && !proxies.contains("::1".parse().unwrap()));
+
         let cases: [(&[(&'static str, &'static str)], &str); 9] = [
             (&[], "10.0.0.5"),
             (&[("x-forwarded-for", "203.0.113.7")], "203.0.113.7"),

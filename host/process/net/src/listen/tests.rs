@@ -34,7 +34,8 @@ async fn serve(limits: Limits, router: Router) -> Server {
 async fn serve_behind(proxies: TrustedProxies, limits: Limits, router: Router, grpc: Router) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (rejected, stop) = (Counter::default(), CancellationToken::new());
+    let rejected = Counter::default();
+    let stop = CancellationToken::new();
     let gate = Gate::behind(proxies, limits, rejected.clone());
     let serving = tokio::spawn(serve_http(listener, Arc::clone(&gate), router, grpc, stop.clone()));
     Server { address, gate, rejected, stop, serving }
@@ -73,15 +74,18 @@ async fn connections_that_never_finish_a_request_are_closed() {
         socket.write_all(request_start).await.unwrap();
         sockets.push((request_start, socket));
     }
+
     // Skips the time that a connection gets for closing. If the server is late, the test only takes longer.
     sleep(3 * SHORT.first_bytes_timeout).await;
     tokio::time::pause();
     tokio::time::advance(CLOSE_WITHIN).await;
     tokio::time::resume();
+
     for (request_start, mut socket) in sockets {
         let response = read_rest(&mut socket).await;
         assert!(!response.contains("200"), "{request_start:?}: {response}");
     }
+
     // A client that sends one request and then nothing.
     let mut socket = TcpStream::connect(server.address).await.unwrap();
     socket.write_all(REQUEST).await.unwrap();
@@ -114,10 +118,12 @@ async fn an_http2_connection_stays_open_during_a_call() {
         let pieces = pieces.lock().take().unwrap();
         async move { axum::body::Body::from_stream(tokio_stream::wrappers::ReceiverStream::new(pieces)) }
     });
+
     let limits = Limits { first_bytes_timeout: Duration::from_millis(500), ..Limits::HTTP };
     let server = serve(limits, Router::new().route("/", answer)).await;
     let (mut client, connection) = http2(&server).await;
     let mut answer = in_time(client.send_request(no_body())).await.unwrap().into_body();
+
     // The call lasts longer than the idle timeout.
     for _ in 0..2 {
         sleep(limits.first_bytes_timeout).await;
@@ -125,6 +131,7 @@ async fn an_http2_connection_stays_open_during_a_call() {
         assert_eq!(in_time(answer.frame()).await.unwrap().unwrap().into_data().unwrap(), "piece");
     }
     assert_eq!((server.gate.open_connections(), server.rejected.get()), (1, 0));
+
     drop(more);
     assert!(in_time(answer.collect()).await.unwrap().to_bytes().is_empty());
     // There is no call now, so the connection ends. It does not count as rejected.
@@ -151,6 +158,7 @@ async fn a_client_cannot_close_the_connection_of_a_trusted_proxy() {
     });
     let router = Router::new().route("/", has_closer);
     let trusted = TrustedProxies::from(vec!["127.0.0.0/8".parse().unwrap()]);
+
     for (proxies, expected) in [(TrustedProxies::default(), "true"), (trusted, "false")] {
         let server = serve_behind(proxies, Limits::HTTP, router.clone(), Router::new()).await;
         let (mut client, _connection) = http2(&server).await;
@@ -164,6 +172,7 @@ async fn http2_serves_the_same_routes_and_only_grpc_calls_have_their_own() {
     let grpc = Router::new().fallback(async || "grpc");
     let server = serve_behind(TrustedProxies::default(), Limits::HTTP, hello(), grpc).await;
     let (mut client, _connection) = http2(&server).await;
+
     let metadata = "m".repeat(8 << 10);
     for (content_type, expected) in
         [(None, "127.0.0.1"), (Some("application/json"), "127.0.0.1"), (Some("application/grpc+proto"), "grpc")]
@@ -173,6 +182,7 @@ async fn http2_serves_the_same_routes_and_only_grpc_calls_have_their_own() {
         if let Some(kind) = content_type {
             request.headers_mut().insert("content-type", kind.parse().unwrap());
         }
+
         let answer = in_time(client.send_request(request)).await.unwrap();
         assert_eq!(answer.status(), 200, "{content_type:?}");
         assert_eq!(in_time(answer.into_body().collect()).await.unwrap().to_bytes(), expected, "{content_type:?}");
@@ -189,6 +199,7 @@ async fn a_client_that_closes_its_direction_after_the_request_gets_its_answer() 
             body + &"x".repeat(8 << 20)
         }
     };
+
     let server = serve(Limits::HTTP, hello().route("/slow", axum::routing::any(answer))).await;
     for request in [
         "GET /slow HTTP/1.1\r\nhost: a\r\n\r\n",
@@ -198,9 +209,11 @@ async fn a_client_that_closes_its_direction_after_the_request_gets_its_answer() 
         let mut socket = TcpStream::connect(server.address).await.unwrap();
         socket.write_all(request.as_bytes()).await.unwrap();
         socket.shutdown().await.unwrap();
+
         // When the server has answered another client, it has also seen the end of this one's data.
         assert!(ask(&server, "GET / HTTP/1.0\r\n\r\n").await.ends_with("127.0.0.1"));
         may_answer.notify_one();
+
         let answer = read_rest(&mut socket).await;
         let body = answer.split_once("\r\n\r\n").unwrap().1;
         let expected = if request.starts_with("POST") { "body" } else { "" };
@@ -215,6 +228,7 @@ async fn an_event_stream_ends_when_its_client_disconnects() {
         ([("content-type", "text/event-stream")], axum::body::Body::from_stream(silence))
     };
     let server = serve(Limits::HTTP, Router::new().route("/", get(stream))).await;
+
     let mut socket = TcpStream::connect(server.address).await.unwrap();
     socket.write_all(REQUEST).await.unwrap();
     let mut head = Vec::new();
@@ -222,6 +236,7 @@ async fn an_event_stream_ends_when_its_client_disconnects() {
         head.push(in_time(socket.read_u8()).await.unwrap());
     }
     assert_eq!(server.gate.open_connections(), 1);
+
     drop(socket);
     in_time(async {
         while server.gate.open_connections() > 0 {
@@ -266,15 +281,18 @@ async fn clients_behind_a_trusted_proxy_have_their_own_limits() {
     let proxies = TrustedProxies::from(vec!["127.0.0.1/32".parse().unwrap()]);
     let limits = Limits { per_address: 1, ..Limits::HTTP };
     let server = serve_behind(proxies, limits, hello().route("/endless", get(endless)), Router::new()).await;
+
     let mut busy = TcpStream::connect(server.address).await.unwrap();
     busy.write_all(forwarded("/endless", "203.0.113.7").as_bytes()).await.unwrap();
     in_time(busy.read(&mut [0])).await.unwrap();
+
     let refused = ask(&server, &forwarded("/", "203.0.113.7")).await;
     assert!(
         refused.starts_with("HTTP/1.1 503") && refused.contains("203.0.113.7 has 1 connections and requests"),
         "{refused}"
     );
     assert!(ask(&server, &forwarded("/", "203.0.113.8")).await.starts_with("HTTP/1.1 200"));
+
     drop(busy);
     in_time(async { while !ask(&server, &forwarded("/", "203.0.113.7")).await.starts_with("HTTP/1.1 200") {} }).await;
 }
@@ -284,15 +302,20 @@ async fn unread_http2_responses_of_all_clients_have_one_limit() {
     let router = Router::new().route("/", get(async || "an answer"));
     let server =
         serve(Limits { connections: 2, first_bytes_timeout: Duration::from_secs(60), ..Limits::HTTP }, router).await;
+
     let socket = TokioIo::new(TcpStream::connect(server.address).await.unwrap());
     // With this window, the server takes a body, but can send only its first byte.
     let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
     let (mut client, connection) = builder.initial_stream_window_size(1).handshake(socket).await.unwrap();
     tokio::spawn(connection);
+
     let mut ask = async || in_time(client.send_request(no_body())).await.unwrap();
-    let (first, second, third) = (ask().await, ask().await, ask().await);
+    let first = ask().await;
+    let second = ask().await;
+    let third = ask().await;
     assert_eq!([&first, &second, &third].map(|answer| answer.status().as_u16()), [200, 200, 503]);
     assert_eq!(first.headers()["content-length"], "9");
+
     let problem = in_time(third.collect()).await.unwrap().to_bytes();
     assert!(String::from_utf8_lossy(&problem).contains("this node has 2 requests in progress"), "{problem:?}");
     assert_eq!(in_time(first.collect()).await.unwrap().to_bytes(), "an answer");
@@ -313,8 +336,10 @@ async fn a_client_that_does_not_read_is_disconnected() {
     reader.write_all(REQUEST).await.unwrap();
     let mut silent = TcpStream::connect(server.address).await.unwrap();
     silent.write_all(REQUEST).await.unwrap();
+
     let mut piece = vec![0; 64 << 10];
-    let (mut both_connected, mut one_closed) = (false, false);
+    let mut both_connected = false;
+    let mut one_closed = false;
     in_time(async {
         while !one_closed {
             // A client that reads stays connected, however long the answer is.
@@ -334,6 +359,7 @@ async fn connections_over_the_limit_are_closed_at_once_and_counted() {
     let mut third = TcpStream::connect(server.address).await.unwrap();
     assert_eq!(read_rest(&mut third).await, "");
     assert_eq!((server.gate.open_connections(), server.gate.overloaded(), server.rejected.get()), (2, 1, 1));
+
     drop(open);
     in_time(async {
         loop {
@@ -371,6 +397,7 @@ fn one_address_cannot_use_all_connections() {
         permits.extend(permit);
     }
     assert_eq!((gate.open_connections(), gate.overloaded(), gate.rejected.get()), (10, 0, 3));
+
     permits.clear();
     assert_eq!(gate.open_connections(), 0);
     assert!(gate.admit("192.0.2.1".parse().unwrap()).is_some());
@@ -390,19 +417,23 @@ fn many_users_of_one_trusted_proxy_connect() {
 
 #[tokio::test]
 async fn stopping_finishes_requests_in_progress() {
-    let (requested, may_answer) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let requested = Arc::new(Notify::new());
+    let may_answer = Arc::new(Notify::new());
     let router = Router::new().route("/", {
-        let (requested, may_answer) = (Arc::clone(&requested), Arc::clone(&may_answer));
+        let requested = Arc::clone(&requested);
+        let may_answer = Arc::clone(&may_answer);
         get(|| async move {
             requested.notify_one();
             may_answer.notified().await;
             "done"
         })
     });
+
     let server = serve(Limits::HTTP, router).await;
     let mut busy = TcpStream::connect(server.address).await.unwrap();
     busy.write_all(REQUEST).await.unwrap();
     in_time(requested.notified()).await;
+
     server.stop.cancel();
     may_answer.notify_one();
     assert!(read_rest(&mut busy).await.ends_with("done"));
@@ -445,9 +476,11 @@ async fn a_client_that_has_left_neither_waits_for_a_handshake_nor_gets_one() {
     let gate = Gate::new(limits, Counter::default());
     let (client, socket) = client_with_first_byte().await;
     let permit = gate.acquire_handshake(&socket).await.unwrap();
+
     client.set_zero_linger().unwrap();
     drop(client);
     assert!(in_time(gate.acquire_handshake(&socket)).await.is_none());
+
     drop(permit);
     assert!(gate.acquire_handshake(&socket).await.is_none());
 }

@@ -62,16 +62,22 @@ impl Download {
     /// message arrives after a limited number of attempts.
     pub async fn receive<T>(&mut self, idle: Duration, message: impl Future<Output = T>) -> Result<T, Interruption> {
         let mut message = pin!(message);
-        let (start, start_bytes) = (Instant::now(), self.received.borrow().total_bytes);
-        let (mut deadline, mut progress_bytes) = (start + idle, start_bytes);
+        let start = Instant::now();
+        let start_bytes = self.received.borrow().total_bytes;
+        let mut deadline = start + idle;
+        let mut progress_bytes = start_bytes;
+
         loop {
-            let (now, total_bytes) = (Instant::now(), self.received.borrow_and_update().total_bytes);
+            let now = Instant::now();
+            let total_bytes = self.received.borrow_and_update().total_bytes;
             if total_bytes - progress_bytes >= NOISE_BYTES as u64 {
-                (deadline, progress_bytes) = (now + idle, total_bytes);
+                deadline = now + idle;
+                progress_bytes = total_bytes;
             }
             if let Some(window) = self.window_for_restart(now - start, total_bytes - start_bytes) {
                 return Err(Interruption::Resize(window));
             }
+
             tokio::select! {
                 biased;
                 message = &mut message => return Ok(message),
@@ -88,9 +94,12 @@ impl Download {
 
     /// A window for which to give up a message that has taken this time and these bytes so far.
     fn window_for_restart(&self, elapsed: Duration, bytes: u64) -> Option<Window> {
-        let (window, now, received) = (self.window?, Instant::now(), self.received.borrow());
+        let window = self.window?;
+        let now = Instant::now();
+        let received = self.received.borrow();
+
         let is_long = elapsed >= SAMPLE_TIME && bytes >= RESTART_WINDOWS * u64::from(window.bytes);
-        let larger = received.meter.larger_window(window, now).filter(|_| is_long && !window.has_shrunk);
+        let larger = if is_long && !window.has_shrunk { received.meter.larger_window(window, now) } else { None };
         larger.or_else(|| received.meter.smaller_window(window, now))
     }
 }

@@ -22,7 +22,8 @@ fn kib(window: Option<Window>) -> Option<usize> {
 
 /// A meter with consecutive samples of these sizes, and the end of the last one.
 fn meter(samples_kib: &[usize]) -> (Meter, Instant) {
-    let (mut meter, mut now) = (Meter::default(), Instant::now());
+    let mut meter = Meter::default();
+    let mut now = Instant::now();
     for kib in samples_kib {
         meter.count(now, kib * KIB, 0);
         now += SAMPLE_TIME;
@@ -34,6 +35,7 @@ fn meter(samples_kib: &[usize]) -> (Meter, Instant) {
 fn download(window: Window, bytes: usize, interval: Duration) -> Download {
     let (near, mut far) = duplex(bytes);
     let (mut near, download) = Download::measure(near, window);
+
     tokio::spawn(async move { copy(&mut near, &mut sink()).await });
     tokio::spawn(async move {
         while far.write_all(&vec![0; bytes]).await.is_ok() {
@@ -73,11 +75,13 @@ fn only_steady_traffic_shrinks_a_window() {
         let (meter, now) = meter(samples);
         kib(meter.smaller_window(Window::LARGEST, now))
     };
+
     assert_eq!(smaller(&[10, 12, 10, 10, 10]), Some(12));
     assert_eq!(smaller(&[10, 10, 10, 10]), None);
     assert_eq!(smaller(&[10, 10, 10, 0, 10, 10]), None);
     assert_eq!(smaller(&[900, 10, 10, 10, 10, 10]), None);
     assert_eq!(smaller(&[900, 10, 10, 10, 10, 10, 10]), Some(10));
+
     let (mut meter, now) = meter(&[10; 5]);
     meter.count(now + PAUSE, 10 * KIB, 0);
     assert_eq!(meter.smaller_window(Window::LARGEST, now + 2 * PAUSE), None);
@@ -85,10 +89,12 @@ fn only_steady_traffic_shrinks_a_window() {
 
 #[test]
 fn a_running_sample_counts_only_on_a_fast_line_and_buffered_bytes_never_count() {
-    let (mut meter, now) = (Meter::default(), Instant::now());
+    let mut meter = Meter::default();
+    let now = Instant::now();
     meter.count(now, 70 * KIB, 10 * KIB);
     assert_eq!(meter.larger_window(window(8), now), None);
     assert_eq!(kib(meter.larger_window(window(8), now + SAMPLE_TIME)), Some(60));
+
     meter.count(now, 964 * KIB, 0);
     assert_eq!(meter.larger_window(window(8), now), Some(Window::LARGEST));
 }
@@ -102,7 +108,8 @@ async fn a_message_may_take_long_while_bytes_arrive() {
 
 #[tokio::test(start_paused = true)]
 async fn keep_alives_are_no_progress() {
-    let (start, mut download) = (Instant::now(), download(Window::LARGEST, 78, Duration::from_secs(20)));
+    let start = Instant::now();
+    let mut download = download(Window::LARGEST, 78, Duration::from_secs(20));
     assert_eq!(download.receive(IDLE, pending::<()>()).await, Err(Interruption::Idle));
     assert_eq!(start.elapsed(), IDLE);
 }
@@ -110,7 +117,8 @@ async fn keep_alives_are_no_progress() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_line_shrinks_the_window_whatever_the_size_of_its_messages() {
     for message_time in [SLOW_LINE, IDLE] {
-        let (start, mut download) = (Instant::now(), download(Window::LARGEST, KIB, SLOW_LINE));
+        let start = Instant::now();
+        let mut download = download(Window::LARGEST, KIB, SLOW_LINE);
         let mut received = Ok(());
         while received.is_ok() && start.elapsed() < Duration::from_secs(3) {
             received = download.receive(IDLE, sleep(message_time)).await;
@@ -142,10 +150,12 @@ async fn an_unpaced_download_asks_for_no_other_window() {
 async fn an_upload_stops_at_its_window_while_the_peer_acknowledges_nothing() {
     let (near, _far) = connection().await;
     let (mut near, upload) = Upload::limit(near);
+
     let mut accepted = 0;
     while let Some(written) = near.write(&vec![0; 64 * KIB]).now_or_never() {
         accepted += written.unwrap();
     }
+
     // The peer's receive buffer takes up to 8 KiB.
     assert!((8 * KIB..=20 * KIB).contains(&accepted), "{accepted} bytes");
     assert_eq!(upload.window(), Window::SMALLEST);
@@ -155,7 +165,8 @@ async fn an_upload_stops_at_its_window_while_the_peer_acknowledges_nothing() {
 async fn an_upload_delivers_its_bytes_in_order() {
     let (near, mut far) = connection().await;
     let (mut near, _upload) = Upload::limit(near);
-    let (sent, mut received) = ((0..=250).cycle().take(100 * KIB).collect::<Vec<u8>>(), vec![0; 100 * KIB]);
+    let sent = (0..=250).cycle().take(100 * KIB).collect::<Vec<u8>>();
+    let mut received = vec![0; 100 * KIB];
     tokio::try_join!(near.write_all(&sent), far.read_exact(&mut received)).unwrap();
     assert!(received == sent);
 }
@@ -165,6 +176,7 @@ async fn the_timeout_of_an_answer_starts_at_the_last_write() {
     let (near, _far) = connection().await;
     let (mut near, upload) = Upload::limit(near);
     tokio::time::pause();
+
     let start = Instant::now();
     let request = async {
         for _ in 0..4 {
@@ -173,6 +185,7 @@ async fn the_timeout_of_an_answer_starts_at_the_last_write() {
         }
         pending::<()>().await;
     };
+
     assert_eq!(upload.answer(IDLE, request).await, None);
     assert_eq!(start.elapsed().as_secs(), 3 * IDLE.as_secs());
 }

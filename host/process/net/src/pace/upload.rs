@@ -53,7 +53,8 @@ impl Upload {
 
     /// Waits for the answer to a request for as long as the connection sends. `None` after `idle` without a write.
     pub async fn answer<T>(&self, idle: Duration, answer: impl Future<Output = T>) -> Option<T> {
-        let (mut answer, mut deadline) = (pin!(answer), Instant::now() + idle);
+        let mut answer = pin!(answer);
+        let mut deadline = Instant::now() + idle;
         while Instant::now() < deadline {
             if let Ok(answer) = timeout_at(deadline, &mut answer).await {
                 return Some(answer);
@@ -83,13 +84,16 @@ struct LimitedSocket {
 
 impl LimitedSocket {
     fn count(&mut self, bytes: usize) {
-        let (now, mut sent) = (Instant::now(), self.upload.0.lock());
+        let now = Instant::now();
+        let mut sent = self.upload.0.lock();
         let window = sent.window;
         sent.last_write = now;
+
         // A full buffer takes only as many bytes as the line has carried. Any other may be empty.
         let was_full = std::mem::take(&mut self.is_full);
         let buffer_space = if was_full { 0 } else { window.bytes() + window.bytes() / WRITES_PER_WINDOW };
         self.meter.count(now, bytes, buffer_space);
+
         if let Some(resized) = self.meter.larger_window(window, now).or_else(|| self.meter.smaller_window(window, now))
         {
             set_send_buffer(&self.socket, resized);
