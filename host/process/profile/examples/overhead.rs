@@ -38,9 +38,11 @@ fn build_map() {
 }
 
 fn main() -> Result<(), StartError> {
-    let (plain, wrapped) = (fastest(|| allocate_and_free(&System)), fastest(|| allocate_and_free(&ALLOCATOR)));
+    let plain = fastest(|| allocate_and_free(&System));
+    let wrapped = fastest(|| allocate_and_free(&ALLOCATOR));
     let added_ns = (wrapped - plain) * 1e9 / f64::from(BLOCKS);
     println!("no recording: {added_ns:+.2} ns per allocation, {:.2} times the plain allocator", wrapped / plain);
+
     for kind in [Kind::Cpu, Kind::Heap] {
         let without = fastest(build_map);
         let _recording = Recording::start(kind)?;

@@ -36,8 +36,10 @@ pub fn flame_graph(profile: &Profile, measure: Measure, title: &str) -> String {
             call
         });
     }
+
     let mut drawing = Drawing { measure, total: root.cost.max(1) as f64, rows: 0, bars: String::new() };
     drawing.draw("all", &root, 0.0, 0);
+
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" width="100%" height="{height}" font-family="sans-serif" font-size="12">
 <rect width="100%" height="100%" fill="white"/>
@@ -60,10 +62,14 @@ impl Drawing {
         if percent < 100.0 * SMALLEST_PART {
             return;
         }
+
         self.rows = self.rows.max(row + 1);
         // All functions of a crate have the same colour.
         let hue = crate_of(name).bytes().fold(30, |hue, byte| (hue * 31 + u32::from(byte)) % 360);
-        let (name, cost, top) = (escape(name), self.measure.format(call.cost), HEADER_PIXELS + row * ROW_PIXELS);
+        let name = escape(name);
+        let cost = self.measure.format(call.cost);
+        let top = HEADER_PIXELS + row * ROW_PIXELS;
+
         // An inner `svg` element cuts its text at the end of the bar.
         self.bars += &format!(
             "<svg x=\"{left:.4}%\" width=\"{percent:.4}%\" y=\"{top}\" height=\"{ROW_PIXELS}\" cursor=\"pointer\">\
@@ -71,6 +77,7 @@ impl Drawing {
              <rect width=\"100%\" height=\"100%\" fill=\"hsl({hue},70%,80%)\" stroke=\"white\"/>\
              <text x=\"4\" y=\"12\">{name}</text></svg>\n"
         );
+
         for (name, callee) in &call.callees {
             self.draw(name, callee, left, row + 1);
             left += 100.0 * callee.cost as f64 / self.total;

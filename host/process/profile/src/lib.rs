@@ -105,6 +105,7 @@ impl Profile {
             let sum = sums.entry(owner.or(stack.first()).copied().unwrap_or_default()).or_default();
             *sum = sum.saturating_add(cost);
         }
+
         let mut sums: Vec<_> = sums.into_iter().collect();
         sums.sort_by_key(|(_, cost)| std::cmp::Reverse(*cost));
         sums

@@ -96,18 +96,22 @@ pub fn encode(profile: &Profile) -> Vec<u8> {
         strings.push(text.into());
         strings.len() as u32 - 1
     };
+
     let measures = profile.measures.iter().filter_map(|measure| MEASURES.iter().find(|known| known.0 == *measure));
     let sample_types = measures.map(|(_, name, unit)| SampleType { name: add(name), unit: add(unit) }).collect();
     let functions: Vec<_> = (1..).zip(&profile.functions).map(|(id, name)| Function { id, name: add(name) }).collect();
     let mappings = vec![Mapping { id: 1, file_name: add("pingward"), has_functions: true }];
+
     let locations =
         functions.iter().map(|&Function { id, .. }| Location { id, mapping: 1, line: Some(Line { function: id }) });
     let samples = profile.stacks.iter().map(|(stack, values)| Sample {
         locations: stack.iter().map(|index| index + 1).collect(),
         values: values.clone(),
     });
-    let (samples, locations, duration_nanos) =
-        (samples.collect(), locations.collect(), profile.duration.as_nanos() as u64);
+
+    let samples = samples.collect();
+    let locations = locations.collect();
+    let duration_nanos = profile.duration.as_nanos() as u64;
     Document { sample_types, samples, mappings, locations, functions, strings, duration_nanos }.encode_to_vec()
 }
 
@@ -117,13 +121,15 @@ pub fn decode(bytes: &[u8]) -> Option<Profile> {
     let text = |index: u32| strings.get(index as usize);
     let measure = |name: &String| MEASURES.iter().find(|known| known.1 == name).map(|known| known.0);
     let stack = |sample: &Sample| sample.locations.iter().map(|id| id.checked_sub(1)).collect::<Option<_>>();
+
     let profile = Profile {
         duration: Duration::from_nanos(duration_nanos),
         measures: sample_types.iter().map(|kind| measure(text(kind.name)?)).collect::<Option<_>>()?,
         functions: functions.iter().map(|function| text(function.name).cloned()).collect::<Option<_>>()?,
         stacks: samples.into_iter().map(|sample| Some((stack(&sample)?, sample.values))).collect::<Option<_>>()?,
     };
-    (!profile.measures.is_empty()).then_some(profile)
+
+    if profile.measures.is_empty() { None } else { Some(profile) }
 }
 
 #[cfg(test)]

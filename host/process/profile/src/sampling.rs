@@ -40,6 +40,7 @@ impl Recording {
         if IS_RECORDING.swap(true, Ordering::Acquire) {
             return Err(StartError::Busy);
         }
+
         let recording = Self { kind, code, started: Instant::now() };
         let unwinder = Unwinder::new(&recording.code)?;
         match kind {
@@ -51,12 +52,14 @@ impl Recording {
 
     /// Ends the recording, and looks up the names of the functions. This blocks for a fraction of a second.
     pub fn finish(self) -> Profile {
-        let (samples, duration) = (self.stop(), self.started.elapsed());
+        let samples = self.stop();
+        let duration = self.started.elapsed();
         let names = self.code.names(&samples.iter().flat_map(|(stack, _)| stack).copied().collect());
         let measures = match self.kind {
             Kind::Cpu => vec![Measure::Cpu],
             Kind::Heap => vec![Measure::Allocated, Measure::Retained],
         };
+
         let mut profile = Profile { duration, measures, functions: Vec::new(), stacks: BTreeMap::new() };
         let mut indexes = BTreeMap::new();
         for (addresses, values) in samples {
@@ -67,6 +70,7 @@ impl Recording {
             if stack.is_empty() {
                 stack.push("[stack not recorded]");
             }
+
             let stack = stack.into_iter().map(|name| {
                 *indexes.entry(name).or_insert_with(|| {
                     profile.functions.push(name.into());
@@ -76,6 +80,7 @@ impl Recording {
             let sums = profile.stacks.entry(stack.collect()).or_insert_with(|| vec![0; values.len()]);
             sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
         }
+
         profile
     }
 

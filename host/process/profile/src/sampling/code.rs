@@ -60,6 +60,7 @@ impl LoadedCode {
         for mapping in &self.0 {
             let file = mapping.path.rsplit('/').next().unwrap_or_default().trim_matches(['[', ']']);
             names.range_mut(mapping.addresses.clone()).for_each(|(_, name)| *name = format!("[{file}]"));
+
             mapping.read(|elf, base| {
                 for symbol in elf.dynamic_symbols().chain(elf.symbols()).filter(|symbol| symbol.is_definition()) {
                     let start = base.wrapping_add(symbol.address());
@@ -70,6 +71,7 @@ impl LoadedCode {
                 }
             });
         }
+
         names
     }
 }
@@ -78,7 +80,9 @@ impl Mapping {
     /// Reads a line such as `55d0a000-55d0b000 r-xp 00002000 fe:01 1234   /usr/bin/pingward`.
     fn parse(line: &str) -> Option<Self> {
         let mut fields = line.splitn(6, ' ');
-        let ((start, end), rights, offset) = (fields.next()?.split_once('-')?, fields.next()?, fields.next()?);
+        let (start, end) = fields.next()?.split_once('-')?;
+        let rights = fields.next()?;
+        let offset = fields.next()?;
         let path = fields.nth(2).map(str::trim).filter(|path| rights.contains('x') && !path.is_empty())?;
         Some(Self { addresses: hex(start)?..hex(end)?, file_offset: hex(offset)?, path: path.into() })
     }
@@ -89,6 +93,7 @@ impl Mapping {
         let path = Some(Path::new(if is_program { PROGRAM } else { &self.path })).filter(|path| path.is_absolute())?;
         let file = ReadCache::new(File::open(path).ok()?);
         let elf = Elf::parse(&file).ok()?;
+
         // Neighbouring segments can share a page, so the middle of the mapping identifies its segment.
         let middle = self.file_offset + (self.addresses.end - self.addresses.start) / 2;
         let segment = elf.segments().filter(|segment| segment.file_range().0 <= middle).last()?;
@@ -108,7 +113,8 @@ fn set_name<'a>(names: &mut BTreeMap<u64, String>, start: u64, size: u64, symbol
 
 /// Type arguments can make a name thousands of characters long. The brackets of `<Type as Trait>` stay.
 pub(super) fn without_type_arguments(name: &str) -> String {
-    let (mut short, mut depth) = (String::new(), 0_usize);
+    let mut short = String::new();
+    let mut depth = 0_usize;
     for c in name.replace("->", "").replace("::<impl", "::{impl}<").replace("::<", "<").chars() {
         match c {
             '<' if depth > 0 || short.ends_with(|last: char| last.is_alphanumeric() || last == '}') => depth += 1,

@@ -29,6 +29,7 @@ pub(super) fn start(unwinder: Unwinder) -> io::Result<()> {
     let sampler = Sampler { unwinder, addresses: Vec::with_capacity(MAX_ADDRESSES) };
     *SAMPLER.lock().unwrap_or_else(PoisonError::into_inner) = Some(sampler);
     MISSED.store(0, Ordering::Relaxed);
+
     // The handler is never removed, because a signal that is still pending would then end the process.
     // SAFETY: Zeros are a valid `sigaction`, and the handler has the signature that SA_SIGINFO requires.
     check(unsafe {
@@ -37,6 +38,7 @@ pub(super) fn start(unwinder: Unwinder) -> io::Result<()> {
         action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
         libc::sigaction(libc::SIGPROF, &action, ptr::null_mut())
     })?;
+
     set_timer(PERIOD_US)
 }
 

@@ -80,13 +80,16 @@ fn count_bytes(address: usize, size: usize) {
     if left.is_some() {
         return;
     }
+
     let chance = -(-(size as f64) / MEAN_BYTES).exp_m1();
     let bytes = (size as f64 / chance) as u64;
+
     with_sampler(|sampler| {
         let Sampler { unwinder, stacks, costs, blocks } = sampler.as_mut()?;
         let stack = unwinder.walk(&Registers::current());
         let stack = if stacks.len() < MAX_STACKS || stacks.contains_key(stack) { stack } else { &[] };
         let index = *stacks.entry(stack.to_vec()).or_insert(costs.len());
+
         costs.resize(stacks.len(), Cost::default());
         let cost = costs.get_mut(index)?;
         *cost = Cost { allocated: cost.allocated + bytes, retained: cost.retained + bytes };

@@ -46,6 +46,7 @@ fn a_heap_profile_tells_retained_memory_from_freed_memory() {
     let _kept = keep_small_blocks();
     free_large_blocks();
     let profile = recording.finish();
+
     let megabytes = |measure, function| (cost_within(&profile, measure, function) + 500_000) / 1_000_000;
     // The true value is 102, and the standard deviation of its estimate is 3.6.
     assert!((80..125).contains(&megabytes(Measure::Retained, "keep_small_blocks")), "{profile:?}");
@@ -60,7 +61,9 @@ fn a_cpu_profile_follows_stacks_of_other_threads_through_the_c_library() {
     let recording = Recording::start(Kind::Cpu).unwrap();
     std::thread::scope(|threads| (0..2).for_each(|_| drop(threads.spawn(allocate_busily))));
     let profile = recording.finish();
-    let (busy, all) = (cost_within(&profile, Measure::Cpu, "allocate_busily"), cost_within(&profile, Measure::Cpu, ""));
+
+    let busy = cost_within(&profile, Measure::Cpu, "allocate_busily");
+    let all = cost_within(&profile, Measure::Cpu, "");
     assert!(busy > all / 2, "{:?}", profile.own_costs(Measure::Cpu));
 }
 

@@ -77,7 +77,9 @@ impl Unwinder {
     pub(super) fn new(code: &LoadedCode) -> io::Result<Self> {
         let mut tables = UnwinderNative::new();
         code.unwind_tables().for_each(|module| tables.add_module(module));
-        let (memory, page) = (File::open("/proc/self/mem")?, Box::new([0; PAGE_BYTES]));
+
+        let memory = File::open("/proc/self/mem")?;
+        let page = Box::new([0; PAGE_BYTES]);
         Ok(Self { tables, cache: CacheNative::default(), memory, page, stack: Vec::with_capacity(MAX_DEPTH) })
     }
 
@@ -93,6 +95,7 @@ impl Unwinder {
             }
             self.page.get(offset..).and_then(<[u8]>::first_chunk).map(|word| u64::from_ne_bytes(*word)).ok_or(())
         };
+
         let mut frames = self.tables.iter_frames(from.instruction, from.frame, &mut self.cache, &mut read_word);
         self.stack.clear();
         while self.stack.len() < MAX_DEPTH
