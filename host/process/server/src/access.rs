@@ -73,6 +73,7 @@ impl Access {
                 tracing::error!(%error, "accepting no admin token until the next reload");
             }
         }
+
         let Some((served, files)) = self.certificate.as_ref().zip(config.tls.as_ref()) else { return };
         match served.reload(files) {
             Ok(true) => tracing::info!(file = %files.cert.display(), "loaded a new TLS certificate"),
@@ -87,9 +88,12 @@ pub(crate) async fn log_expiry(certificate: ServedCertificate) {
     let mut logged = None;
     loop {
         let warning = certificate.expiry_warning();
-        if let Some(text) = warning.as_ref().filter(|_| warning != logged) {
+        if let Some(text) = &warning
+            && warning != logged
+        {
             tracing::warn!(hint = ServedCertificate::RENEW_HINT, "{text}");
         }
+
         logged = warning;
         tokio::time::sleep(EXPIRY_INTERVAL).await;
     }

@@ -80,6 +80,7 @@ impl Base {
     pub async fn open(config: Config, options: Options) -> anyhow::Result<(Self, TcpListener)> {
         net::tls::install_provider();
         let started = Instant::now();
+
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;
         if has_folder {
             check_role(&config)?;
@@ -90,6 +91,7 @@ impl Base {
                 created => created?,
             }
         }
+
         let key = match &options.key {
             Some(key) => key.clone(),
             None => {
@@ -100,11 +102,13 @@ impl Base {
                 key
             }
         };
+
         let access = Access::open(&config, has_folder, options.admin_token.clone())?;
         let rest = bind(config.rest, "listen.rest").await?;
         let rest_address = rest.local_addr()?;
         let metrics = Metrics::with_data_dir(has_folder.then(|| config.data_dir.clone()));
         let metrics = Arc::new(metrics.with_certificate(access.certificate.clone()));
+
         let base = Self {
             config,
             key,
@@ -160,11 +164,16 @@ impl Base {
         let limits = Limits::HTTP.capped_to(self.descriptors / 8, 0);
         let proxies = self.config.trusted_proxies.clone().into();
         let gate = Gate::behind(proxies, limits, self.metrics.connections_refused.clone());
-        let (router, grpc) = (self.startup_router.tcp(), self.startup_router.grpc());
+
+        let router = self.startup_router.tcp();
+        let grpc = self.startup_router.grpc();
         let served = serve_https(rest, gate, self.access.certificate.clone(), router, grpc, self.tasks.draining());
         self.tasks.spawn("REST", infallible(served));
+
         // A super raises an alert instead.
-        if let Some(certificate) = self.certificate().filter(|_| self.config.role != Role::Super) {
+        if let Some(certificate) = self.certificate()
+            && self.config.role != Role::Super
+        {
             self.tasks.spawn("the certificate", infallible(run_until(self.tasks.draining(), log_expiry(certificate))));
         }
     }
@@ -172,10 +181,11 @@ impl Base {
     /// Opens the REST routes, which completes the start. If the node has a data folder, this also creates its admin
     /// token and its admin socket. `grpc` is the address of the listener for other nodes.
     pub fn finish(self, context: &Arc<Context>, grpc: Option<SocketAddr>) -> anyhow::Result<Node> {
-        let folder = Some(&self.config.data_dir).filter(|_| self.has_folder);
+        let folder = self.has_folder.then_some(&self.config.data_dir);
         self.access.load_token(&self.config)?;
         let admin = self.access.admin.clone();
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
+
         let socket = match folder.map(|folder| bind_socket(folder)).transpose() {
             // A follower needs no disk to answer pings.
             Err(SocketError::Io { path, source }) if self.config.role == Role::Follower => {
@@ -189,6 +199,7 @@ impl Base {
             let served = socket.serve(router, self.tasks.draining());
             self.tasks.spawn("the admin socket", infallible(served));
         }
+
         self.startup_router.set_routes(routes);
         let Self { tasks, rest_address: rest, access, .. } = self;
         Ok(Node { tasks, context: Arc::clone(context), grpc, rest, access, replica: None })
@@ -203,6 +214,7 @@ pub async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener>
         socket.bind(address)?;
         socket.listen(BACKLOG)
     });
+
     listening.with_context(|| {
         format!("{key} = \"{address}\" cannot be bound; is another process using it? choose another address or port")
     })

@@ -36,7 +36,9 @@ impl ClusterMarker {
             })?,
         };
 
-        let (cluster, file, data_dir) = (cluster.trim(), self.file.display(), data_dir.display());
+        let cluster = cluster.trim();
+        let file = self.file.display();
+        let data_dir = data_dir.display();
         bail!(
             "this super belongs to the cluster {cluster}, and {data_dir} contains no state: is its disk mounted? If \
              the state is lost, replace this super: name the other supers in cluster.supers, start it, and add it \
@@ -66,14 +68,17 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let marker = ClusterMarker::beside(&folder.path().join("node.key"));
         marker.check_unused(folder.path()).unwrap();
+
         marker.write("lab#01");
         marker.write("lab#02");
         let refusal = marker.check_unused(folder.path()).unwrap_err().to_string();
         let file = folder.path().join("node.key.cluster");
         assert!(refusal.contains("lab#02") && refusal.contains(&file.display().to_string()), "{refusal}");
         assert!(refusal.find("replace this super").unwrap() < refusal.find("restore").unwrap(), "{refusal}");
+
         std::fs::write(&file, [0xff]).unwrap();
         marker.check_unused(folder.path()).unwrap_err();
+
         std::fs::remove_file(file).unwrap();
         marker.check_unused(folder.path()).unwrap();
     }

@@ -81,6 +81,7 @@ impl Node {
         let tasks = base.tasks.clone();
         // If the start fails or is cancelled, everything that has begun is stopped.
         let kill_guard = tasks.killed().drop_guard();
+
         base.start_rest_listener(rest);
         match start_role(base).await {
             Ok(node) => {
@@ -123,7 +124,8 @@ impl Node {
 
     /// Reads the admin token and the TLS certificate again, and logs the result.
     pub async fn reload_access(&self, config: &Config) {
-        let (access, config) = (self.access.clone(), config.clone());
+        let access = self.access.clone();
+        let config = config.clone();
         if let Err(error) = tokio::task::spawn_blocking(move || access.reload(&config)).await {
             tracing::error!(%error, "cannot reload the admin token and the TLS certificate");
         }
@@ -149,8 +151,10 @@ impl Node {
         if let Some(replica) = &self.replica {
             in_time &= timeout(within, replica.stopped().cancelled()).await.is_ok();
         }
+
         self.tasks.kill();
         self.tasks.wait_until_ended().await;
+
         if let Some(why) = self.tasks.failure() {
             bail!("the node failed while it drained: {why}");
         }

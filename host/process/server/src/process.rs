@@ -36,6 +36,7 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hang_up = signal(SignalKind::hangup())?;
     let mut config_watch = options.watches_config.then(|| ConfigWatch::new(&config));
+
     let running = watch::Sender::new(None);
     let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::feed_watchdog(running.subscribe())));
     let mut restart = CancellationToken::new();
@@ -43,6 +44,7 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
         let options = Options { restart: Some(restart.clone()), ..options.clone() };
         Node::start(config.clone(), options, Arc::clone(&start_role))
     };
+
     // An earlier run may be about to end, so the start is still tried. If it fails, that run is the cause to report.
     let earlier_run = rest::admin_socket::check_unused(&config.data_dir).err();
     // In a separate task, so that a hanging disk does not block signals.
@@ -55,6 +57,7 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
         _ = terminate.recv() => return abort_start(&starting),
         _ = interrupt.recv() => return abort_start(&starting),
     };
+
     loop {
         running.send_replace(node.replica.clone());
         systemd::notify(&[NotifyState::Ready]);
@@ -86,6 +89,7 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
             },
         }
     }
+
     running.send_replace(None);
     systemd::notify(&[NotifyState::Stopping]);
     tracing::info!("draining; a second signal stops the node at once");
@@ -139,6 +143,7 @@ async fn reload_config(node: &Node, running: &mut Config, config_watch: Option<&
         tracing::warn!("no config file to reload");
         return node.reload_access(running).await;
     }
+
     let loaded = config::load(&running.file, &config::environment());
     let mut keys = Vec::new();
     if let Ok(config) = &loaded {
@@ -149,13 +154,16 @@ async fn reload_config(node: &Node, running: &mut Config, config_watch: Option<&
             watch.follow(config);
         }
     }
+
     // A mistake in the config file must not hold back a renewed certificate or keep a replaced token valid.
     node.reload_access(running).await;
+
     // Nobody must be advised to restart with a file that the start refuses.
     let checked = match loaded {
         Ok(config) if !keys.is_empty() => check_start(&config).await.map(|()| config),
         loaded => loaded.map_err(anyhow::Error::new),
     };
+
     let not_loaded = match &checked {
         Ok(_) if keys.is_empty() => None,
         Ok(_) => {
@@ -167,12 +175,14 @@ async fn reload_config(node: &Node, running: &mut Config, config_watch: Option<&
             Some(NotLoaded::Invalid(keys))
         }
     };
+
     let Some(replica) = &node.replica else {
         let role = running.role;
         tracing::info!("besides its admin token and its TLS certificate, a {role} has nothing to reload");
         return;
     };
     replica.set_not_loaded(not_loaded);
+
     // The file of another role or cluster must not change this cluster.
     if let Ok(config) = checked
         && (config.role, &config.cluster_id) == (running.role, &running.cluster_id)

@@ -25,10 +25,12 @@ pub fn check_start(config: &Config) -> BoxFuture<'_, anyhow::Result<()>> {
             Err(KeyError::Disk { source, .. }) if source.kind() == ErrorKind::PermissionDenied => None,
             key => key?.map(|key| key.id()),
         };
+
         // A node that has never run here may be meant for another machine.
         if keys::has_node_data(&config.data_dir) {
             check_listen_addresses(config)?;
         }
+
         match node {
             Some(node) if config.role == Role::Super => check_super(config, node).await,
             _ => Ok(()),
@@ -39,7 +41,8 @@ pub fn check_start(config: &Config) -> BoxFuture<'_, anyhow::Result<()>> {
 /// Another role would ignore a super's state, and the group would lose that super unnoticed.
 pub(crate) fn check_role(config: &Config) -> anyhow::Result<()> {
     if config.role != Role::Super && config.data_dir.join(STATE_FILE).exists() {
-        let (folder, role) = (config.data_dir.display(), config.role);
+        let folder = config.data_dir.display();
+        let role = config.role;
         bail!(
             "{folder} contains the state of a super, the config names a {role}; correct node.role or name another data_dir"
         );
@@ -68,6 +71,7 @@ async fn check_super(config: &Config, node: NodeId) -> anyhow::Result<()> {
     if config.storage == Storage::Memory {
         return Ok(());
     }
+
     let marker = ClusterMarker::beside(&config.key_file);
     if config.data_dir.join(STATE_FILE).exists() {
         // Data of an earlier release has only the marker.
@@ -75,6 +79,7 @@ async fn check_super(config: &Config, node: NodeId) -> anyhow::Result<()> {
         let Some((cluster, key)) = stored else { return Ok(()) };
         return Ok(store::check_identity([&cluster], Some(key), &config.cluster_id, node)?);
     }
+
     let Err(refusal) = marker.check_unused(&config.data_dir) else { return Ok(()) };
     for address in &config.supers {
         // A super that knows others waits for them, instead of creating a cluster.

@@ -21,9 +21,11 @@ pub fn watch_supers<L: SuperLinks>(
     links: Option<watch::Receiver<L>>,
     tasks: &Tasks,
 ) -> watch::Receiver<Vec<PeerAddress>> {
-    let (known, mut changes) = (known.clone(), known.changes());
+    let mut changes = known.changes();
+    let known = known.clone();
     let (supers_tx, supers) = watch::channel(known.supers());
     let draining = tasks.draining();
+
     tasks.spawn(
         "list of supers",
         infallible(async move {
@@ -31,6 +33,7 @@ pub fn watch_supers<L: SuperLinks>(
             // closed channel would end this task.
             let (_sender, no_links) = watch::channel(L::default());
             let mut links = links.unwrap_or(no_links);
+
             loop {
                 let leader = links.borrow_and_update().leader();
                 let mut all = known.supers();
@@ -40,6 +43,7 @@ pub fn watch_supers<L: SuperLinks>(
                     *last = all;
                     has_changed
                 });
+
                 tokio::select! {
                     () = draining.cancelled() => return,
                     Ok(()) = changes.changed() => {}
@@ -50,5 +54,6 @@ pub fn watch_supers<L: SuperLinks>(
             }
         }),
     );
+
     supers
 }
