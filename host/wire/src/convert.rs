@@ -79,12 +79,14 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
         pb::Intent::Additional => Intent::Additional,
         pb::Intent::Leave => Intent::Leave,
     };
+
     let rest = hello
         .rest
         .map(|rest| Printable.check(rest, PONG_ADDRESS_CHARS, "a REST address that is too long or not printable"));
     if hello.invitation.len() > SECRET_BYTES {
         return Err(Malformed("an invitation that is too long"));
     }
+
     Ok(Hello {
         invitation: Some(hello.invitation).filter(|secret| !secret.is_empty()),
         cluster: Printable.check(hello.cluster, CLUSTER_BYTES, "a cluster that is not id#genesis")?,
@@ -137,6 +139,7 @@ fn write_hello(hello: Hello) -> pb::Hello {
         Intent::Additional => pb::Intent::Additional,
         Intent::Leave => pb::Intent::Leave,
     };
+
     pb::Hello {
         intent: intent.into(),
         cluster: hello.cluster,
@@ -202,6 +205,7 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             SuperWhat::GoodbyeAnswer(pb::GoodbyeAnswer { over_limit: answer == GoodbyeAnswer::OverLimit })
         }
     };
+
     pb::ToFollower { what: Some(what) }
 }
 
@@ -210,6 +214,7 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
     if welcome.supers.len() > SUPERS {
         return Err(Malformed("more supers than a group can have"));
     }
+
     Ok(Welcome {
         cluster: read_cluster(&welcome.cluster)?,
         leader: leader.transpose()?,
@@ -253,6 +258,7 @@ fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
             if why.ancestors.len() > ANCESTORS {
                 return Err(Malformed("more ancestors than a cluster stores"));
             }
+
             let ancestors = why.ancestors.into_iter().map(genesis).collect::<Result<_, _>>()?;
             HelloRejection::WrongCluster { ours: read_cluster(&why.ours)?.to_string(), ancestors }
         }
@@ -302,12 +308,14 @@ pub fn write_admission(error: AdmissionError) -> pb::refusal::Malformed {
         AdmissionError::Expelled => (Admission::Expelled, Vec::new()),
         AdmissionError::Replaced(by) => (Admission::Replaced, by.0.to_vec()),
     };
+
     let what = format!("the key: {error}");
     pb::refusal::Malformed { what, admission: admission.into(), replaced_by, ..Default::default() }
 }
 
 fn write_refusal(refusal: HelloRejection) -> Why {
     use pb::refusal as to;
+
     match refusal {
         HelloRejection::WrongCluster { ours, ancestors } => {
             let ancestors = ancestors.into_iter().map(|genesis| genesis.0.to_vec()).collect();
@@ -347,6 +355,7 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         pb::Presence::Down => Presence::Down,
     };
     let standing = read_standing(own.standing()).ok_or(Malformed("a status without a standing"))?;
+
     let status = MemberStatus {
         node: me,
         round: RoundId(own.round),
@@ -357,9 +366,11 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         wallet: Points(own.wallet),
         until: own.until_round.map(RoundId),
     };
+
     let causes =
         WarningCause::ALL.into_iter().filter(|cause| own.warning_causes.iter().any(|name| name == cause.name()));
     let warning = own.warning.map(check_super_text).transpose()?.map(|text| Warning { text, causes: causes.collect() });
+
     Ok(FollowerStatus {
         status,
         until_ms: own.until_ms,

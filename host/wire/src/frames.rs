@@ -52,8 +52,10 @@ pub fn take<F: Frame>(bytes: &mut Vec<u8>) -> Result<Option<F>, TooLong> {
     if length > MESSAGE_BYTES {
         return Err(TooLong(length));
     }
+
     let Some(contents) = rest.get(..length) else { return Ok(None) };
-    let (frame, used) = (F::decode(contents).unwrap_or_else(|_| F::invalid()), prefix.len() + length);
+    let frame = F::decode(contents).unwrap_or_else(|_| F::invalid());
+    let used = prefix.len() + length;
     bytes.drain(..used);
     Ok(Some(frame))
 }
@@ -68,9 +70,11 @@ mod tests {
         let mut bytes = Vec::new();
         sent.iter().for_each(|frame| put(frame, &mut bytes).unwrap());
         assert_eq!(bytes, [0, 3, 0x10, 0xac, 0x02, 0, 0]);
+
         bytes.extend([0, 2, 0xff, 0xff]);
         for size in 1..=bytes.len() {
-            let (mut buffer, mut received) = (Vec::new(), Vec::<pb::SuperFrame>::new());
+            let mut buffer = Vec::new();
+            let mut received = Vec::<pb::SuperFrame>::new();
             for piece in bytes.chunks(size) {
                 buffer.extend(piece);
                 received.extend(std::iter::from_fn(|| take(&mut buffer).unwrap()));

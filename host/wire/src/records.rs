@@ -213,6 +213,7 @@ pub fn read_forwarded_records(from: &pb::ForwardRecords, sender: NodeId) -> Resu
     if from.records.iter().any(|record| record.len() > RECORD_BYTES) {
         return Err(Malformed("a record that is too long"));
     }
+
     let records = from.records.iter().map(|record| decode(record, "a record that cannot be read"));
     Ok(ForwardedRecords { call: from.call, forward, records: records.collect::<Result<_, _>>()? })
 }
@@ -228,6 +229,7 @@ pub fn write_forwarded_records_answer(from: &ForwardedRecordsAnswer) -> pb::Orde
 
 pub fn read_forwarded_records_answer(from: pb::OrderedRecords) -> Result<ForwardedRecordsAnswer, Malformed> {
     use pb::ordered_records::What;
+
     let results = match from.what.ok_or(Malformed("no answer"))? {
         What::Answers(answers) if answers.answers.len() <= FORWARD_RECORDS => {
             let answers = answers.answers.iter().map(|answer| decode(answer, "an answer that cannot be read"));
@@ -236,6 +238,7 @@ pub fn read_forwarded_records_answer(from: pb::OrderedRecords) -> Result<Forward
         What::Answers(_) => return Err(Malformed("too many answers")),
         What::Refused(refused) => Err(read_rejection(refused.code, refused.detail)?),
     };
+
     Ok(ForwardedRecordsAnswer { call: from.call, results })
 }
 

@@ -53,11 +53,13 @@ mod tests {
     fn messages_about_rounds_round_trip_and_invalid_ones_are_malformed() {
         let opened = OpenRound { round: RoundId(7), term: Term(3), base: RoundId(6) };
         assert_eq!(read_open_round(&write_open_round(opened)), opened);
+
         // The base point of the curve, which is a valid key.
         let mut signer = NodeId([0x66; 32]);
         signer.0[0] = 0x58;
         let signed = SignedPartialReport { signer, payload: vec![1, 2], signature: Signature([9; 64]) };
         assert_eq!(read_partial_report(write_partial_report(&signed)), Ok(signed.clone()));
+
         for (signer, signature) in [(31, 64), (33, 64), (32, 63), (32, 65), (0, 0)] {
             let bytes = signed.signer.0.iter().copied().cycle();
             let pb = pb::ReportRequest {
@@ -67,6 +69,7 @@ mod tests {
             };
             assert!(read_partial_report(pb).is_err(), "{signer} {signature}");
         }
+
         let long = SignedPartialReport { payload: vec![0; REPORT_BYTES + 1], ..signed };
         assert!(read_partial_report(write_partial_report(&long)).is_err());
     }

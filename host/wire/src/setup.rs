@@ -39,6 +39,7 @@ impl TokenContent {
         if !is_name(&cluster) || !(1..=usize::from(SEATS)).contains(&supers.len()) {
             return None;
         }
+
         let supers = supers.into_iter().map(|entry| Some((NodeId(entry.key.try_into().ok()?), entry.address)));
         Some(Self {
             cluster: ClusterId { id: cluster, genesis: Genesis(genesis.try_into().ok()?) },

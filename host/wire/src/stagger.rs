@@ -45,7 +45,10 @@ fn alternate_families(addresses: &[SocketAddr], limit: usize) -> Vec<SocketAddr>
 }
 
 async fn race<T, E, F: Future<Output = Result<T, E>>>(attempts: Vec<F>, delay: Duration) -> Result<T, Vec<E>> {
-    let (mut waiting, mut running, mut errors) = (attempts.into_iter(), FuturesUnordered::new(), Vec::new());
+    let mut waiting = attempts.into_iter();
+    let mut running = FuturesUnordered::new();
+    let mut errors = Vec::new();
+
     loop {
         running.extend(waiting.next());
         tokio::select! {

@@ -84,6 +84,7 @@ pub fn read_report(from: &pb::AuditReport) -> Result<AuditReport, Malformed> {
     if from.signatures.len() > OPEN_STATEMENTS {
         return Err(Malformed("too many signatures"));
     }
+
     let read = |signed: &pb::StatementSignature| {
         Ok((decode(&signed.statement, "an invalid statement")?, read_signature(&signed.signature)?))
     };

@@ -24,6 +24,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .codec_path("crate::codec::Codec")
         .out_dir(folder.path())
         .compile_fds(files)?;
+
     let code = std::fs::read_to_string(folder.path().join("pingward.v1.rs"))?;
     write!(
         std::io::stdout(),

@@ -9,12 +9,14 @@ use crate::pb;
 pub fn read_incident(incident: pb::Incident) -> Result<Incident, Malformed> {
     let standing = read_standing(incident.standing()).ok_or(Malformed("an incident without a standing"))?;
     let pb::Incident { reason, round, time_ms, by_operator, began_ms, ended_ms, .. } = incident;
-    let (reason, round) = (check_super_text(reason)?, RoundId(round));
+    let reason = check_super_text(reason)?;
+    let round = RoundId(round);
     Ok(Incident { standing, reason, round, time_ms, by_operator, began_ms, ended_ms })
 }
 
 pub fn write_incident(incident: Incident) -> pb::Incident {
     let Incident { standing, reason, round, time_ms, by_operator, began_ms, ended_ms } = incident;
-    let (standing, reason) = (write_standing(standing).into(), sanitize_text(&reason));
+    let standing = write_standing(standing).into();
+    let reason = sanitize_text(&reason);
     pb::Incident { standing, reason, round: round.0, time_ms, by_operator, began_ms, ended_ms }
 }

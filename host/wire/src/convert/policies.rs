@@ -23,6 +23,7 @@ pub(super) fn read(policies: pb::Policies) -> Result<Policies, Malformed> {
     if policies.slots.len() > SLOTS {
         return Err(Malformed("too many slots"));
     }
+
     let mut seen = BTreeSet::new();
     let mut slots = Vec::new();
     for policies in policies.slots {
@@ -36,10 +37,12 @@ pub(super) fn read(policies: pb::Policies) -> Result<Policies, Malformed> {
         if !seen.insert(slot) {
             return Err(Malformed("a slot that occurs twice"));
         }
+
         let active = policies.active.map(read_name).transpose()?;
         let scheduled = policies.scheduled.map(read_scheduled).transpose()?;
         slots.push(SlotPolicies { slot, active, scheduled });
     }
+
     Ok(Policies { as_of: LogIndex(policies.as_of), settled: RoundId(policies.settled), slots })
 }
 
@@ -70,9 +73,11 @@ pub(super) fn write(policies: Policies) -> pb::Policies {
             Slot::Signing => pb::Slot::Signing,
             Slot::Check => pb::Slot::Check,
         };
-        let (active, scheduled) = (policies.active.map(write_name), policies.scheduled.map(write_scheduled));
+        let active = policies.active.map(write_name);
+        let scheduled = policies.scheduled.map(write_scheduled);
         pb::SlotPolicies { slot: slot.into(), active, scheduled }
     });
+
     pb::Policies { as_of: policies.as_of.0, settled: policies.settled.0, slots: slots.collect() }
 }
 

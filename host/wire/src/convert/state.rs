@@ -40,6 +40,7 @@ fn read_outage(outage: pb::Outage) -> Result<Outage, Malformed> {
         Kind::Doubtful => OutageKind::Doubtful,
         Kind::Maintenance => OutageKind::Maintenance,
     };
+
     let pb::Outage { round, from_ms, until_ms, has_never_served, count, between_ms, .. } = outage;
     let cause = match outage.cause() {
         Cause::NoAnswer => OutageCause::NoAnswer,
@@ -49,6 +50,7 @@ fn read_outage(outage: pb::Outage) -> Result<Outage, Malformed> {
         Cause::Banned => OutageCause::Banned,
         Cause::Outdated => OutageCause::Outdated,
     };
+
     Ok(Outage { round: RoundId(round), from_ms, until_ms, kind, cause, has_never_served, count, between_ms })
 }
 
@@ -67,6 +69,7 @@ pub fn write_outage(outage: &Outage) -> pb::Outage {
         OutageCause::Outdated => Cause::Outdated,
     };
     let check = &outage.cause.check_text().unwrap_or_default();
+
     pb::Outage {
         round: outage.round.0,
         from_ms: outage.from_ms,
@@ -101,6 +104,7 @@ mod tests {
             };
             assert_eq!(write_outage(&read_outage(sent.clone()).unwrap()), sent);
         }
+
         assert!(read_outage(pb::Outage { cause: 2, check: "a\nb".into(), ..Default::default() }).is_err());
         assert!(read_state(pb::OwnState { cause: "a\nb".into(), ..Default::default() }).is_err());
         assert_eq!(read_outages(vec![pb::Outage::default(); 9]).unwrap().len(), LATEST_OUTAGES);

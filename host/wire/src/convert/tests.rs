@@ -56,6 +56,7 @@ fn a_hello() -> impl Strategy<Value = Hello> {
         name,
         scheme: (port % 2 == 0).then_some(kernel::checks::exchange::Transport::Https),
     });
+
     (
         role,
         texts,
@@ -140,6 +141,7 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
         Just(Standing::Probation)
     ];
     let numbers = any::<(u64, i64, i64, Option<u64>, Option<u64>)>();
+
     let outcome = prop_oneof![Just(CheckOutcome::Passed), Just(CheckOutcome::Failed), Just(CheckOutcome::Unknown)];
     let line =
         ("[ -~]{0,64}", outcome, "[ -~]{0,256}", any::<u32>()).prop_map(|(observer, outcome, text, duration_us)| {
@@ -147,6 +149,7 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
         });
     let checks = (any::<bool>(), proptest::collection::vec(line, 0..=SUPERS))
         .prop_map(|(is_enforced, lines)| OwnChecks { is_enforced, lines });
+
     (presence, standing, numbers, a_text(), option::of(a_text()), option::of(checks)).prop_map(
         |(presence, standing, (round, earned, wallet, until, until_ms), reason, warning, checks)| FollowerStatus {
             status: MemberStatus {
@@ -267,6 +270,7 @@ proptest! {
         if cut {
             bytes.truncate(at);
         }
+
         let read = read_follower_message(pb::FromFollower::decode(&*bytes).unwrap_or_default());
         if let FromFollower::Pong(pong) = &read {
             prop_assert!(is_printable(&pong.address, PONG_ADDRESS_CHARS));
@@ -294,6 +298,7 @@ proptest! {
 fn invalid_messages_are_malformed_with_a_reason() {
     let pong = || pb::Pong { version: Some(pb::Version { major: 0, minor: 1 }), ..pb::Pong::default() };
     let hello = || pb::Hello { version: Some(pb::Version { major: 0, minor: 1 }), role: 1, ..pb::Hello::default() };
+
     for (what, why) in [
         (None, "an unknown message"),
         (Some(FollowerWhat::Pong(pb::Pong { version: None, ..pong() })), "no protocol version"),
@@ -319,6 +324,7 @@ fn invalid_messages_are_malformed_with_a_reason() {
     ] {
         assert_eq!(read_follower_message(pb::FromFollower { what }), FromFollower::Malformed(Malformed(why)));
     }
+
     let short = pb::Welcome { cluster: CLUSTER.into(), leader: Some(vec![1; 31]), ..pb::Welcome::default() };
     let weak = pb::Welcome { cluster: CLUSTER.into(), leader: Some(vec![0; 32]), ..pb::Welcome::default() };
     for welcome in [short, weak] {
@@ -351,6 +357,7 @@ fn of_slots(slots: Vec<pb::SlotPolicies>) -> Option<pb::Policies> {
 #[test]
 fn invalid_policies_are_malformed_with_a_reason() {
     assert!(read_policies(of_slots(vec![one_slot()])).unwrap().is_some(), "the unchanged slot must be valid");
+
     let name = |change: &dyn Fn(&mut pb::PolicyName)| {
         let mut policy = one_policy();
         change(&mut policy);
@@ -359,6 +366,7 @@ fn invalid_policies_are_malformed_with_a_reason() {
     let digest = "an invalid digest of a policy";
     let long_name = "a policy's name that is too long or not printable";
     let long_version = "a policy's version that is too long or not printable";
+
     for (policy, why) in [
         (name(&|policy| policy.digest = vec![7; 31]), digest),
         (name(&|policy| policy.digest = Vec::new()), digest),
@@ -376,6 +384,7 @@ fn invalid_policies_are_malformed_with_a_reason() {
             assert_eq!(read_policies(of_slots(vec![slot])), Err(Malformed(why)));
         }
     }
+
     assert_eq!(read_policies(of_slots(vec![one_slot(), one_slot()])), Err(Malformed("a slot that occurs twice")));
     let unknown = pb::SlotPolicies { slot: 77, ..one_slot() };
     assert_eq!(read_policies(of_slots(vec![unknown; 9])), Err(Malformed("too many slots")));
@@ -384,9 +393,11 @@ fn invalid_policies_are_malformed_with_a_reason() {
 #[test]
 fn policies_of_older_and_newer_releases_do_not_end_the_stream() {
     assert_eq!(read_policies(None), Ok(None), "a release that does not send policies");
+
     let unknown = pb::SlotPolicies { slot: 77, ..one_slot() };
     let scheduled = pb::ScheduledPolicy { policy: None, round: 12, kind: 77 };
     let with_unknown_kind = pb::SlotPolicies { scheduled: Some(scheduled), ..one_slot() };
+
     let policies = read_policies(of_slots(vec![unknown, with_unknown_kind])).unwrap().unwrap();
     let slots: Vec<Slot> = policies.slots.iter().map(|slot| slot.slot).collect();
     assert_eq!(slots, [Slot::Ban], "unknown slots are skipped");
@@ -433,6 +444,7 @@ fn the_encoding_is_stable() {
         data: 300,
         address: "a:1".into(),
     };
+
     let cluster = "6c6162233030303130323033303430353036303730383039306130623063306430653066";
     for (message, hex) in [
         (FromFollower::Hello(hello), format!("0a400a24{cluster}10011a03662d31220210012a05302e312e3030bd373a03613a31")),
@@ -448,6 +460,7 @@ fn the_encoding_is_stable() {
             "{message:?}"
         );
     }
+
     let status = MemberStatus {
         node: key(),
         round: RoundId(7),
@@ -475,6 +488,7 @@ fn the_encoding_is_stable() {
         public_url: None,
         answers_goodbye: false,
     };
+
     let policy = |seed, name: &str| PolicyName { digest: Digest([seed; 32]), name: name.into(), version: "1".into() };
     let scheduled =
         ScheduledPolicy { policy: Some(policy(9, "s")), round: RoundId(12), kind: Some(ScheduledKind::Returned) };
@@ -484,7 +498,9 @@ fn the_encoding_is_stable() {
     ];
     let policies = Policies { as_of: LogIndex(300), settled: RoundId(10), slots };
     let welcome_with_policies = Welcome { supers: Vec::new(), policies: Some(policies), ..welcome.clone() };
-    let (active, scheduled) = ("08".repeat(32), "09".repeat(32));
+
+    let active = "08".repeat(32);
+    let scheduled = "09".repeat(32);
     for (message, hex) in [
         (
             ToFollower::Welcome(welcome),

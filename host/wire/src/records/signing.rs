@@ -153,6 +153,7 @@ fn read_lost(last_batch: u64, open: Option<Vec<u8>>) -> Result<LostAttempts, Mal
 
 pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
     use pb::from_validator::{Able, Alive, Hello, Unsealed, What};
+
     let what = match from {
         FromValidator::Hello(hello) => What::Hello(Hello {
             cluster: hello.cluster.clone(),
@@ -189,11 +190,13 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
         }
         FromValidator::Evidence(evidence) => What::Evidence(encode(&**evidence)),
     };
+
     pb::FromValidator { what: Some(what) }
 }
 
 pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, Malformed> {
     use pb::from_validator::{Alive, What};
+
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
         What::Hello(hello) => FromValidator::Hello(ValidatorHello {
             cluster: check_name(hello.cluster)?,
@@ -226,6 +229,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
 /// Writes a super's message to a validator.
 pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
     use pb::to_validator::{Alive, Batch, Lead, Policy, Refused, Welcome, What};
+
     let what = match from {
         ToValidator::Welcome { cluster, lost } => What::Welcome(Welcome {
             cluster: cluster.clone(),
@@ -266,11 +270,13 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
         ToValidator::EarlierSeal(seal) => What::EarlierSeal(encode(&**seal)),
         ToValidator::Alive => What::Alive(Alive {}),
     };
+
     pb::ToValidator { what: Some(what) }
 }
 
 pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malformed> {
     use pb::to_validator::What;
+
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
         What::Welcome(welcome) => ToValidator::Welcome {
             cluster: check_name(welcome.cluster)?,

@@ -35,7 +35,8 @@ fn addresses(members: usize, count: usize) -> Vec<Indexed<String>> {
 
 /// The report of a full super.
 fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> PartialReport {
-    let (own, misbehaving) = (members - FOLLOWERS..members, if misbehaves { FOLLOWERS } else { 0 });
+    let own = members - FOLLOWERS..members;
+    let misbehaving = if misbehaves { FOLLOWERS } else { 0 };
     let checks = check.map(|verdict| {
         let mut columns = CheckColumns::unchecked(members);
         own.clone().for_each(|at| columns.set(at, CheckResult { verdict, duration_us: 50_000 }));
@@ -49,6 +50,7 @@ fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> Part
             unconfirmed: listed,
         }
     });
+
     PartialReport {
         cluster: "c".repeat(65),
         open: OpenRound { round: RoundId(2), term: Term(1), base: RoundId(1) },
@@ -79,7 +81,8 @@ fn decision<T>(columns: T) -> SlotDecision<T> {
 
 /// The size of a settlement of a full group of full supers. Each policy changes `delta_bytes` of its memory.
 fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usize {
-    let (partial, seats) = (partial(members, answers), usize::from(SEATS));
+    let partial = partial(members, answers);
+    let seats = usize::from(SEATS);
     let seat = SeatReport {
         seat: partial.seat,
         reported: true,
@@ -97,6 +100,7 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         excused: Bits::zeros(members),
         ..CheckReport::default()
     });
+
     let mut report = Report {
         presence: vec![1; members],
         facts: vec![0; members],
@@ -109,12 +113,16 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         checks: checks.map(Box::new),
         ..Report::default()
     };
-    for at in (0..members).filter(|_| answers.misbehaves) {
-        report.set_excuse(at, Excuse { kind: ExcuseKind::CommonCause, until: Some(RoundId(u64::MAX)) });
+    if answers.misbehaves {
+        for at in 0..members {
+            report.set_excuse(at, Excuse { kind: ExcuseKind::CommonCause, until: Some(RoundId(u64::MAX)) });
+        }
     }
+
     let signed =
         SignedPartialReport { signer: NodeId([1; 32]), payload: partial.payload(), signature: Signature([1; 64]) };
-    let (reasons, delta) = (vec![1; members], vec![1; delta_bytes]);
+    let reasons = vec![1; members];
+    let delta = vec![1; delta_bytes];
     let settle = Settle {
         round: RoundId(2),
         term: Term(1),
@@ -133,6 +141,7 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         engine: String::new(),
         state_index: LogIndex(1),
     };
+
     kernel::base::cbor::Codec::to_cbor(&Command::Settle(Box::new(settle))).len()
 }
 
@@ -153,12 +162,14 @@ fn a_settlement_of_the_largest_cluster_fits_the_log() {
     let settings = Settings::default();
     let members = usize::from(SEATS) * FOLLOWERS / settings.observers as usize;
     assert_eq!(members, 500_000);
+
     // By default, a follower's data is its uptime in seconds.
     let usual = Answers { data: 30 * 86_400, check: None, misbehaves: false };
     let checked = Answers { check: Some(Verdict { outcome: CheckOutcome::Passed, reason: 1, value: 200 }), ..usual };
     let most_delta = settings.delta_base_bytes as usize + settings.delta_member_bytes as usize * members;
     let per_member = [usual, checked].map(|answers| settlement_bytes(members, answers, 0) / members);
     assert!(per_member[0] <= 75 && per_member[1] <= 150, "the manual names these sizes: {per_member:?}");
+
     for (answers, delta_bytes) in [(checked, most_delta), (LONGEST, 0)] {
         let bytes = settlement_bytes(members, answers, delta_bytes);
         assert!(bytes <= COMMAND_BYTES, "{bytes}");
