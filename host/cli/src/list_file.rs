@@ -81,6 +81,7 @@ impl ListFile {
         let text = unify_line_ends(text);
         // A list that was copied from a ticket or a chat keeps the fence of its block.
         let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
+
         let records = read_records(&lines.join("\n"), reading)?;
         let layout = columns::Layout::choose(&records, options)?;
         let Records { rows, skipped, mut notes, .. } = records;
@@ -90,6 +91,7 @@ impl ListFile {
                 "to read them, add --include-commented",
             ));
         }
+
         notes.extend(layout.notes.iter().cloned());
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
         for record in rows {
@@ -97,6 +99,7 @@ impl ListFile {
                 Reason::Inactive.skip(record.line, &mut list.skipped);
                 continue;
             }
+
             match record.url.as_deref().map_err(|reason| *reason).and_then(without_variables) {
                 Ok(url) => {
                     list.lines.push(record.line);
@@ -112,6 +115,7 @@ impl ListFile {
                 }
             }
         }
+
         Ok(list)
     }
 
@@ -159,6 +163,7 @@ fn read_records(text: &str, options: &ReadingOptions) -> Result<Records, Failure
         );
         return Err(Failure::new("this is XML or HTML, and not a list of URLs", hint));
     }
+
     if let Some(json) = json::without_first_comments(text) {
         return json::read(&json, options);
     }

@@ -32,11 +32,15 @@ impl ProgressBar {
         if self.drawn.elapsed() < REDRAW_INTERVAL || done == 0 || !std::io::stderr().is_terminal() {
             return;
         }
-        let (done, total) = (done.min(self.total), self.total);
+
+        let done = done.min(self.total);
+        let total = self.total;
         let bar: String = (0..BAR_CHARS).map(|at| if at < done * BAR_CHARS / total { '#' } else { '-' }).collect();
         let left = format_duration((self.started.elapsed().as_millis() as u64).saturating_mul(total - done) / done);
         let line = format!("[{bar}] {done} of {total} {}, {left} left", self.unit);
-        (self.drawn, self.width) = (Instant::now(), self.width.max(line.len()));
+
+        self.drawn = Instant::now();
+        self.width = self.width.max(line.len());
         write_progress(&format!("{line:0$}", self.width));
     }
 }

@@ -116,22 +116,27 @@ pub fn read(path: &Path, options: &TraceOptions, filter: &RoundFilter) -> Result
     if options.time_column.len() > 2 {
         return Err(Failure::usage("--time-column has too many columns", "name one, or the date and the time of day"));
     }
+
     let path = if path.is_dir() { only_trace_in(path)? } else { path.into() };
     let snapshots = options.snapshots.clone().or_else(|| {
         let name = format!("{}{SNAPSHOTS_SUFFIX}", file_name(&path).strip_suffix(INTERVALS_SUFFIX)?);
         Some(path.with_file_name(name)).filter(|path| path.exists())
     });
+
     let at_file = |failure: Failure| failure.at(path.display().to_string());
-    let (source, mut clock) = (source::open(&path)?, Clock::new(options.interval_ms, options.date_order));
+    let source = source::open(&path)?;
+    let mut clock = Clock::new(options.interval_ms, options.date_order);
     let content = if source::is_json(&source) {
         json::read(source, &mut clock, options).map_err(at_file)?
     } else {
         table::read(Sheet::open(source, &path)?, &mut clock, options)?
     };
     clock.reject_compact_dates().map_err(at_file)?;
+
     let observed = snapshots.as_deref().map(|path| table::read_snapshots(path, &mut clock)).transpose()?;
     let files = [Some(&path), snapshots.as_ref()].into_iter().flatten().map(|path| file_name(path)).collect();
     let (mut trace, mut rounds, summary) = content.into_trace(observed, files, &clock, options).map_err(at_file)?;
+
     if !clock.has_dates() && filter.from_ms.or(filter.to_ms).is_some() {
         return Err(at_file(Failure::usage("the trace has no dates", "use round numbers in --from and --to")));
     }
@@ -156,6 +161,7 @@ impl Content {
             alternatives: &alternatives,
             overlap: overlap.as_ref(),
         };
+
         let meaning = match (meaning, options.rows) {
             (Some(_), rows) if rows.is_some() || !options.up.is_empty() => {
                 return Err(Failure::usage(
@@ -176,17 +182,23 @@ impl Content {
         if meaning.is_sampled() {
             doubts.reject_row_numbers()?;
         }
+
         let grid = timeline.grid(meaning, options.interval_ms, clock.unit_ms())?;
         let mut notes = doubts.contradictions(meaning, grid, clock)?;
-        let checks = (meaning == Meaning::Checks).then(|| timeline.share());
+        let checks = if meaning == Meaning::Checks { Some(timeline.share()) } else { None };
         let (mut trace, rounds) = Rounds::cut(timeline, meaning, grid)?;
         trace.start_ms += clock.origin_ms();
-        let share = checks.map_or_else(|| Share::of_rounds(&rounds, trace.names.len()), Ok)?;
+
+        let share = match checks {
+            Some(share) => share,
+            None => Share::of_rounds(&rounds, trace.names.len())?,
+        };
         let [up_values, down_values] = [Presence::Up, Presence::Down].map(|presence| statuses.values(presence));
         notes.extend(doubts::inverted_status(share, &down_values, &columns, options)?);
         notes.extend(nodes::similar_names(&trace.names).map(|(one, other)| {
             format!("{} and {} count as two nodes; if they are one, use one spelling", quote(one), quote(other))
         }));
+
         Ok((trace, rounds, Summary { files, meaning, program, columns, share, up_values, down_values, notes }))
     }
 }
@@ -199,6 +211,7 @@ fn only_trace_in(folder: &Path) -> Result<PathBuf, Failure> {
     let failed = |message: String| Failure::new(message, "name a CSV file in --trace").at(folder.display().to_string());
     let entries = folder.read_dir().and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
     let entries = entries.map_err(|error| failed(format!("the folder cannot be read: {error}")))?;
+
     let is_trace = |name: String| name.ends_with(".csv") && !name.ends_with(SNAPSHOTS_SUFFIX);
     let traces: Vec<PathBuf> =
         entries.iter().map(|entry| entry.path()).filter(|path| is_trace(file_name(path))).collect();

@@ -89,9 +89,11 @@ impl Options {
         let prober = Prober::with_authorities(net::authorities::read_for_checks);
         let secret = self.secret_file.as_deref().map(read_secret).transpose();
         prober.set_secret(secret.map_err(|error| Failure::new(error.to_string(), SecretFileError::HINT))?);
+
         let Some(file) = &self.from else { return self.check_one(&prober) };
         let file = ListFile::read(file, &self.reading, &ColumnOptions::none())?;
-        let (config, timeout) = (read_config(&self.config)?, Duration::from_millis(self.timeout));
+        let config = read_config(&self.config)?;
+        let timeout = Duration::from_millis(self.timeout);
         ListCheck { prober, component: self.component, config, timeout, concurrency: self.concurrency.into() }
             .run(file, self.output)
     }
@@ -108,6 +110,7 @@ impl Options {
         let timing = Timing::on_request(Duration::from_millis(self.timeout));
         let visit =
             block_on(async { Ok(prober.visit(url.transport, &url.endpoint, None, seed, &request, timing).await) })?;
+
         let mut fault = None;
         let (exchange, conclusion) = Exchange::deciding(visit, |replies| {
             let judged = finish_call("judge", exchange::judge(&check.policy, &config, replies), seed);
@@ -121,8 +124,13 @@ impl Options {
         }
 
         let (first, second) = Hop::first(url.transport, &url.endpoint, &request);
-        let (hop, verdict) = (second.filter(|_| conclusion.request > 0).unwrap_or(first), conclusion.result.verdict);
+        let hop = match second {
+            Some(second) if conclusion.request > 0 => second,
+            Some(_) | None => first,
+        };
+        let verdict = conclusion.result.verdict;
         let report = Report { url, description: check.description, config, seed, hop, exchange, verdict };
+
         self.output.print(&report.json(), |_| report.text())?;
         if let Some(hint) = report.hint() {
             note(&hint);
@@ -160,6 +168,7 @@ fn with_tls(config: String, component: &Path, transport: Transport) -> String {
 fn admit(component: &Path, config: &str) -> Result<policy::Admitted, Failure> {
     let bytes = read_component(component)?;
     let engine = create_engine_for(&bytes)?;
+
     policy::admit(&engine, Slot::Check, &bytes, config, &Settings::default().policy_limits()).map_err(|findings| {
         let failure = match slot_of(&engine, &bytes, component) {
             Ok(slot) if slot != Slot::Check => Failure::usage(

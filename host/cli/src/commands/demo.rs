@@ -103,7 +103,12 @@ fn policy_config(text: &str) -> Result<(Slot, String), String> {
     const FORM: &str = "write SLOT=JSON, such as ban={\"warn\":2}, or SLOT=@FILE";
     let (name, config) = text.split_once('=').ok_or(FORM)?;
     let slot = slot(name)?;
-    let config = match config.strip_prefix('@').or_else(|| std::path::Path::new(config).is_file().then_some(config)) {
+
+    let file = match config.strip_prefix('@') {
+        None if std::path::Path::new(config).is_file() => Some(config),
+        file => file,
+    };
+    let config = match file {
         Some(file) => read_config(file).map_err(|failure| format!("{file}: {}", failure.message))?,
         None => json::canonical(config).map_err(|error| format!("{error}; {FORM}"))?,
     };
@@ -113,6 +118,7 @@ fn policy_config(text: &str) -> Result<(Slot, String), String> {
 impl Demo {
     pub fn run(self) -> Result<(), Failure> {
         let options = self.options()?;
+
         // Report a wrong config now, and not in the middle of the cluster's start.
         for (slot, source) in &options.policies {
             if self.policy_configs.iter().any(|(named, _)| named == slot) {
@@ -120,28 +126,33 @@ impl Demo {
                     .map_err(|failure| failure.at(format!("--policy-config {slot}=...")))?;
             }
         }
+
         // Hide warnings that are normal in the demo: flaky followers are rejected, record streams to killed supers are
         // retried, and new supers ask an operator to add them to the group, which the demo does itself. Failed checks
         // have their own lines.
         let default_filter = "warn,follower::role=error,follower::checks=error,\
             validator::super_streams=error,supernode::start::addresses=error";
         let _flush_guard = self.logs.start(default_filter)?;
+
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(|error| {
             Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits")
         })?;
+
         let ended = runtime.block_on(demo::run(options));
         runtime.shutdown_timeout(Duration::from_secs(2));
         ended
     }
 
-    fn options(&self) -> Result<Options, Failure> {
+    /// Rejects options that contradict each other.
+    fn check_options(&self) -> Result<(), Failure> {
         if self.flaky > self.followers {
             return Err(Failure::usage(
                 format!("--flaky {} is more than {}", self.flaky, pluralize(&self.followers, "follower", "followers")),
                 "--followers includes the flaky ones: raise --followers or lower --flaky",
             ));
         }
+
         for slot in Slot::ALL {
             if self.policies.iter().filter(|(named, _)| *named == slot).count() > 1 {
                 return Err(Failure::usage(
@@ -156,6 +167,12 @@ impl Demo {
                 ));
             }
         }
+        Ok(())
+    }
+
+    fn options(&self) -> Result<Options, Failure> {
+        self.check_options()?;
+
         let mut policies = self.policies.clone();
         for (slot, config) in &self.policy_configs {
             if let Some((_, source)) = policies.iter_mut().find(|(named, _)| named == slot) {
@@ -164,6 +181,7 @@ impl Demo {
                 policies.push((*slot, PolicySource { config: config.clone(), ..demo::default_source(*slot) }));
             }
         }
+
         Ok(Options {
             supers: self.supers,
             validators: self.validators,
@@ -210,6 +228,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("reward.json");
         std::fs::write(&file, "{ \"b\": 1, \"a\": 2 }").unwrap();
+
         let line = format!(
             "--policy ban=my.wasm --policy-config ban={{\"warn\":9}} --policy-config reward=@{} --policy-config check={{}}",
             file.display()
@@ -220,6 +239,7 @@ mod tests {
             .into_iter()
             .map(|(slot, source)| (slot, source.component.to_string(), source.config))
             .collect();
+
         let expected = [
             (Slot::Ban, "my.wasm".to_owned(), r#"{"warn":9}"#.to_owned()),
             (Slot::Reward, "builtin:reward-flat".to_owned(), r#"{"a":2,"b":1}"#.to_owned()),

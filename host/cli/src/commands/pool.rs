@@ -66,20 +66,24 @@ fn pool_text(pool: &PoolView, selection: &Selection) -> String {
     let remark = match (pool.state, &pool.old) {
         (PoolState::Off, _) => return format!("the pool is empty, because {OFF}; {OFF_HINT}\n"),
         (PoolState::Stale, Some(old)) => {
-            let (round, at, why) = (old.since_round, time(old.since_ms), field(&old.text));
+            let round = old.since_round;
+            let at = time(old.since_ms);
+            let why = field(&old.text);
             format!("this list is old, from round {round} at {at}: {why}; {STALE_HINT}\n")
         }
         (PoolState::Stale, None) => format!("this list may be old: {STALE}; {STALE_HINT}\n"),
-        (PoolState::Current, _) => pool
-            .trusted_round
-            .filter(|trusted| *trusted < pool.round)
-            .map_or_else(String::new, |trusted| format!("the rounds after round {trusted} were suspect\n")),
+        (PoolState::Current, _) => match pool.trusted_round {
+            Some(trusted) if trusted < pool.round => format!("the rounds after round {trusted} were suspect\n"),
+            Some(_) | None => String::new(),
+        },
     };
+
     let scope = selection.text();
     if pool.entries.is_empty() {
         let hint = "`pingward explain NODE` shows a node's checks";
         return format!("no node{scope} is in the pool after round {}; {hint}\n{remark}", pool.round);
     }
+
     let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
     for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()) {
         columns.row([
@@ -92,6 +96,7 @@ fn pool_text(pool: &PoolView, selection: &Selection) -> String {
             field(&entry.server_name),
         ]);
     }
+
     let members = pluralize(&pool.entries.len(), "node", "nodes");
     let old = match pool.entries.iter().filter(|entry| entry.old).count() {
         0 => String::new(),

@@ -18,6 +18,7 @@ fn add_command(command: &Command, path: &str, lines: &mut BTreeSet<String>) {
     if path.split_once(' ').is_some_and(|(_, words)| LISTS.contains(&words)) {
         lines.insert(format!("{path} list"));
     }
+
     for (number, argument) in (1..).zip(command.get_positionals()) {
         add_argument(argument, format!("{path} <{number}>"), lines);
     }
@@ -29,6 +30,7 @@ fn add_command(command: &Command, path: &str, lines: &mut BTreeSet<String>) {
             lines.insert(format!("{path} -{short}"));
         }
     }
+
     // Only the program itself runs a hidden command.
     for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
         for name in std::iter::once(inner.get_name()).chain(inner.get_all_aliases()) {

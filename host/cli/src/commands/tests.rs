@@ -52,6 +52,7 @@ fn every_command_that_prints_facts_can_print_json() {
     // These commands print a file for another program, or run nodes, whose logs have --log-format.
     let exceptions =
         ["pingward demo", "pingward run", "pingward completions", "pingward manpages", "pingward compile-component"];
+
     let mut without = Vec::new();
     walk(&Cli::command(), "pingward", &mut |command, path| {
         let is_group = command.get_subcommands().next().is_some();
@@ -60,6 +61,7 @@ fn every_command_that_prints_facts_can_print_json() {
             without.push(path.to_owned());
         }
     });
+
     assert_eq!(without, exceptions);
 }
 
@@ -76,8 +78,10 @@ fn every_command_that_asks_a_node_has_the_same_connection_options() {
         };
         command.get_arguments().filter(is_shared).map(facts).collect::<Vec<_>>()
     };
+
     let expected = describe(Cli::command().find_subcommand("status").unwrap());
     assert_eq!(expected.len(), 3);
+
     let mut local = Vec::new();
     walk(&Cli::command(), "", &mut |command, path| {
         let has = |option| command.get_arguments().any(|arg| arg.get_long() == Some(option));
@@ -87,6 +91,7 @@ fn every_command_that_asks_a_node_has_the_same_connection_options() {
             local.push(path.trim().to_owned());
         }
     });
+
     // These read a node's config and ask no node. In no command is --config anything else.
     assert_eq!(
         local,
@@ -99,6 +104,7 @@ fn all_help() -> Vec<(String, String)> {
     fn without_environment(command: Clap) -> Clap {
         command.mut_args(|arg| arg.hide_env_values(true)).mut_subcommands(without_environment)
     }
+
     let mut program = without_environment(commands::definition(&PROGRAM, Cli::command())).term_width(WIDTH);
     let mut all = Vec::new();
     walk(&Cli::command(), "pingward", &mut |command, path| {
@@ -122,14 +128,18 @@ fn the_help_equals_its_snapshot() {
             let is_shared =
                 ["--config <", "--api <", "--token-file <", "--read <", "--output <", "--help", "- table:", "- local:"];
             let is_shared = is_shared.iter().any(|mark| block.contains(mark)) || block.trim() == "[default: table]";
+
             if !is_shared || !shown.iter().any(|earlier| earlier == block) {
                 text.extend([block, "\n\n"]);
-                shown.extend(is_shared.then(|| block.to_owned()));
+                if is_shared {
+                    shown.push(block.to_owned());
+                }
             } else if block.starts_with(HEADING) {
                 text.push_str("(connection options)\n\n");
             }
         }
     }
+
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/help.txt");
     test_support::assert_snapshot("snapshots", &file, &format!("{}\n", text.trim_end()));
 }
@@ -149,11 +159,15 @@ fn the_first_help_fits_one_screen_and_the_long_help_has_every_command() {
         let program = commands::definition(&PROGRAM, Cli::command()).term_width(WIDTH);
         program.try_get_matches_from(line.split(' ')).unwrap_err().to_string()
     };
-    let (first, long) = (help("pingward"), help("pingward --help"));
+
+    let first = help("pingward");
+    let long = help("pingward --help");
     assert_eq!((&first, &long), (&help("pingward -h"), &help("pingward help")));
+
     // The shell's prompt takes the 24th line.
     assert!(first.lines().count() < 24 && first.lines().all(|line| line.chars().count() <= WIDTH), "{first}");
     assert!(first.contains("\n  demo ") && first.contains("`pingward --help` lists all commands"), "{first}");
+
     for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
         assert!(long.contains(&format!("\n  {} ", command.get_name())), "{} in {long}", command.get_name());
     }
@@ -169,6 +183,7 @@ fn every_command_with_pages_takes_the_word_list() {
             assert!(LISTS.contains(&path.trim()), "{path}");
         }
     });
+
     for list in LISTS.iter().filter(|list| **list != "owner nodes") {
         let words = without_word(format!("pingward {list} list -o json").split(' ').map(Into::into).collect());
         assert_eq!(format!("{:?}", Cli::try_parse_from(words).unwrap()), parsed(&format!("{list} -o json")));

@@ -78,9 +78,11 @@ impl Cluster {
     /// Starts the first super, which creates the cluster.
     pub async fn start_super(options: &Options) -> Result<Self, Failure> {
         check_free(options.rest)?;
+
         let network_faults = NetworkFaults::enabled();
         let mut founder = DemoNode::new(Role::Super, FOUNDER, options, &network_faults)?;
         founder.config.rest = options.rest;
+
         let flaky = options.flaky.into();
         let mut cluster = Self {
             supers: Vec::new(),
@@ -96,6 +98,7 @@ impl Cluster {
             network_faults,
             local_validators: LocalValidators::default(),
         };
+
         Box::pin(cluster.start_prepared_super(founder, options)).await?;
         Ok(cluster)
     }
@@ -106,10 +109,13 @@ impl Cluster {
             let mut member = DemoNode::new(Role::Super, &format!("super-{number}"), options, &self.network_faults)?;
             member.config.rest = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
             member.config.supers = self.supers.iter().map(DemoNode::address).collect();
-            let (name, key) = (member.name().to_owned(), member.key.id());
+            let name = member.name().to_owned();
+            let key = member.key.id();
             let address = Box::pin(self.start_prepared_super(member, options)).await?;
+
             let failed = |why: String| Failure::new(format!("{name} cannot join: {why}"), "start the demo again");
             let group = self.group().ok_or_else(|| failed("no super runs".into()))?;
+
             let joining = tokio::time::timeout(JOIN_TIMEOUT, async {
                 // With an existing data folder, the super may be a member already.
                 while !group.has_member(&key) {
@@ -122,6 +128,7 @@ impl Cluster {
                         Err(error) => return Err(failed(error.to_string())),
                     }
                 }
+
                 // The super must catch up first.
                 while let Err(error) = group.promote(key).await {
                     tracing::debug!(%error, "super is not a voter yet");
@@ -139,6 +146,7 @@ impl Cluster {
         member.local_validators = self.local_validators.clone();
         member.config.public_addresses = true;
         member.config.policies = policies(options);
+
         let interval = options.round_ms.to_string();
         member
             .config
@@ -146,15 +154,18 @@ impl Cluster {
             .set("round.interval_ms", &interval)
             .map_err(|error| Failure::usage(format!("--round-ms {interval}: {error}"), "1000 is the default"))?;
         member.config.configured_settings.push(("round.interval_ms".into(), interval));
+
         member.config.settings.set("checks.mode", "enforce").map_err(|error| Failure::plain(error.to_string()))?;
         member.config.configured_settings.push(("checks.mode".into(), "enforce".into()));
         member.config.check_filter.networks = vec![Network { address: LOOPBACK, prefix: 32 }];
+
         member.start().await?;
         if let Some(node) = &member.node {
             // After a restart, the super must have the same addresses, so that the other nodes find it.
             member.config.rest = node.rest_address();
             member.config.grpc = node.grpc_address().unwrap_or(member.config.grpc);
         }
+
         let address = member.config.grpc.to_string();
         self.supers.push(member);
         Ok(address)
@@ -168,13 +179,18 @@ impl Cluster {
             member.config.supers = self.supers.iter().map(DemoNode::address).collect();
             member.config.rest = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
             member.local_validators = self.local_validators.clone();
+
             member.start().await?;
             if let Some(node) = &member.node {
                 member.config.rest = node.rest_address();
                 member.config.grpc = node.grpc_address().unwrap_or(member.config.grpc);
             }
-            let (node, name, address) = (member.key.id(), member.name().to_owned(), member.config.grpc.to_string());
+
+            let node = member.key.id();
+            let name = member.name().to_owned();
+            let address = member.config.grpc.to_string();
             self.validators.push(member);
+
             let validator = Validator { node, name: name.clone(), address, has_connected: false };
             let group = self.group().ok_or_else(|| self.no_super_runs())?;
             let operation = Operation::AddValidator(validator);
@@ -186,6 +202,7 @@ impl Cluster {
                 author: None,
             };
             let added = group.propose(Command::Operate(operate)).await;
+
             let failed =
                 |why: String| Failure::new(format!("{name} cannot be a validator: {why}"), "start the demo again");
             match added {
@@ -217,6 +234,7 @@ impl Cluster {
             member.config.service = Some(self.start_service(member.key.id()).await?);
             self.followers.push(member);
         }
+
         for batch in self.followers.chunks_mut(CONCURRENT_STARTS) {
             let mut starting = tokio::task::JoinSet::new();
             for (at, member) in batch.iter().enumerate() {
@@ -231,6 +249,7 @@ impl Cluster {
                 let config = member.config.clone();
                 starting.spawn(async move { (at, node::start(config, parts).await) });
             }
+
             while let Some(started) = starting.join_next().await {
                 let (at, node) = started
                     .map_err(|error| Failure::plain(format!("the start of a follower was interrupted: {error}")))?;
@@ -306,6 +325,7 @@ impl Cluster {
             Some(Box::pin(async move { format!("{}: {}", member.name(), node.wait_until_failed().await) }))
         });
         let failing: Vec<_> = failing.collect();
+
         if failing.is_empty() {
             return std::future::pending().await;
         }
@@ -327,6 +347,7 @@ impl Cluster {
         if self.is_listed(name) {
             return Failure::new(format!("{name} comes from a list, and runs no node"), format!("try `break {name}`"));
         }
+
         let near = kernel::nearest(
             name,
             self.supers.iter().chain(&self.validators).chain(&self.followers).map(DemoNode::name),
@@ -352,6 +373,7 @@ impl Cluster {
         if member.config.role != Role::Follower {
             return Err(Failure::new(format!("a {} earns nothing", member.config.role), "name a follower"));
         }
+
         let key = member.key.clone();
         let earned = self.read(|state| state.members.get(&key.id()).map_or(0, |member| member.hot.earned.0));
         let Some(earned) = earned else { return Err(self.no_super_runs()) };
@@ -359,6 +381,7 @@ impl Cluster {
             Some(excess) => Amount::Exactly(u64::try_from(earned).unwrap_or(0).saturating_add(excess)),
             None => Amount::All,
         };
+
         if self.is_owned(key.id()) {
             return self.claim_as_owner(key.id(), amount).await;
         }
@@ -376,7 +399,9 @@ impl Cluster {
         let Some(part) = self.super_part() else { return Err(self.no_super_runs()) };
         let source = source(slot, component, config)
             .map_err(|error| Failure::new(format!("the config: {error}"), "write it as JSON, such as {\"warn\":3}"))?;
-        let (policies, component) = (part.policies.clone(), component.to_string());
+
+        let policies = part.policies.clone();
+        let component = component.to_string();
         Ok(async move {
             let outcome = policies.swap(slot, &source, AuthMethod::Console).await;
             let outcome = outcome.map_err(|error| Failure::new(error.to_string(), "wait a round, then retry"))?;
@@ -390,6 +415,7 @@ impl Cluster {
         let by = AuthMethod::Console;
         let operate =
             Operate { by, reason: "typed by hand".into(), now_ms: part.group.now_ms(), operation, author: None };
+
         match part.group.propose(Command::Operate(operate)).await {
             Ok(Ok(Reply::From { round, .. })) => Ok(format!("accepted: it applies from round {round} on")),
             Ok(Ok(Reply::Cancelled { .. })) => Ok("cancelled the scheduled change; the active policy stays".into()),
@@ -417,11 +443,13 @@ impl Cluster {
                 stopped = stopped.and(node.stop().await);
             }
         }
+
         for member in self.followers.into_iter().chain(self.validators) {
             if let Some(node) = member.node {
                 node.kill().await;
             }
         }
+
         Ok(stopped?)
     }
 }

@@ -117,6 +117,7 @@ pub fn read_commands() -> Option<Commands> {
                 }
                 Ok(_) | Err(_) => return,
             };
+
             if let Some(command) = parse(&line)
                 && commands.blocking_send(command).is_err()
             {
@@ -124,6 +125,7 @@ pub fn read_commands() -> Option<Commands> {
             }
         }
     });
+
     thread.is_ok().then_some(receiver)
 }
 
@@ -132,6 +134,7 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
     let mut words = line.split_whitespace();
     let word = words.next()?;
     let rest: Vec<&str> = words.collect();
+
     let with_name = |command: fn(String) -> ConsoleCommand| match rest.as_slice() {
         [name] => Ok(command((*name).to_string())),
         _ => Err(format!("write `{word} NAME`, such as `{word} follower-1`")),
@@ -139,6 +142,7 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
     let without_arguments = |command: ConsoleCommand| {
         if rest.is_empty() { Ok(command) } else { Err(format!("`{word}` takes no arguments")) }
     };
+
     Some(match word {
         "kill" => with_name(ConsoleCommand::Kill),
         "restart" => with_name(ConsoleCommand::Restart),
@@ -175,11 +179,13 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
 fn lag(rest: &[&str]) -> Result<ConsoleCommand, String> {
     let usage = "write `lag NAME 300ms`, such as `lag super-2 300ms`; `0ms` ends the delay";
     let [name, delay] = rest else { return Err(usage.into()) };
+
     let (number, unit) = match delay.strip_suffix("ms") {
         Some(number) => (number, 1),
         None => (delay.strip_suffix('s').ok_or(usage)?, 1_000),
     };
     let delay = number.parse().ok().and_then(|number: u64| number.checked_mul(unit)).map(Duration::from_millis);
+
     match delay {
         Some(delay) if delay <= MAX_LAG => Ok(ConsoleCommand::Lag { name: (*name).to_string(), delay }),
         Some(_) => Err(format!("the delay can be at most {} s", MAX_LAG.as_secs())),
@@ -194,6 +200,7 @@ fn partition(rest: &[&str]) -> Result<ConsoleCommand, String> {
         .split('|')
         .map(|side| side.split(',').filter(|name| !name.is_empty()).map(str::to_string).collect())
         .collect();
+
     if sides.iter().any(Vec::is_empty) {
         return Err(usage.into());
     }
@@ -224,6 +231,7 @@ mod tests {
             assert!(HELP.lines().any(|line| line.trim().starts_with(word)), "{word}");
         }
         assert_eq!(HELP.lines().count(), COMMANDS.len());
+
         for line in [
             "kill super-1",
             "restart a",
@@ -252,11 +260,13 @@ mod tests {
         let command = parse("swap ban builtin:ban-strikes {\"warn\": 3, \"text\": \"a b\"}\n").unwrap().unwrap();
         let config = Some("{\"warn\": 3, \"text\": \"a b\"}".into());
         assert_eq!(command, ConsoleCommand::Swap { slot: Slot::Ban, component: "builtin:ban-strikes".into(), config });
+
         let command = parse(" swap  reward reward {}").unwrap().unwrap();
         assert_eq!(
             command,
             ConsoleCommand::Swap { slot: Slot::Reward, component: "reward".into(), config: Some("{}".into()) }
         );
+
         let command = parse("swap reward r.wasm").unwrap().unwrap();
         assert_eq!(command, ConsoleCommand::Swap { slot: Slot::Reward, component: "r.wasm".into(), config: None });
     }

@@ -31,7 +31,10 @@ impl Mirror {
             Ok(listener) => listener,
             Err(_) => TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?,
         };
-        let (port, is_broken, stop) = (listener.local_addr()?.port(), Arc::default(), CancellationToken::new());
+
+        let port = listener.local_addr()?.port();
+        let is_broken = Arc::default();
+        let stop = CancellationToken::new();
         let router = Router::new().fallback(respond).with_state(Arc::clone(&is_broken));
         tokio::spawn(serve_http(listener, gate, router.clone(), router, stop.clone()));
         Ok(Self { port, is_broken, _stop: stop.drop_guard() })

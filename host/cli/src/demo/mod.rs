@@ -82,6 +82,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
     let end = options.duration.map(|duration| tokio::time::Instant::now() + duration);
     let mut cluster = Box::pin(Cluster::start_super(&options)).await?;
     screen::print_url(&cluster.rest_url(), options.data_dir.as_deref())?;
+
     let starting = async {
         Box::pin(cluster.start_supers(&options)).await?;
         Box::pin(cluster.start_validators(&options)).await?;
@@ -93,11 +94,13 @@ pub async fn run(options: Options) -> Result<(), Failure> {
         started = starting => started.map(|()| true),
         () = signals.received() => Ok(false),
     };
+
     if !matches!(started, Ok(true)) {
         let stopped = cluster.stop().await;
         // An error at the start explains more than an error while stopping, so it comes first.
         return started.and(stopped);
     }
+
     let mut demo = Demo {
         flaky: cluster.flaky().into_iter().enumerate().map(|(at, name)| FlakyFollower::new(name, at)).collect(),
         cluster,
@@ -107,6 +110,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
         swaps: JoinSet::new(),
         user: User::new()?,
     };
+
     let end_timer = async {
         match end {
             Some(end) => tokio::time::sleep_until(end).await,
@@ -121,6 +125,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
         () = end_timer => Ok(()),
         () = signals.received() => Ok(()),
     };
+
     let Demo { cluster, screen, tally, .. } = demo;
     drop(screen);
     let stopped = cluster.stop().await;
@@ -143,13 +148,16 @@ struct Demo {
 impl Demo {
     async fn run_events(&mut self) -> Result<(), Failure> {
         let mut commands = self.screen.open(&self.cluster.greeting(), self.status())?;
-        let (mut events, mut applied) = (self.cluster.events(), self.cluster.applied());
+        let mut events = self.cluster.events();
+        let mut applied = self.cluster.applied();
         let mut redraw = tokio::time::interval(REDRAW);
+
         loop {
             // Switch to the events of another super when the leader changes or when this super is killed.
             if events.as_ref().map(|(source, _)| *source) != self.cluster.event_source() {
                 (events, applied) = (self.cluster.events(), self.cluster.applied());
             }
+
             tokio::select! {
                 event = next_event(&mut events) => match event {
                     Ok(event) => self.handle_event(&event).await?,
@@ -200,6 +208,7 @@ impl Demo {
         for line in lines.into_iter().flatten() {
             self.screen.print_event(&line)?;
         }
+
         if let ClusterEvent::Round(_) = **event {
             self.draw()?;
             self.user.submit_record(&self.cluster);
@@ -225,12 +234,15 @@ impl Demo {
                     is_queued: member.hot.queue_state.is_queued(),
                 })
             });
-            if let Some(state) = follower_state.flatten().filter(|_| is_up)
+
+            if is_up
+                && let Some(state) = follower_state.flatten()
                 && let Some(step) = flaky.step(state)
             {
                 steps.push((flaky.name().to_string(), step));
             }
         }
+
         for (name, step) in steps {
             self.run_step(&name, step).await?;
         }

@@ -35,6 +35,7 @@ impl PoolWatch {
     pub fn record(&mut self, round: &CheckedRound, state: &State) -> Vec<String> {
         let policy = round.checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = policy.map(|row| row.description.reasons.as_slice()).unwrap_or_default();
+
         let mut failed: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
         let mut recovered = Vec::new();
         for (at, node) in round.queue.iter().enumerate() {
@@ -53,10 +54,14 @@ impl PoolWatch {
                 CheckOutcome::Unknown => {}
             }
         }
-        let failed =
-            failed.iter().map(|(reason, nodes)| format!("{} failed: {reason}", names(state, nodes, MAX_NAMES)));
-        let recovered = (!recovered.is_empty()).then(|| format!("{} passed", names(state, &recovered, MAX_NAMES)));
-        let mut lines: Vec<String> = failed.chain(recovered).map(|line| format!("check       {line}")).collect();
+
+        let mut lines = Vec::new();
+        for (reason, nodes) in &failed {
+            lines.push(format!("check       {} failed: {reason}", names(state, nodes, MAX_NAMES)));
+        }
+        if !recovered.is_empty() {
+            lines.push(format!("check       {} passed", names(state, &recovered, MAX_NAMES)));
+        }
         lines.extend(self.record_pool(state));
         lines
     }
@@ -70,7 +75,11 @@ impl PoolWatch {
             .filter(|(_, nodes)| !nodes.is_empty())
             .map(|(verb, nodes)| format!("; {verb} {}", names(state, &nodes, MAX_NAMES)))
             .collect();
-        (!changes.is_empty()).then(|| format!("pool        {}{changes}", size(self.pooled.len())))
+
+        if changes.is_empty() {
+            return None;
+        }
+        Some(format!("pool        {}{changes}", size(self.pooled.len())))
     }
 
     /// The line above the table: the pool's size, and the main reason of failed checks. `None` if checks are off.
@@ -91,6 +100,7 @@ impl PoolWatch {
             nodes.push(*node);
             *latest = failure.round.max(*latest);
         }
+
         let (reason, (nodes, _)) = by_reason.iter().max_by_key(|(_, (nodes, latest))| (nodes.len(), *latest))?;
         let others = if by_reason.len() > 1 { "; `pool` lists other reasons" } else { "" };
         Some(format!("{} failed: {reason}{others}", names(state, nodes, 1)))
@@ -101,10 +111,12 @@ impl PoolWatch {
         if state.check_mode() == CheckMode::Off {
             return "the pool is empty, because `checks.mode` is off".into();
         }
+
         let pooled: BTreeSet<&NodeId> = state.pool().iter().map(|entry| entry.node).collect();
         let mut members: Vec<_> =
             state.members.iter().map(|(node, member)| (name(state, node), node, member)).collect();
         members.sort_by_cached_key(|(name, node, _)| (pooled.contains(node), sort_text(name)));
+
         let mut table = Columns::new(&["name", "endpoint", "in the pool"]);
         for (name, node, member) in members {
             let answer = match (pooled.contains(node), self.failures.get(node).map(|failure| &failure.reason)) {
@@ -119,6 +131,7 @@ impl PoolWatch {
             let endpoint = member.profile.endpoint().map_or_else(|| NONE.into(), |endpoint| endpoint.to_string());
             table.row([name, endpoint, answer]);
         }
+
         format!("{}{} may get traffic; programs read /v1/pool", table.whole_text("no followers"), size(pooled.len()))
     }
 }
@@ -156,28 +169,37 @@ mod tests {
 
     #[test]
     fn the_headline_has_the_most_common_reason_and_in_a_tie_the_latest() {
-        let (state, mut watch) = (State::default(), PoolWatch::default());
+        let state = State::default();
+        let mut watch = PoolWatch::default();
         let mut record = |round, verdicts| {
             watch.record(&checked(round, verdicts), &state);
             watch.main_failure(&state).unwrap()
         };
-        let (refused, tls, void) = (HostReason::Refused.with(80), HostReason::Tls.into(), HostReason::Busy.into());
+        let refused = HostReason::Refused.with(80);
+        let tls = HostReason::Tls.into();
+        let void = HostReason::Busy.into();
+
         assert_eq!(
             record(1, [tls, void, void, void, void]),
             "01010101 failed: the TLS handshake failed; the check needs TLS on this port"
         );
+
         let latest = record(2, [void, refused, void, void, void]);
         assert_eq!(latest, "02020202 failed: connection refused on port 80; `pool` lists other reasons");
+
         record(3, [void, void, tls, void, void]);
         assert!(record(4, [void, refused, void, void, void]).starts_with("01010101 and 1 more failed: the TLS"));
     }
 
     #[test]
     fn only_a_new_result_gets_a_line() {
-        let (state, mut watch) = (State::default(), PoolWatch::default());
+        let state = State::default();
+        let mut watch = PoolWatch::default();
         let mut record = |verdicts| watch.record(&checked(1, verdicts), &state);
         let passed = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
-        let (refused, void) = (HostReason::Refused.with(80), HostReason::Busy.into());
+        let refused = HostReason::Refused.with(80);
+        let void = HostReason::Busy.into();
+
         assert_eq!(
             record([refused; 5]),
             ["check       01010101, 02020202, 03030303 and 2 more failed: connection refused on port 80"]

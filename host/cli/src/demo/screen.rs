@@ -88,6 +88,7 @@ impl Screen {
             print(&format!("{greeting}\n{}\n", status.plain_text()))?;
             return Ok(console::read_commands());
         }
+
         let failed = |error: io::Error| {
             Failure::new(format!("cannot set up the terminal: {error}"), "set TERM=dumb to get plain lines")
         };
@@ -96,6 +97,7 @@ impl Screen {
         let log_view = Arc::clone(&view);
         let terminal = Terminal::open(move |line| log_view.lock().add_event(line)).map_err(failed)?;
         let full_screen = self.full_screen.insert(FullScreen { view, terminal }).clone();
+
         let (sender, commands) = mpsc::channel(console::MAX_QUEUED_COMMANDS);
         // Nothing waits for this thread, because a read from a terminal cannot be cancelled.
         let thread = std::thread::Builder::new().name("console".into()).spawn(move || {
@@ -179,6 +181,7 @@ impl FullScreen {
                     None => {}
                 }
             }
+
             // Pasted commands share one answer area, so that no answer replaces an earlier error.
             if !lines.is_empty() {
                 self.view.lock().start_answer(&lines.join("; "));
@@ -186,6 +189,7 @@ impl FullScreen {
             if self.draw().is_err() {
                 return;
             }
+
             for command in lines.iter().filter_map(|line| console::parse(line)) {
                 // The channel closes only when the demo ends.
                 let _ = commands.blocking_send(command);

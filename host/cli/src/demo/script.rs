@@ -94,6 +94,7 @@ impl FlakyFollower {
             Phase::Claiming if state.earned > 0 => (Phase::Earning { rounds: GOOD_ROUNDS }, Some(ScriptStep::ClaimAll)),
             Phase::Claiming => (Phase::Claiming, None),
         };
+
         self.phase = phase;
         step
     }
@@ -114,6 +115,7 @@ mod tests {
         let mut round = |flaky: &mut FlakyFollower, n: u32, seen: FollowerState| {
             steps.extend(flaky.step(seen).map(|step| (n, step)))
         };
+
         round(&mut flaky, 1, seen(Standing::Good, 0));
         round(&mut flaky, 2, seen(Standing::Good, 10));
         for (n, standing) in [(3, Standing::Warned), (4, Standing::Suspended), (5, Standing::Suspended)] {
@@ -125,6 +127,7 @@ mod tests {
         round(&mut flaky, 12, seen(Standing::Probation, 20));
         round(&mut flaky, 13, seen(Standing::Probation, 30));
         round(&mut flaky, 14, seen(Standing::Probation, 35));
+
         assert_eq!(
             steps,
             [

@@ -96,6 +96,7 @@ impl Tally {
         let Some(sealed) = &batch.sealed else { return Vec::new() };
         let refused = sealed.codes.iter().filter(|code| **code != 0).count() as u64;
         self.records += u64::from(batch.count);
+
         let sequences = match batch.count {
             1 => format!("{}", batch.first_sequence),
             count => format!("{} to {}", batch.first_sequence, batch.first_sequence + u64::from(count) - 1),
@@ -111,9 +112,11 @@ impl Tally {
         self.rounds += 1;
         self.suspect += u64::from(is_suspect);
         self.points += record.issued.0;
+
         let counts = NodeCounts::of(record);
         let suspect = if is_suspect { ", suspect: no strikes" } else { "" };
         let mut lines = vec![format!("round {:<5} {counts}, earned {}{suspect}", record.round.0, record.issued)];
+
         for part in &record.slots {
             if let Some(fault) = &part.fault {
                 let effect =
@@ -121,6 +124,7 @@ impl Tally {
                 lines.push(format!("fault       the {} policy failed, {fault}: {effect}", part.slot));
             }
         }
+
         if record.deferred + record.held > 0 {
             let deferred = pluralize(&record.deferred, "ban", "bans");
             let paused = pluralize(&record.held, "decision", "decisions");
@@ -144,12 +148,14 @@ impl Tally {
                 Standing::Good | Standing::Warned | Standing::Suspended | Standing::Probation,
             ) => "standing",
         };
+
         let until = moved.until.map(|until| format!(", until round {until}")).unwrap_or_default();
         let why = if moved.reason.is_empty() { String::new() } else { format!(" ({})", printable(&moved.reason)) };
         let by = match moved.by {
             MoveCause::Policy(_) | MoveCause::Host => String::new(),
             MoveCause::Operator(operator) => format!(", by {}", operator_name(operator)),
         };
+
         vec![format!(
             "{keyword:<11} {name} {} -> {}, strikes {}{until}{by}{why}",
             moved.from.name(),
@@ -213,6 +219,7 @@ mod tests {
         let mut tally = Tally::default();
         let mut lines = Vec::new();
         let paid = Claimed { amount: Amount::All, paid: Points(5), earned: Points(0), wallet: Points(5) };
+
         for event in [
             moved(Standing::Good, Standing::Warned, None),
             moved(Standing::Suspended, Standing::Banned, Some(11)),
@@ -223,6 +230,7 @@ mod tests {
         ] {
             lines.extend(tally.record(&event, &state));
         }
+
         assert_eq!(
             lines,
             [

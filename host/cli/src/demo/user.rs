@@ -30,12 +30,14 @@ impl User {
         self.number += 1;
         let Some((name, part)) = cluster.record_target(self.number) else { return };
         let Some(cluster_id) = part.cluster.borrow().clone() else { return };
+
         let body = format!("{{\"reading\":{},\"received_by\":\"{name}\"}}", self.number);
         let Ok(nonce) = random_nonce() else { return };
         let header = Header { cluster: cluster_id.to_string(), nonce, expires_ms: now_ms() + EXPIRES_MS };
         let payload = header.payload(body.as_bytes());
         let signature = Some(self.key.sign(RECORD_TYPE, &payload));
         let record = Record::new(self.key.id(), payload, signature);
+
         tokio::spawn(async move {
             match part.ingress.submit(record).await {
                 Ok(OrderResult::At { sequence, .. }) => tracing::debug!(sequence, "user's record ordered"),

@@ -62,6 +62,7 @@ impl Layout {
         if records.rows.is_empty() {
             return Ok(Self::default());
         }
+
         let keys: Vec<String> = records.columns.iter().map(|name| key(name)).collect();
         let find = |option: &str, name: &str| {
             find_column(&keys, name)?.ok_or_else(|| {
@@ -72,6 +73,7 @@ impl Layout {
                 Failure::usage(format!("{option}: the file has no further column `{name}`"), hint)
             })
         };
+
         let id = match options.id_column.as_deref() {
             Some(NONE) => None,
             Some(name) => Some(find("--id-column", name)?),
@@ -79,6 +81,7 @@ impl Layout {
         };
         let switches = keys.iter().enumerate().filter(|(_, key)| SWITCH_KEYS.contains(&key.as_str()));
         let mut layout = Self { id, switches: switches.map(|(at, _)| at).collect(), ..Self::default() };
+
         if options.labels.is_empty() {
             layout.take_further_columns(records, &keys)?;
         } else if options.labels != [NONE] {
@@ -104,12 +107,16 @@ impl Layout {
         let mut values: Vec<Vec<&str>> = vec![Vec::new(); keys.len()];
         for (column, value) in records.rows.iter().filter(|record| record.url.is_ok()).flat_map(|record| &record.cells)
         {
-            values.get_mut(*column).into_iter().for_each(|values| values.push(value));
+            if let Some(values) = values.get_mut(*column) {
+                values.push(value);
+            }
         }
+
         let columns = keys.iter().zip(&values).enumerate();
         let further: Vec<_> = columns
             .filter(|(at, (key, values))| Some(*at) != self.id && !key.is_empty() && !values.is_empty())
             .collect();
+
         let has_too_many = further.len() > LABELS;
         let mut left_out = Vec::new();
         for (at, (key, values)) in further {
@@ -122,6 +129,7 @@ impl Layout {
                 self.labels.push((key.clone(), at));
             }
         }
+
         if has_too_many {
             let left_out = names(&left_out);
             self.notes.push(format!("a node has at most {LABELS} labels, so these columns are none: {left_out}"));
@@ -199,6 +207,7 @@ fn why_no_label(key: &str, values: &[&str]) -> Option<String> {
         Err(error) if key == WEIGHT => Some(error.to_string()),
         Ok(_) | Err(_) => Labels::new([(key, label_value(key, value))]).err().map(|error| error.to_string()),
     };
+
     if values.iter().any(|value| has_mail_address(value)) {
         Some("it has e-mail addresses, and labels are public".into())
     } else if is_mostly(&has_time_of_day) {

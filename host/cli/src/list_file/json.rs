@@ -35,7 +35,10 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
         [document] if !is_row(document, options) => find_list(document)?,
         _ => documents,
     };
-    let (mut rows, mut line, mut counted) = (Vec::new(), 1, 0);
+
+    let mut rows = Vec::new();
+    let mut line = 1;
+    let mut counted = 0;
     for item in items {
         // A raw value is a part of the text, so its address gives its line.
         let start = item.get().as_ptr().addr() - text.as_ptr().addr();
@@ -43,6 +46,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
         counted = start;
         rows.push((line, serde_json::from_str::<Value>(item.get()).map_err(|error| invalid(&error))?));
     }
+
     records(&rows, options)
 }
 
@@ -65,16 +69,19 @@ fn is_row(document: &RawValue, options: &ReadingOptions) -> bool {
 
 /// The items of the only list that has URLs, or of the only list.
 fn find_list(document: &RawValue) -> Result<Vec<&RawValue>, Failure> {
-    let (mut level, mut lists) = (vec![(String::new(), document)], Vec::new());
+    let mut level = vec![(String::new(), document)];
+    let mut lists = Vec::new();
     for _ in 0..=MAX_DEPTH {
         lists.extend(level.iter().filter(|(_, value)| value.get().starts_with('[')).cloned());
         level = level.into_iter().flat_map(|(_, value)| fields(value)).collect();
     }
+
     // PHP writes `\/` for `/`.
     let has_urls = |list: &RawValue| list.get().contains("://") || list.get().contains(r":\/\/");
     if lists.len() > 1 || has_urls(document) {
         lists.retain(|(_, list)| has_urls(list));
     }
+
     match lists.as_slice() {
         [(_, list)] => serde_json::from_str(list.get()).map_err(|error| invalid(&error)),
         [] => Err(Failure::new("this JSON has no list with URLs", RECIPE)),
@@ -85,20 +92,30 @@ fn find_list(document: &RawValue) -> Result<Vec<&RawValue>, Failure> {
     }
 }
 
-fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records, Failure> {
-    let all_fields = || rows.iter().filter_map(|(_, row)| row.as_object()).flatten();
+/// The name of the field that has the URL of each row.
+fn find_url_field<'a>(rows: &'a [(usize, Value)], options: &ReadingOptions) -> Result<&'a str, Failure> {
     let has_url = |value: &Value| value.as_str().is_some_and(is_url);
     let with_urls: BTreeSet<&str> =
-        all_fields().filter(|(_, value)| has_url(value)).map(|(name, _)| name.as_str()).collect();
-    let url_field = with_urls.iter().filter_map(|name| Some((url_rank(name, options)?, *name))).min();
-    let url_field = match url_field {
-        Some((_, name)) => name,
-        None if rows.is_empty() || rows.iter().any(|(_, row)| has_url(row)) => "url",
-        None if with_urls.is_empty() => return Err(Failure::new("no item of this JSON list has one URL", RECIPE)),
-        None => return Err(no_url_column(&with_urls.into_iter().collect::<Vec<_>>(), options)),
-    };
+        all_fields(rows).filter(|(_, value)| has_url(value)).map(|(name, _)| name.as_str()).collect();
+
+    let best = with_urls.iter().filter_map(|name| Some((url_rank(name, options)?, *name))).min();
+    match best {
+        Some((_, name)) => Ok(name),
+        None if rows.is_empty() || rows.iter().any(|(_, row)| has_url(row)) => Ok("url"),
+        None if with_urls.is_empty() => Err(Failure::new("no item of this JSON list has one URL", RECIPE)),
+        None => Err(no_url_column(&with_urls.into_iter().collect::<Vec<_>>(), options)),
+    }
+}
+
+fn all_fields(rows: &[(usize, Value)]) -> impl Iterator<Item = (&String, &Value)> {
+    rows.iter().filter_map(|(_, row)| row.as_object()).flatten()
+}
+
+fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records, Failure> {
+    let url_field = find_url_field(rows, options)?;
     let further: BTreeSet<&str> =
-        all_fields().map(|(name, _)| name.as_str()).filter(|name| *name != url_field).collect();
+        all_fields(rows).map(|(name, _)| name.as_str()).filter(|name| *name != url_field).collect();
+
     let mut records = Records { columns: further.into_iter().map(Into::into).collect(), ..Records::default() };
     for (line, row) in rows {
         let url = row.get(url_field).unwrap_or(row);

@@ -80,13 +80,17 @@ fn read_line(line: &str) -> Result<Found<'_>, Reason> {
 
 pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
     let mut records = Records::default();
-    let (mut with_urls, mut unreadable, mut first_with_text) = (0, Vec::new(), None);
+    let mut with_urls = 0;
+    let mut unreadable = Vec::new();
+    let mut first_with_text = None;
+
     for (number, line) in (1..).zip(text.lines()) {
         let (line, is_comment) = uncomment(line);
         let is_heading = with_urls == 0 && columns::url_rank(line, options).is_some();
         if is_heading || !line.contains(char::is_alphanumeric) {
             continue;
         }
+
         match read_line(line) {
             // A comment such as `# see https://example.org` is not a row that somebody has switched off.
             Ok(found) if is_comment && found.has_other_text() => {}
@@ -101,6 +105,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
                     Reason::Commented.skip(number, &mut records.skipped);
                     continue;
                 }
+
                 if found.has_other_text() {
                     first_with_text.get_or_insert(number);
                 }
@@ -113,7 +118,10 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
             }
         }
     }
-    if let Some(first) = unreadable.first().filter(|_| unreadable.len() > with_urls) {
+
+    if unreadable.len() > with_urls
+        && let Some(first) = unreadable.first()
+    {
         let hint = if text.contains("\nArchive-http:") {
             format!("this looks like Debian's list. Convert it first:\n{DEBIAN_RECIPE}")
         } else {
@@ -122,6 +130,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
         let message = format!("this is not a list of URLs: most lines, such as line {first}, do not name one service");
         return Err(Failure::new(message, hint));
     }
+
     if let Some(line) = first_with_text {
         records.notes.push(format!(
             "only the URLs are read, and not the text beside them, as in line {line}; labels need a header such as \

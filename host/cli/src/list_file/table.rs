@@ -29,12 +29,14 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
     let Some(header) = find_header(&lines, options)? else { return Ok(None) };
     let mut records = Records { columns: header.names.clone(), ..Records::default() };
     records.columns.remove(header.url_column);
+
     let mut rest = (1..).zip(lines.iter().copied());
     for (number, line) in rest.by_ref().take(header.at + 1) {
         if header.has_url(line) {
             Reason::AboveHeader.skip(number, &mut records.skipped);
         }
     }
+
     while let Some((number, line)) = rest.next() {
         let line = line.trim_start_matches(' ');
         let is_comment = line.trim_start_matches('"').starts_with('#');
@@ -49,6 +51,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
                 Failure::new(format!("a quote in line {number} is not closed"), "close it, or remove it")
             })?
         };
+
         // A header may be repeated, for example on each page.
         if cells.iter().all(String::is_empty) || cells == header.names {
             continue;
@@ -59,6 +62,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
             records.rows.push(header.record(number, cells));
         }
     }
+
     Ok(Some(records))
 }
 
@@ -75,6 +79,7 @@ impl Header {
             if let Ok(cells) = split(&row, self.separator) {
                 return Some(cells);
             }
+
             let next = rest.next()?;
             if row.contains("://") && next.contains(self.separator) && self.has_url(next) {
                 return None;
@@ -88,11 +93,13 @@ impl Header {
         let has_too_many = cells.iter().skip(self.names.len()).any(|cell| !cell.is_empty());
         let cell = cells.get(self.url_column).map_or("", String::as_str);
         let url = if has_too_many { Err(Reason::TooManyCells) } else { url_of_cell(cell) };
+
         // If the last columns are empty, only the place of the URL reveals a separator without quotes.
         let is_shifted =
             has_too_many || url.is_err() && cells.iter().skip(self.url_column + 1).any(|cell| is_url(cell));
         let shifted_cells =
             if is_shifted { cells.iter().filter(|cell| !cell.is_empty()).cloned().collect() } else { Vec::new() };
+
         if self.url_column < cells.len() {
             cells.remove(self.url_column);
         }
@@ -107,19 +114,23 @@ impl Header {
 
 /// Finds the line that names the column with the most URLs below it. A title can have the word `mirror` too.
 fn find_header(lines: &[&str], options: &ReadingOptions) -> Result<Option<Header>, Failure> {
-    let (mut best, mut unknown_columns) = (None, None);
+    let mut best = None;
+    let mut unknown_columns = None;
     let is_empty = !lines.iter().any(|line| line.contains("://"));
     let last_line = lines.iter().rposition(|line| line.contains(char::is_alphanumeric));
+
     for separator in SEPARATORS.into_iter().chain(['|']) {
         let first_lines = lines.iter().take(HEADER_LINES).enumerate().filter(|(_, line)| line.contains(separator));
         let rows: Vec<(usize, Vec<String>)> =
             first_lines.filter_map(|(at, line)| Some((at, first_cells(line, separator)?))).collect();
+
         for (index, (at, names)) in rows.iter().enumerate().filter(|(_, (_, names))| !has_urls(names)) {
             let below = rows.get(index + 1..).unwrap_or_default();
             for (url_column, name) in names.iter().enumerate() {
                 let Some(rank) = url_rank(name, options) else { continue };
                 let has_url = |cell: &String| is_url(cell.trim_start_matches('#'));
                 let urls = below.iter().filter(|(_, cells)| cells.get(url_column).is_some_and(has_url)).count();
+
                 let score = (Reverse(rank), urls, *at);
                 let is_header = urls > 0 || is_empty && Some(*at) == last_line;
                 if is_header && best.as_ref().is_none_or(|(other, _)| score > *other) {
@@ -127,8 +138,10 @@ fn find_header(lines: &[&str], options: &ReadingOptions) -> Result<Option<Header
                 }
             }
         }
+
         unknown_columns = unknown_columns.or_else(|| columns_with_urls(&rows));
     }
+
     match (best, unknown_columns) {
         (Some((_, header)), _) => {
             let wanted = header.names.get(header.url_column).map(|name| key(name)).unwrap_or_default();
@@ -154,9 +167,14 @@ fn has_urls(cells: &[String]) -> bool {
 /// The names above the first URLs of a table; `None` if the line above them is no header.
 fn columns_with_urls(rows: &[(usize, Vec<String>)]) -> Option<Vec<String>> {
     let first = rows.iter().position(|(_, cells)| cells.iter().any(|cell| is_url(cell)))?;
-    let ((_, names), (_, cells)) = (rows.get(first.checked_sub(1)?)?, rows.get(first)?);
+    let (_, names) = rows.get(first.checked_sub(1)?)?;
+    let (_, cells) = rows.get(first)?;
     let with_urls = names.iter().zip(cells).filter(|(name, cell)| is_url(cell) && !name.is_empty());
     let with_urls: Vec<String> = with_urls.map(|(name, _)| name.clone()).collect();
+
     let is_comment = names.first().is_some_and(|name| name.starts_with('#'));
-    (names.len() >= cells.len() && !is_comment && !with_urls.is_empty()).then_some(with_urls)
+    if names.len() < cells.len() || is_comment || with_urls.is_empty() {
+        return None;
+    }
+    Some(with_urls)
 }

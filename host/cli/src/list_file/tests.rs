@@ -23,12 +23,14 @@ const GENTOO: &str = r#"<?xml version="1.0"?>
 /// Each row as `LINE URL ID KEY=VALUE…`, and then each skipped line as `LINE reason`.
 fn read_with(text: &str, reading: &ReadingOptions, columns: &ColumnOptions) -> Result<Vec<String>, Failure> {
     let list = ListFile::parse(text, reading, columns)?;
+
     let mut shown = Vec::new();
     for (at, row) in list.rows.iter().enumerate() {
         let labels = row.labels.iter().map(|(key, value)| format!("{key}={value}"));
         let words = [list.line(at).to_string(), row.url.clone()].into_iter().chain(row.id.clone()).chain(labels);
         shown.push(words.collect::<Vec<_>>().join(" "));
     }
+
     for group in list.skipped.json().as_array().unwrap() {
         let reason = group["reason"].as_str().unwrap();
         shown.extend(group["lines"].as_array().unwrap().iter().map(|line| format!("{line} {reason}")));
@@ -63,6 +65,7 @@ fn tables_of_spreadsheet_programs_are_read_as_meant() {
             "{text}"
         );
     }
+
     let paged =
         "sep=;\nMirror;2027\n\nurl;city\nhttp://a.example;\"New\nYork\"\n# a \"note\nurl;city\nhttp://b.example;\n";
     assert_eq!(read(paged), ["5 http://a.example city=New York", "9 http://b.example"]);
@@ -84,6 +87,7 @@ fn each_row_of_a_table_is_read_or_counted() {
         "9 variable",
     ];
     assert_eq!(read(text), expected);
+
     let swallowing = "url,note\nhttp://a.example,\"fast\nhttp://b.example,new\nhttp://c.example,old\"\n";
     assert!(refusal(swallowing).contains("a quote in line 2 is not closed"));
 }
@@ -101,6 +105,7 @@ fn a_row_without_a_readable_url_keeps_its_id() {
     let text =
         "id,url,active\na,http://a.example\nb,http:/b.example\nc\nd,http://d.example,0,x\ne,,no\n#f,http://f.example";
     assert_eq!(ids(text), ["b", "c", "d", "http://d.example", "0", "x"]);
+
     for shifted in [
         "name,id,url\nA,a,http://a.example\nB, Inc.,b,http://b.example",
         "name,id,url,note\nA,a,http://a.example,\nB, Inc.,b,http://b.example,",
@@ -108,6 +113,7 @@ fn a_row_without_a_readable_url_keeps_its_id() {
     ] {
         assert!(ids(shifted).iter().any(|id| id == "b"), "{shifted}");
     }
+
     assert_eq!(ids(r#"[{"url": "http://a.example"}, {"id": "b", "url": "b.example"}]"#), ["b"]);
 }
 
@@ -124,6 +130,7 @@ fn lines_are_read_with_what_people_write_around_urls() {
     ] {
         assert_eq!(read(&format!("# see https://example.org\n\n{line}")), ["3 https://a.example/arch/"], "{line}");
     }
+
     let text = "URL\nntp://a.example\nhttp://[::1]:81\nntp://c.example\nEurope\ngpgkey=https://a.example/key\n";
     let expected = ["2 ntp://a.example", "3 http://[::1]:81", "4 ntp://c.example", "5 no_url", "6 other_field"];
     assert_eq!(read(text), expected);
@@ -157,6 +164,7 @@ fn json_is_read_with_the_line_of_each_item() {
     ] {
         assert_eq!(read(&text), ["2 http://a.example 7 country=DE,AT", "3 http://b.example"], "{text}");
     }
+
     assert_eq!(read("[\"http://a.example\",\nnull]"), ["1 http://a.example", "2 no_url"]);
     assert_eq!(read(r#"{"url": "http://a.example"}"#), ["1 http://a.example"]);
 }
@@ -188,6 +196,7 @@ fn a_file_of_another_form_is_refused() {
     ] {
         assert!(refusal(text).contains(expected), "{text}: {}", refusal(text));
     }
+
     let reading = ReadingOptions { url_column: Some("download link".into()), include_commented: false };
     let chosen = read_with("url,Download Link\nhttp://a.example,http://b.example\n", &reading, &ColumnOptions::none());
     assert_eq!(chosen.unwrap(), ["2 http://b.example"]);
@@ -198,6 +207,7 @@ fn the_recipes_give_lists_and_are_in_the_manual() {
     let folder = tempfile::tempdir().unwrap();
     let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/lists.md")).unwrap();
     let debian = ["2 http://a.example/debian/ country=DE", "3 http://b.example/pub/debian/"];
+
     for (recipe, (input, text), output, expected) in [
         (lines::DEBIAN_RECIPE, ("Mirrors.masterlist", DEBIAN), "debian.csv", &debian[..]),
         (lines::GENTOO_RECIPE, ("distfiles.xml", GENTOO), "gentoo.csv", &["2 https://a.example/gentoo/ country=DE"]),
@@ -243,6 +253,7 @@ fn fuzz_lists() {
         "## Germany\nServer = https://a.example/$repo # é\n#ntp://b.example\n",
         r#"{"urls": [{"url": "https://a.example/", "country": ["DE"], "isos": true}, "http://b.example"]}"#,
     ];
+
     fuzz::check(samples, |bytes| {
         let list =
             ListFile::parse(&String::from_utf8_lossy(bytes), &ReadingOptions::default(), &ColumnOptions::default());

@@ -33,6 +33,7 @@ impl Doubts<'_> {
         if !is_doubtful || !self.timeline.has_one_mark_per_node() {
             return Ok(());
         }
+
         let example = self.alternatives.first().map_or("NAME", String::as_str);
         Err(Failure::new(
             format!(
@@ -55,15 +56,20 @@ impl Doubts<'_> {
             let count = pluralize(&count, "contradiction", "contradictions");
             format!("{} is both up and down {time} ({count} in all)", quote(self.timeline.name(mark.node)))
         });
+
         let hidden = if meaning == Meaning::Checks { self.timeline.hidden_downs(grid)? } else { 0 };
         let down = self.timeline.share().down;
         let hiding = (hidden * 2 > down)
             .then(|| format!("{hidden} of {down} failed checks are in a round in which the same node is also up"));
+
         if let Some((node, column)) = self.overlap {
-            let (node, name) = (quote(self.timeline.name(*node)), quote(column));
-            let (overlap, used) = (format!("{node} has several values in {name} at once"), self.columns.node.join(","));
+            let node = quote(self.timeline.name(*node));
+            let name = quote(column);
+            let overlap = format!("{node} has several values in {name} at once");
+            let used = self.columns.node.join(",");
             let hint = format!("if these are different nodes, add --node-column {used},{column}");
             let is_guess = self.options.node_column.is_empty();
+
             // Long rounds hide failed checks by design.
             let sign = conflict.or(hiding.filter(|_| self.options.interval_ms.is_none()));
             return match sign {
@@ -72,17 +78,20 @@ impl Doubts<'_> {
                     format!("{hint}; if they are checks of one node, add --node-column {used}"),
                 )),
                 Some(sign) => Ok(vec![format!("{sign}, and counts as up; {overlap}; {hint}")]),
-                None => Ok(is_guess.then(|| format!("{overlap}; {hint}")).into_iter().collect()),
+                None if is_guess => Ok(vec![format!("{overlap}; {hint}")]),
+                None => Ok(Vec::new()),
             };
         }
-        let conflict = conflict.map(|sign| {
-            format!(
+
+        Ok(match (conflict, hiding) {
+            (Some(sign), _) => vec![format!(
                 "{sign}, and counts as up; if the rows belong to different nodes, name their columns in --node-column"
-            )
-        });
-        let hiding = hiding
-            .map(|sign| format!("{sign}, and do not count; see --interval, and for a log of changes, --rows changes"));
-        Ok(conflict.or(hiding).into_iter().collect())
+            )],
+            (None, Some(sign)) => {
+                vec![format!("{sign}, and do not count; see --interval, and for a log of changes, --rows changes")]
+            }
+            (None, None) => Vec::new(),
+        })
     }
 }
 
@@ -97,6 +106,7 @@ pub fn inverted_status(
     if !options.up.is_empty() || !has_zero || share.up >= share.down {
         return Ok(None);
     }
+
     let sign = format!("only {} of the statuses are up if 0 means down", share.percent());
     match columns.status.as_ref().filter(|name| CODE_COLUMNS.contains(&simplify(name).as_str())) {
         Some(name) => Err(Failure::new(

@@ -56,6 +56,7 @@ impl Export {
         } else {
             return None;
         };
+
         Some(Self { program, nodes, status })
     }
 }
@@ -70,16 +71,23 @@ fn identifying_tags(header: &Header<'_>) -> Vec<usize> {
 
 /// `None` if this is not a table of InfluxDB 1, whose first column has the name of the measurement.
 fn influx1_tags(header: &Header<'_>, first_row: impl Fn() -> Vec<String>) -> Option<Vec<usize>> {
-    let time = header.exact("time").filter(|_| header.exact("name") == Some(0))?;
+    let time = header.exact("time")?;
+    if header.exact("name") != Some(0) {
+        return None;
+    }
+
     let has_tags = header.exact("tags") == Some(1) && time == 2;
     let row = first_row();
     let is_nanoseconds = |cell: &String| cell.len() == 19 && cell.bytes().all(|byte| byte.is_ascii_digit());
     if !(has_tags || time == 1 && row.get(time).is_some_and(is_nanoseconds)) {
         return None;
     }
+
     // A query with GROUP BY has its tags in one column.
-    let grouped = (has_tags && row.get(1).is_some_and(|tags| !tags.is_empty())).then_some(1);
-    let tags: Vec<usize> = grouped.into_iter().chain(identifying_tags(header)).filter(|at| *at != 0).collect();
+    let is_grouped = has_tags && row.get(1).is_some_and(|tags| !tags.is_empty());
+    let mut tags: Vec<usize> = if is_grouped { vec![1] } else { Vec::new() };
+    tags.extend(identifying_tags(header));
+    tags.retain(|at| *at != 0);
     Some(if tags.is_empty() { vec![0] } else { tags })
 }
 

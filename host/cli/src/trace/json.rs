@@ -37,6 +37,7 @@ pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Re
     if !options.time_column.is_empty() || options.status_column.is_some() {
         return Err(Failure::usage("--time-column and --status-column are for CSV", "leave them out"));
     }
+
     let stream = RefCell::new(Limited::new(source, "a value", ROW_BYTES));
     let mut reader = JsonReader {
         stream: &stream,
@@ -48,6 +49,7 @@ pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Re
         marks: Sorter::default(),
         failure: None,
     };
+
     let mut parser = serde_json::Deserializer::from_reader(BufReader::new(SharedStream(&stream)));
     let parsed =
         Part { reader: &mut reader, level: Level::Answer }.deserialize(&mut parser).and_then(|()| parser.end());
@@ -60,6 +62,7 @@ pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Re
             Failure::new(format!("this JSON is not a trace: {cause}"), HINT)
         }
     })?;
+
     if marks.is_empty() {
         return Err(Failure::new("this is JSON without checks", HINT));
     }
@@ -68,10 +71,12 @@ pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Re
         let message = format!("the answer has several metrics: {}", quote_all(metrics));
         return Err(Failure::new(message, "query only one, such as `up` or `probe_success`"));
     }
+
     let labels = naming_labels(&series, &options.node_column)?;
     let mut nodes = Nodes::default();
     let numbers: Vec<u32> = series.iter().map(|one| nodes.number(&name(one, &labels))).collect::<Result<_, _>>()?;
     let marks = renumber(marks.finish()?, &numbers)?;
+
     let (time, status) = match program {
         Program::Gatus => ("timestamp", "success"),
         Program::Prometheus | Program::Influx1 | Program::Influx2 | Program::UptimeKuma => {
@@ -79,6 +84,7 @@ pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Re
         }
     };
     let columns = Columns { node: labels, time: vec![time.into()], status: Some(status.into()) };
+
     Ok(Content {
         marks,
         nodes,
@@ -96,6 +102,7 @@ fn renumber(marks: Sorted<Mark>, nodes: &[u32]) -> Result<Sorted<Mark>, Failure>
     if nodes.iter().zip(0..).all(|(node, series)| *node == series) {
         return Ok(marks);
     }
+
     let mut renumbered = Sorter::default();
     for mark in marks.iter() {
         let mark = mark?;
@@ -112,17 +119,21 @@ fn naming_labels(series: &[Labels], chosen: &[String]) -> Result<Vec<String>, Fa
             format!("--node-column: there is no label {}; the series have {}", quote(unknown), quote_all(all));
         return Err(Failure::new(message, "use one of these names"));
     }
+
     if !chosen.is_empty() {
         return Ok(chosen.into());
     }
     if all.is_empty() {
         return Err(Failure::new("the series have no labels that name nodes", "query a metric without summing it"));
     }
-    let (mut first_of_instance, mut needed) = (BTreeMap::new(), BTreeSet::new());
+
+    let mut first_of_instance = BTreeMap::new();
+    let mut needed = BTreeSet::new();
     for labels in series {
         let first: &Labels = first_of_instance.entry(labels.get("instance")).or_insert(labels);
         needed.extend(first.keys().chain(labels.keys()).filter(|label| first.get(*label) != labels.get(*label)));
     }
+
     let instance = all.iter().copied().find(|label| *label == "instance");
     let labels: Vec<String> = instance.into_iter().chain(needed).cloned().collect();
     Ok(if labels.is_empty() { all.into_iter().cloned().collect() } else { labels })
@@ -173,10 +184,12 @@ impl JsonReader<'_> {
         if self.series.len() >= MAX_NODES {
             return Err(nodes::too_many());
         }
+
         self.label_bytes += labels.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
         if self.label_bytes > LABEL_BYTES {
             return Err(Failure::new("the labels of the series have more than 1 GiB", "query fewer series or labels"));
         }
+
         self.series.push(labels);
         self.stream.borrow_mut().restart();
         Ok(())
@@ -260,6 +273,7 @@ impl<'de> Visitor<'de> for Part<'_, '_> {
         if matches!(self.level, Level::Values | Level::Results) {
             return Err(de::Error::invalid_type(de::Unexpected::Map, &self));
         }
+
         let mut labels = Labels::new();
         while let Some(key) = fields.next_key::<String>()? {
             match (self.level, key.as_str()) {
@@ -277,6 +291,7 @@ impl<'de> Visitor<'de> for Part<'_, '_> {
                 _ => fields.next_value::<IgnoredAny>().map(drop)?,
             }
         }
+
         if self.level == Level::Series {
             self.reader.end_series(labels).map_err(|failure| self.reader.stop::<A::Error>(failure))?;
         }

@@ -68,6 +68,7 @@ impl Layout {
                 let layout = Self::of_row(&line.cells, options);
                 return layout.map_err(|why| no_columns(&line, &why, false).at(sheet.location())).map(|it| (line, it));
             }
+
             let first_row = || sheet.line_after(&line).map(|row| row.cells).unwrap_or_default();
             match Self::of_header(&Header::new(&line.cells), first_row, options) {
                 Ok(layout) => return layout.reject_rows_above(sheet, &line).map(|()| (line, layout)),
@@ -79,9 +80,10 @@ impl Layout {
                 }
             }
         }
+
         // Below an unknown header, the cells of a row could mean anything, such as `1` for an error.
         let has_partial_header = matches!(closest, Some((_, _, Mismatch::Node | Mismatch::Status)));
-        let first = sheet.lines().find(|line| !line.is_comment()).filter(|_| !has_partial_header);
+        let first = if has_partial_header { None } else { sheet.lines().find(|line| !line.is_comment()) };
         let failure = match (first, closest) {
             (Some(line), _) if line.cells.iter().any(|cell| is_time(cell)) && line.cells.len() > 2 => {
                 match Self::of_row(&line.cells, options) {
@@ -103,13 +105,20 @@ impl Layout {
         let export = Export::of(header, first_row);
         let mut nodes = choose(header, "--node-column", &options.node_column)?;
         if nodes.is_empty() {
-            nodes = export.as_ref().map_or_else(|| header.find(NODE).into_iter().collect(), |it| it.nodes.clone());
+            nodes = match &export {
+                Some(export) => export.nodes.clone(),
+                None => header.find(NODE).into_iter().collect(),
+            };
         }
+
         let field = header.exact("_field").or_else(|| header.exact("__name__"));
         let chosen_field =
             options.status_column.clone().filter(|name| field.is_some() && header.choose(name).is_none());
-        let named_status = options.status_column.as_slice().iter().filter(|_| chosen_field.is_none());
-        let status = choose(header, "--status-column", named_status)?.pop();
+        let status = match chosen_field {
+            Some(_) => None,
+            None => choose(header, "--status-column", options.status_column.as_slice())?.pop(),
+        };
+
         let periods = [(UP_FROM, UP_UNTIL, true), (DOWN_FROM, DOWN_UNTIL, false)].into_iter().find_map(|names| {
             Some(Shape::Periods {
                 start: header.times_named(names.0)?,
@@ -117,22 +126,32 @@ impl Layout {
                 is_up: names.2,
             })
         });
-        let mut shape = match periods.filter(|_| status.is_none() && options.time_column.is_empty()) {
-            Some(periods) => {
-                nodes.extend(header.find(RARE_NODE).filter(|_| nodes.is_empty()));
-                nodes.first().map(|_| periods).ok_or(Mismatch::Node)?
+
+        let mut shape = match periods {
+            Some(periods) if status.is_none() && options.time_column.is_empty() => {
+                if nodes.is_empty() {
+                    nodes.push(header.find(RARE_NODE).ok_or(Mismatch::Node)?);
+                }
+                periods
             }
-            None => {
-                let status = status.or_else(|| export.as_ref().map_or_else(|| header.find(STATUS), |it| it.status));
-                nodes.extend(header.find(RARE_NODE).filter(|_| nodes.is_empty() && status.is_some()));
+            Some(_) | None => {
+                let status = status.or_else(|| match &export {
+                    Some(export) => export.status,
+                    None => header.find(STATUS),
+                });
+                if nodes.is_empty() && status.is_some() {
+                    nodes.extend(header.find(RARE_NODE));
+                }
                 Shape::of_checks(header, time_column(header, options)?, &nodes, status)?
             }
         };
+
         if let Shape::Wide { nodes, .. } = &mut shape
             && export.as_ref().is_some_and(|export| export.program == Program::Influx2)
         {
             nodes.retain(|(_, name)| !is_influx2_metadata(name));
         }
+
         let mut alternatives = header.all(&[NODE, RARE_NODE, NODE_PART]);
         let program = export.map(|export| export.program);
         let has_unique_ids = matches!(program, Some(Program::Gatus | Program::UptimeKuma));
@@ -146,10 +165,12 @@ impl Layout {
         let header = Header::new(&unnamed);
         let mut nodes = choose(&header, "--node-column", &options.node_column)?;
         let mut status = choose(&header, "--status-column", options.status_column.as_slice())?.pop();
+
         let only = |used: &[usize], fits: &dyn Fn(&str) -> bool| {
             let mut fitting = cells.iter().enumerate().filter(|(at, cell)| !used.contains(at) && fits(cell));
             fitting.next().map(|(at, _)| at).filter(|_| fitting.next().is_none())
         };
+
         let mut used: Vec<usize> = nodes.iter().copied().chain(status).collect();
         let time = if options.time_column.is_empty() {
             let date = only(&used, &is_time).ok_or(Mismatch::Time)?;
@@ -159,6 +180,7 @@ impl Layout {
             time_column(&header, options)?
         };
         used.extend(time.positions());
+
         let is_list = !nodes.is_empty() && used.len() == cells.len();
         if status.is_none() && !is_list {
             status = only(&used, &|cell| status::is_up_or_down(cell) || used.len() + 1 == cells.len());
@@ -167,6 +189,7 @@ impl Layout {
         if nodes.is_empty() {
             nodes.push(only(&used, &|cell| !cell.is_empty()).ok_or(Mismatch::Node)?);
         }
+
         let shape = Shape::Long { time, status };
         Ok(Self {
             shape,
@@ -188,6 +211,7 @@ impl Layout {
                 && has(time.date.unwrap_or(time.position), is_time)
                 && has(*status, status::is_up_or_down)
         };
+
         match (1..header.number).filter_map(|number| sheet.line(number, header.separator)).find(is_row) {
             Some(row) => Err(Failure::new("this row is above the header", "move the header to the first line")
                 .at(format!("{}:{}", sheet.location(), row.number))),
@@ -206,6 +230,7 @@ impl Shape {
         let times = time.positions();
         let is_other = |(at, name): &(usize, &String)| !name.is_empty() && !times.contains(at) && !nodes.contains(at);
         let others: Vec<(usize, &String)> = header.cells.iter().enumerate().filter(is_other).collect();
+
         if !nodes.is_empty() {
             // Any further column could be a status under another name.
             let status = status.or_else(|| header.find(RARE_STATUS));
@@ -215,6 +240,7 @@ impl Shape {
                 Err(Mismatch::Status)
             };
         }
+
         // A line such as `Date:,2026-01-31` is a title.
         let is_title = header.cells.iter().any(|cell| cell.ends_with(':'));
         let names: BTreeSet<&String> = others.iter().map(|(_, name)| *name).collect();
@@ -268,6 +294,7 @@ fn no_columns(line: &Line, why: &Mismatch, is_header: bool) -> Failure {
             );
         }
     };
+
     if is_header {
         let message =
             format!("the file has no header with a known column for the {subject}; line {} has {cells}", line.number);

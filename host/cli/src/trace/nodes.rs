@@ -26,6 +26,7 @@ impl Nodes {
         if let Some(number) = self.0.get(name) {
             return Ok(*number);
         }
+
         if name.is_empty() {
             return Err(Failure::new("the row has no node", "name the node in every row, or delete the row"));
         }
@@ -42,6 +43,7 @@ impl Nodes {
         if self.0.len() >= MAX_NODES {
             return Err(too_many());
         }
+
         let number = self.0.len() as u32;
         self.0.insert(name.into(), number);
         Ok(number)
@@ -77,7 +79,8 @@ fn is_combining(character: char) -> bool {
 
 /// Whether the names are equal, if each letter with combining accents stands for any one letter beyond ASCII.
 fn may_be_composed(composed: &str, decomposed: &str) -> bool {
-    let (mut others, mut characters) = (composed.chars(), decomposed.chars().peekable());
+    let mut others = composed.chars();
+    let mut characters = decomposed.chars().peekable();
     while let Some(character) = characters.next() {
         let has_accent = std::iter::from_fn(|| characters.next_if(|next| is_combining(*next))).count() > 0;
         if !others.next().is_some_and(|other| if has_accent { !other.is_ascii() } else { other == character }) {
@@ -126,7 +129,8 @@ impl ValuePeriods {
 
     /// A node that has two values at the same time. Values that occur at only one time do not count.
     pub fn node_with_overlap(self) -> Result<Option<u32>, Failure> {
-        let (uses, mut periods) = (self.0.finish()?, Sorter::default());
+        let uses = self.0.finish()?;
+        let mut periods = Sorter::default();
         let mut uses = uses.iter().peekable();
         while let Some(Entry(node, value, first_ms)) = uses.next().transpose()? {
             let is_same = |next: &Result<Entry, Failure>| matches!(next, Ok(next) if (next.0, next.1) == (node, value));
@@ -136,7 +140,9 @@ impl ValuePeriods {
                 periods.push(Entry(node, first_ms, last_ms))?;
             }
         }
-        let (periods, mut last) = (periods.finish()?, None);
+
+        let periods = periods.finish()?;
+        let mut last = None;
         for period in periods.iter() {
             let Entry(node, start_ms, end_ms) = period?;
             if last

@@ -48,7 +48,8 @@ pub struct Rounds {
 impl Rounds {
     pub fn cut(mut timeline: Timeline, meaning: Meaning, grid: Grid) -> Result<(Trace, Self), Failure> {
         let count = count_rounds(&timeline, meaning, grid)?;
-        let observed = timeline.is_sampled(meaning).then(|| observed_rounds(&timeline, grid, count)).transpose()?;
+        let observed = if timeline.is_sampled(meaning) { Some(observed_rounds(&timeline, grid, count)?) } else { None };
+
         let mut cutter = Cutter { meaning, grid, count, changes: Sorter::default(), first_ups: Vec::new() };
         let mut node: Option<NodeCursor> = None;
         for mark in timeline.marks() {
@@ -58,7 +59,9 @@ impl Rounds {
             }
             cutter.add(node.get_or_insert_with(|| NodeCursor::new(mark.node, meaning)), mark)?;
         }
-        node.map(|last| cutter.end_node(last)).transpose()?;
+        if let Some(last) = node {
+            cutter.end_node(last)?;
+        }
 
         let mut positions = vec![0; timeline.node_count()];
         let named = cutter.first_ups.into_iter().map(|(node, first_up)| (first_up, timeline.take_name(node), node));
@@ -71,11 +74,13 @@ impl Rounds {
                 "check its times and statuses; --up names the values that mean up",
             ));
         }
+
         for (position, (.., node)) in (0..).zip(&nodes) {
             if let Some(place) = positions.get_mut(*node as usize) {
                 *place = position;
             }
         }
+
         let names = nodes.into_iter().map(|(_, name, _)| name).collect();
         let trace = Trace { names, start_ms: grid.start_ms, interval_ms: grid.interval_ms };
         Ok((trace, Self { changes: cutter.changes.finish()?, positions, observed, selected: 0..count }))
@@ -122,6 +127,7 @@ impl Rounds {
         let first = first.ok_or_else(|| {
             Failure::new(format!("none of the trace's {count} rounds is in this period"), "change --from or --to")
         })?;
+
         trace.start_ms = time_of(first);
         self.selected = first as usize - 1..last as usize;
         Ok(())
@@ -129,7 +135,8 @@ impl Rounds {
 }
 
 fn count_rounds(timeline: &Timeline, meaning: Meaning, grid: Grid) -> Result<usize, Failure> {
-    let (end_ms, share) = (timeline.end_ms(), timeline.share());
+    let end_ms = timeline.end_ms();
+    let share = timeline.share();
     let count = match meaning {
         _ if timeline.is_sampled(meaning) => grid.round_of_check(end_ms).unwrap_or_default() + 1,
         // If all periods have an end, the last end is that of the recording, and no outage.
@@ -138,8 +145,10 @@ fn count_rounds(timeline: &Timeline, meaning: Meaning, grid: Grid) -> Result<usi
             grid.first_round_from(end_ms) + 1
         }
     };
+
     if count as u64 > MAX_ROUNDS {
-        let (span, interval) = (format_duration(end_ms - grid.start_ms), format_duration(grid.interval_ms));
+        let span = format_duration(end_ms - grid.start_ms);
+        let interval = format_duration(grid.interval_ms);
         return Err(Failure::new(
             format!("the trace covers {span}, which is {count} rounds of {interval}; the limit is {MAX_ROUNDS}"),
             "check its earliest and latest time, or use a longer --interval",
@@ -207,6 +216,7 @@ impl Cutter {
                 (self.grid.first_round_from(mark.time_ms), if node.balance > 0 { Presence::Up } else { Presence::Down })
             }
         };
+
         self.close_before(node, round)?;
         node.open = Some((round, presence));
         Ok(())

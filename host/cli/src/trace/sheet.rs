@@ -51,8 +51,11 @@ impl Row<'_> {
 
 impl Sheet {
     pub fn open(source: TextStream, path: &Path) -> Result<Self, Failure> {
-        let (location, mut rest) = (path.display().to_string(), BufReader::new(source));
-        let (mut first_lines, mut bytes) = (Vec::new(), 0);
+        let location = path.display().to_string();
+        let mut rest = BufReader::new(source);
+
+        let mut first_lines = Vec::new();
+        let mut bytes = 0;
         while first_lines.len() < HEADER_LINES && bytes < ROW_BYTES {
             let at_line = |failure: Failure| failure.at(format!("{location}:{}", first_lines.len() + 1));
             let line = read_line(&mut rest, ROW_BYTES).map_err(|error| at_line(source::failure(&error)))?;
@@ -60,9 +63,11 @@ impl Sheet {
                 let message = format!("the line has more than {MAX_NODES} columns");
                 return Err(at_line(Failure::new(message, "put each row on a line of its own")));
             }
+
             bytes += line.len() as u64;
             first_lines.push(line);
         }
+
         Ok(Self { location, first_lines, rest })
     }
 
@@ -85,7 +90,10 @@ impl Sheet {
     pub fn line(&self, number: usize, separator: char) -> Option<Line> {
         let cells = split(self.first_lines.get(number.checked_sub(1)?)?.trim_end(), separator).ok()?;
         let is_annotation = cells.first().is_some_and(|cell| ANNOTATIONS.contains(&cell.as_str()));
-        (!is_annotation && cells.iter().any(|cell| !cell.is_empty())).then_some(Line { number, separator, cells })
+        if is_annotation || cells.iter().all(String::is_empty) {
+            return None;
+        }
+        Some(Line { number, separator, cells })
     }
 
     /// The next line with content.
@@ -110,8 +118,11 @@ impl Sheet {
             .flexible(true)
             .delimiter(first.separator as u8)
             .from_reader(Limited::new(body, "the row", ROW_BYTES));
+
         let at_line = |failure: Failure, line: u64| failure.at(format!("{}:{}", self.location, skipped as u64 + line));
-        let (mut record, mut has_rows) = (StringRecord::new(), false);
+        let mut record = StringRecord::new();
+        let mut has_rows = false;
+
         loop {
             reader.get_mut().restart();
             let start = reader.position().line();
@@ -125,6 +136,7 @@ impl Sheet {
                     return Err(at_line(source::failure(error), start));
                 }
             }
+
             let row = Row(&record);
             let filled = (0..record.len()).rfind(|at| !row.cell(*at).is_empty()).map_or(0, |last| last + 1);
             let is_comment = row.cell(0).starts_with("# ")
@@ -134,6 +146,7 @@ impl Sheet {
             if filled == 0 || is_comment || repeats_header {
                 continue;
             }
+
             let taken = if filled > first.cells.len() {
                 let model = if is_header { "the header" } else { "the first row" };
                 let message = format!("the row has {filled} cells, but {model} has {}", first.cells.len());
@@ -148,6 +161,7 @@ impl Sheet {
             })?;
             has_rows = true;
         }
+
         if !has_rows {
             return Err(Failure::new("the file has no rows below its header", "export it again").at(&self.location));
         }

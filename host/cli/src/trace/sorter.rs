@@ -76,13 +76,16 @@ impl<T: Key> Sorter<T> {
     }
 
     fn spill(&mut self) -> io::Result<()> {
-        let (mut merges, mut run) = (0, self.empty_buffer(Storage::temporary())?);
+        let mut merges = 0;
+        let mut run = self.empty_buffer(Storage::temporary())?;
         while let Some(first) = self.runs.len().checked_sub(MERGED_RUNS - 1)
             && self.runs.get(first).is_some_and(|(level, _)| *level == merges)
         {
             let others = self.runs.split_off(first);
-            (merges, run) = (merges + 1, Run::merge(others.iter().map(|(_, run)| run).chain([&run]))?);
+            run = Run::merge(others.iter().map(|(_, run)| run).chain([&run]))?;
+            merges += 1;
         }
+
         self.runs.push((merges, run));
         Ok(())
     }
@@ -126,7 +129,10 @@ struct Run {
 
 impl Run {
     fn write(mut storage: Storage, keys: impl Iterator<Item = io::Result<u128>>) -> io::Result<Self> {
-        let (mut block, mut last, mut count) = (Vec::new(), 0, 0);
+        let mut block = Vec::new();
+        let mut last = 0;
+        let mut count = 0;
+
         for key in keys {
             let key = key?;
             let mut rest = key - last;
@@ -135,12 +141,15 @@ impl Run {
                 rest >>= 7;
             }
             block.push(rest as u8);
-            (last, count) = (key, count + 1);
+            last = key;
+            count += 1;
+
             if block.len() >= BLOCK_BYTES {
                 storage.append(&block)?;
                 block.clear();
             }
         }
+
         storage.append(&block)?;
         Ok(Self { storage, count })
     }
@@ -161,10 +170,12 @@ impl Run {
     }
 
     fn merge<'a>(runs: impl Iterator<Item = &'a Self>) -> io::Result<Self> {
-        let (mut sources, mut heads) = (runs.map(Self::keys).collect::<Vec<_>>(), BinaryHeap::new());
+        let mut sources = runs.map(Self::keys).collect::<Vec<_>>();
+        let mut heads = BinaryHeap::new();
         for (at, source) in sources.iter_mut().enumerate() {
             heads.extend(source.next().transpose()?.map(|key| Reverse((key, at))));
         }
+
         let lowest = || {
             let Reverse((key, at)) = heads.pop()?;
             match sources.get_mut(at)?.next() {
@@ -238,11 +249,13 @@ mod tests {
         for count in [0, 1, 4, 5, 64, 65, 1_024, 1_025, 3_000] {
             let key = |_| u128::from(random.below(5)) << random.below(126);
             let mut keys: Vec<u128> = [u128::MAX].into_iter().chain((0..).map(key)).take(count).collect();
+
             let mut sorter = Sorter { buffer_keys: 4, ..Sorter::default() };
             for key in &keys {
                 sorter.push(*key).unwrap();
                 assert!(sorter.buffer.len() <= 4 && sorter.runs.len() < 3 * MERGED_RUNS);
             }
+
             let sorted = sorter.finish().unwrap();
             assert_eq!(matches!(sorted.run.storage, Storage::File(_)), count > 4);
             keys.sort_unstable();

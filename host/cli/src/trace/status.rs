@@ -55,7 +55,8 @@ impl Vocabulary {
             Self::UptimeKuma if text == "3" => Some(Presence::Unknown),
             Self::Words | Self::UptimeKuma if is_any(text, UP) => Some(Presence::Up),
             Self::Words | Self::UptimeKuma if is_any(text, DOWN) => Some(Presence::Down),
-            Self::Words | Self::UptimeKuma => is_unknown().then_some(Presence::Unknown),
+            Self::Words | Self::UptimeKuma if is_unknown() => Some(Presence::Unknown),
+            Self::Words | Self::UptimeKuma => None,
         }
     }
 }
@@ -86,6 +87,7 @@ impl Statuses {
         if let Some(presence) = self.values.get(text) {
             return Ok(*presence);
         }
+
         let presence = self.vocabulary.presence(text);
         let presence = presence.ok_or_else(|| Failure::new(format!("{} is not a status", quote(text)), HINT))?;
         if self.values.len() < MAX_VALUES {

@@ -33,7 +33,9 @@ impl Share {
 
     pub fn of_rounds(rounds: &Rounds, nodes: usize) -> Result<Self, Failure> {
         let mut presences = vec![Presence::Unknown; nodes];
-        let (mut now, mut sum) = (Self::default(), Self::default());
+        let mut now = Self::default();
+        let mut sum = Self::default();
+
         for round in rounds.iter() {
             let round = round?;
             for (node, presence) in &round.changes {
@@ -42,6 +44,7 @@ impl Share {
                 now = Self { up: count(Presence::Up, now.up), down: count(Presence::Down, now.down) };
                 *last = *presence;
             }
+
             if !round.is_unknown {
                 sum = Self { up: sum.up + now.up, down: sum.down + now.down };
             }
@@ -79,15 +82,20 @@ impl Summary {
     pub fn facts(&self) -> Vec<(&'static str, String)> {
         let program = self.program.map(|program| format!(" of {}", program.name())).unwrap_or_default();
         let trace = format!("{}, read as {}{program}", self.files.join(" with "), self.meaning.name());
+
         let join = |names: &[String]| names.iter().map(|name| quote(name)).collect::<Vec<_>>().join(" + ");
         let Columns { node, time, status } = &self.columns;
         let node = if node.is_empty() { "each other column".into() } else { join(node) };
         let status = status.as_ref().map(|name| format!(", status = {}", quote(name))).unwrap_or_default();
+
         let unit = if self.meaning == Meaning::Checks { "checks" } else { "rounds of nodes" };
         let mut share = format!("{} of {} {unit}", self.share.percent(), self.share.up + self.share.down);
         for (name, values) in [("up", &self.up_values), ("down", &self.down_values)] {
-            share.extend((!values.is_empty()).then(|| format!("; {name} = {}", quote_all(values))));
+            if !values.is_empty() {
+                share += &format!("; {name} = {}", quote_all(values));
+            }
         }
+
         vec![("trace", trace), ("columns", format!("time = {}, node = {node}{status}", join(time))), ("up", share)]
     }
 

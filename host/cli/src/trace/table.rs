@@ -23,7 +23,10 @@ pub fn read(sheet: Sheet, clock: &mut Clock, options: &TraceOptions) -> Result<C
     let location = sheet.location().to_string();
     let mut reader = TableReader::new(&layout, &first, clock, options);
     sheet.for_each_row(&first, layout.has_header, |row| reader.read_row(row))?;
-    if let Some(field) = layout.chosen_field.as_ref().filter(|_| reader.marks.is_empty()) {
+
+    if reader.marks.is_empty()
+        && let Some(field) = &layout.chosen_field
+    {
         let message = format!("--status-column: there is no column {0}, and no row of the field {0}", quote(field));
         return Err(Failure::new(message, "check the name").at(location));
     }
@@ -53,6 +56,7 @@ impl<'a> TableReader<'a> {
         };
         let statuses = Statuses::new(&options.up, vocabulary(layout.program, status.map_or("", String::as_str)));
         let alternatives = layout.alternatives.iter().map(|_| ValuePeriods::default()).collect();
+
         Self {
             layout,
             first,
@@ -73,11 +77,16 @@ impl<'a> TableReader<'a> {
         {
             return Ok(());
         }
+
         match &layout.shape {
             Shape::Long { time, status } => {
-                let (node, time_ms) = (self.read_node(row)?, self.clock.read(row, time)?);
+                let node = self.read_node(row)?;
+                let time_ms = self.clock.read(row, time)?;
                 self.add_alternatives(row, node, time_ms)?;
-                let presence = status.map_or(Ok(Presence::Up), |status| self.read_status(row, status))?;
+                let presence = match *status {
+                    Some(column) => self.read_status(row, column)?,
+                    None => Presence::Up,
+                };
                 self.marks.push(Mark { node, time_ms, presence })?;
             }
             Shape::Wide { time, nodes } => {
@@ -94,9 +103,11 @@ impl<'a> TableReader<'a> {
             Shape::Periods { start, end, is_up } => {
                 let (during, after) =
                     if *is_up { (Presence::Up, Presence::Down) } else { (Presence::Down, Presence::Up) };
-                let (node, start_ms) = (self.read_node(row)?, self.clock.read(row, start)?);
+                let node = self.read_node(row)?;
+                let start_ms = self.clock.read(row, start)?;
                 self.add_alternatives(row, node, start_ms)?;
                 self.marks.push(Mark { node, time_ms: start_ms, presence: during })?;
+
                 if !status::is_missing(row.cell(end.position)) {
                     let time_ms = self.clock.read(row, end)?;
                     if time_ms < start_ms {
@@ -115,6 +126,7 @@ impl<'a> TableReader<'a> {
         if self.layout.chosen_field.as_ref().is_some_and(|chosen| chosen != field) {
             return Ok(false);
         }
+
         match &self.field {
             Some(first) if first == field => {}
             Some(first) => {
@@ -168,6 +180,7 @@ impl<'a> TableReader<'a> {
                 overlap = periods.node_with_overlap()?.map(|node| (node, self.name(*column)));
             }
         }
+
         let names = |positions: &[usize]| positions.iter().map(|at| self.name(*at)).collect::<Vec<_>>();
         let (meaning, time, status) = match &self.layout.shape {
             Shape::Long { time, status: Some(status) } => {
@@ -180,6 +193,7 @@ impl<'a> TableReader<'a> {
                 (Some(meaning), vec![start.position, end.position], None)
             }
         };
+
         let columns = Columns { node: names(&self.layout.nodes), time: names(&time), status };
         let alternatives = names(&self.layout.alternatives);
         let Self { marks, nodes, statuses, layout, .. } = self;
@@ -203,15 +217,19 @@ pub fn read_snapshots(path: &Path, clock: &mut Clock) -> Result<Sorted<u64>, Fai
     let is_counted = clock.unit_ms().is_some();
     let found = sheet.lines().find_map(|line| {
         let header = Header::new(&line.cells);
-        let (count, date) = (header.counts(), header.dates());
+        let count = header.counts();
+        let date = header.dates();
         let columns = if is_counted { (count?, date) } else { (date.or(count)?, None) };
         Some((line, columns))
     });
+
     let (header, (time, date)) = found.ok_or_else(|| {
         let hint = "the snapshots need a column with the same kind of times as the trace, such as `time` or `hour`";
         Failure::new("the file has no header with known columns", hint).at(sheet.location())
     })?;
-    let (mut times, mut calendar) = (Sorter::default(), Clock::new(None, clock.date_order()));
+
+    let mut times = Sorter::default();
+    let mut calendar = Clock::new(None, clock.date_order());
     sheet.for_each_row(&header, true, |row| {
         let time_ms = clock.read(row, &time)?;
         if let Some(date) = &date {

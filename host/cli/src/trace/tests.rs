@@ -109,10 +109,12 @@ fn hours_without_a_snapshot_are_unknown() {
     std::fs::write(folder.path().join("m.intervals.csv"), "node,up_from_hour,down_at_hour\na,0,3\nb,0,5\n").unwrap();
     let snapshots = [0, 1, 3, 4].map(|hour| format!("{hour},{},2\n", 1_646_114_400 + hour * 3_600)).concat();
     std::fs::write(folder.path().join("m.snapshots.csv"), format!("hour,unix,listed\n{snapshots}")).unwrap();
+
     assert_eq!(
         letters(&read(folder.path(), &TraceOptions::default(), &RoundFilter::default()).unwrap()),
         "a:++?-- b:++?++"
     );
+
     let filter = RoundFilter { last_round: Some(4), span_ms: Some(3 * 3_600_000), ..RoundFilter::default() };
     let part = read(folder.path(), &TraceOptions::default(), &filter).unwrap();
     assert_eq!((letters(&part).as_str(), part.trace.start_ms), ("a:+?- b:+?+", 1_646_118_000_000));
@@ -141,9 +143,11 @@ fn the_summary_names_the_columns_and_the_share_that_is_up() {
             "up: 80.00 % of 10 checks; up = `1`; down = `0`"
         ]
     );
+
     let json = summary.json();
     assert_eq!(json["columns"], serde_json::json!({ "node": ["Host"], "time": ["ts"], "status": "ok" }));
     assert_eq!(json["up_basis_points"], 8_000);
+
     let periods = read_with("node,up_from_hour,down_at_hour\na,0,4\nb,0,1\n", "").unwrap();
     assert_eq!(periods.summary.share, Share { up: 5, down: 3 });
 }
@@ -161,10 +165,12 @@ fn options_name_columns_values_and_the_order_of_dates() {
         assert_rejected(&text, columns, "day or the month", "--date-order dmy or --date-order mdy");
         assert_rejected(&text, &format!("{columns} --date-order mdy"), "`200` is not a status", "--up");
     }
+
     assert_rejected(&text, "--node-column whom", "no column `whom`; line 2 has `who`, `day`, `at`, `code`", "number");
     assert_rejected(&text, "--node-column who", "column for the status", "--status-column");
     assert_rejected("node,time,up\na,3/21/2026 10:00,1", "", "day or the month", "add --date-order mdy");
     assert_rejected("node,time,up\na,3/21/2026 10:00,1", "--date-order dmy", "does not have the order", "mdy");
+
     let words = table("node,time,state", |node, minute, up| {
         format!(
             "{node},04/03/2026 10:0{minute},{}",

@@ -124,15 +124,20 @@ struct Survey {
 
 impl Survey {
     fn of(marks: &Sorted<Mark>) -> Result<Self, Failure> {
-        let (mut this, mut last, mut ends_unchanged) = (Self::default(), None::<Mark>, false);
+        let mut this = Self::default();
+        let mut last: Option<Mark> = None;
+        let mut ends_unchanged = false;
+
         for mark in marks.iter() {
             let mark = mark?;
             this.share.add(mark.presence);
             this.times.add(mark.time_ms);
+
             let Some(last) = last.replace(mark).filter(|last| last.node == mark.node) else {
                 this.unchanged_ends += u64::from(std::mem::take(&mut ends_unchanged));
                 continue;
             };
+
             let is_pair = last.time_ms < mark.time_ms;
             ends_unchanged = is_pair && last.presence == mark.presence;
             if is_pair {
@@ -143,6 +148,7 @@ impl Survey {
                 this.conflicts.get_or_insert((last, 0)).1 += 1;
             }
         }
+
         this.unchanged_ends += u64::from(ends_unchanged);
         Ok(this)
     }
@@ -216,7 +222,10 @@ impl Timeline {
     /// The number of failed checks in a round in which their node is also up.
     pub fn hidden_downs(&self, grid: Grid) -> Result<u64, Failure> {
         let hidden_in = |round: Share| if round.up > 0 { round.down } else { 0 };
-        let (mut hidden, mut last, mut share) = (0, None, Share::default());
+        let mut hidden = 0;
+        let mut last = None;
+        let mut share = Share::default();
+
         for mark in self.marks() {
             let mark = mark?;
             let round = (mark.node, grid.round_of_check(mark.time_ms));
@@ -225,6 +234,7 @@ impl Timeline {
             }
             share.add(mark.presence);
         }
+
         Ok(hidden + hidden_in(share))
     }
 
@@ -256,7 +266,8 @@ impl Timeline {
 
 /// The rounded median of the gaps within some series. `times` has the number of a series and a time, in ascending order.
 fn median_gap_ms(times: impl Iterator<Item = Result<(u32, u64), Failure>>) -> Result<Option<u64>, Failure> {
-    let (mut counts, mut last) = (BTreeMap::<u64, u64>::new(), None);
+    let mut counts = BTreeMap::<u64, u64>::new();
+    let mut last = None;
     for time in times {
         let (series, time_ms) = time?;
         if let Some((last_series, last_ms)) = last.replace((series, time_ms))
@@ -268,9 +279,14 @@ fn median_gap_ms(times: impl Iterator<Item = Result<(u32, u64), Failure>>) -> Re
             *counts.entry(if gap_ms < 1_000 { gap_ms } else { (gap_ms + 500) / 1_000 * 1_000 }).or_default() += 1;
         }
     }
-    let (all, mut seen) = (counts.values().sum::<u64>(), 0);
-    Ok(counts.into_iter().find_map(|(gap_ms, count)| {
+
+    let all = counts.values().sum::<u64>();
+    let mut seen = 0;
+    for (gap_ms, count) in counts {
         seen += count;
-        (seen * 2 >= all).then_some(gap_ms)
-    }))
+        if seen * 2 >= all {
+            return Ok(Some(gap_ms));
+        }
+    }
+    Ok(None)
 }

@@ -95,8 +95,11 @@ impl Clock {
         if text.is_empty() {
             return Err(Failure::new("the row has no time", "add the time, or delete the row"));
         }
+
         let count = || text.parse::<u64>().ok().or_else(|| whole_number(text).ok()?.try_into().ok());
-        let time_ms = if let Some((unit, count)) = column.unit.and_then(|unit| Some((unit, count()?))) {
+        let time_ms = if let Some(unit) = column.unit
+            && let Some(count) = count()
+        {
             let unit_ms = match unit {
                 Unit::Round => self.round_ms,
                 Unit::Ms(ms) => ms,
@@ -107,12 +110,15 @@ impl Clock {
             self.read_date(text, column.date.map(|date| row.cell(date))).map_err(|failure| {
                 let may_be_count = column.unit.is_some() && !text.contains(['/', ':']);
                 let is_plain = plain::check(text, 60).is_ok();
-                match whole_number(text).err().filter(|_| may_be_count && is_plain) {
-                    Some(problem) => Failure::new(problem.to_string(), "write a whole number, such as 1200"),
-                    None => failure,
+                match whole_number(text) {
+                    Err(problem) if may_be_count && is_plain => {
+                        Failure::new(problem.to_string(), "write a whole number, such as 1200")
+                    }
+                    Ok(_) | Err(_) => failure,
                 }
             })?
         };
+
         if self.has_read_date && self.unit_ms.is_some() {
             return Err(wrong("does not fit the times before it: dates and counts are mixed"));
         }
@@ -126,6 +132,7 @@ impl Clock {
         if let Some(time_ms) = time_ms(text, self.date_order) {
             return Ok(time_ms);
         }
+
         let joined = day.filter(|_| !is_time(text)).map(|day| format!("{day} {text}"));
         let text = joined.as_deref().unwrap_or(text);
         time_ms(text, self.date_order).ok_or_else(|| {
@@ -165,7 +172,11 @@ fn time_ms(text: &str, order: Option<DateOrder>) -> Option<u64> {
 /// A Unix time from 1973 to 2286. Its number of digits shows whether it counts s, ms, µs or ns.
 fn unix_ms(text: &str) -> Option<u64> {
     let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
-    let number: u64 = whole.parse().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()))?;
+    if !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+
+    let number: u64 = whole.parse().ok()?;
     match whole.len() {
         9 | 10 if fraction.is_empty() => Some(number * 1_000),
         9 | 10 => Some(number * 1_000 + format!("{fraction:0<3.3}").parse::<u64>().ok()?),
@@ -206,6 +217,7 @@ fn civil_time(text: &str, order: Option<DateOrder>) -> Option<DateTime> {
             None => (text, "0:00"),
         };
         let date = date.trim_end_matches([' ', ',']);
+
         let parse = |text: &str, formats: &[&str]| {
             formats.iter().filter_map(|format| Date::strptime(format, text).ok()).find(|date| date.year() >= 1970)
         };
@@ -216,6 +228,7 @@ fn civil_time(text: &str, order: Option<DateOrder>) -> Option<DateTime> {
             Some(DateOrder::Ymd) => parse(&with_slashes(), &["%Y/%m/%d", "%y/%m/%d"]),
             None => parse(date, &["%d.%m.%Y"]),
         };
+
         let formats = ["%Y-%m-%d", "%Y/%m/%d", "%d-%b-%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y"];
         Some(ordered.or_else(|| parse(date, &formats))?.to_datetime(time_of_day(time)?))
     })

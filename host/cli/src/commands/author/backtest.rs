@@ -107,19 +107,26 @@ impl Backtest {
         if let Some(file) = &self.html {
             check_report_file(file)?;
         }
+
         let results = match &self.trace {
             Some(file) => self.on_trace(file)?,
             None => self.on_history()?,
         };
+
         // The report comes first, because printing ends early if the reader closes the pipe.
-        let written = self.html.as_ref().map_or(Ok(()), |file| {
-            let page = html::page(&results.document(self.limit.unwrap_or(100)));
-            files::replace_file(file, page.as_bytes()).map_err(|error| write_failure(file, &error))?;
-            note(&format!("wrote {}", file.display()));
-            Ok(())
-        });
+        let written = match &self.html {
+            Some(file) => self.write_html(file, results.as_ref()),
+            None => Ok(()),
+        };
         let text = |_: &Value| results.document(self.limit.unwrap_or(5)).text();
         written.and(self.connection.output.print(&results.json(self.limit.unwrap_or(1_000)), text))
+    }
+
+    fn write_html(&self, file: &Path, results: &dyn Results) -> Result<(), Failure> {
+        let page = html::page(&results.document(self.limit.unwrap_or(100)));
+        files::replace_file(file, page.as_bytes()).map_err(|error| write_failure(file, &error))?;
+        note(&format!("wrote {}", file.display()));
+        Ok(())
     }
 
     fn on_history(&self) -> Result<Box<dyn Results>, Failure> {
@@ -130,28 +137,34 @@ impl Backtest {
                 hint,
             ));
         }
+
         let api = self.connection.operator_api().map_err(|failure| Failure {
             hint: failure.hint.map(|hint| format!("{hint}; without a cluster, use --trace CSV")),
             ..failure
         })?;
         let mut history = History::open(&api, &self.period.filter())?.ok_or_else(history::no_rounds)?;
+
         let library = Library::new(history.settings(), Some(api))?;
         let policies = self.load(&library)?;
         let state = history.start_state()?;
+
         if has_signing_policy(&policies) {
             return Ok(Box::new(signing::run(history, state, policies, self.threads)?));
         }
+
         let score = self.empty_score(history.rounds(), history.settings().interval_ms);
         let run = |policy: &Option<Candidate>| match policy {
             Some(policy) => Run::on_history(state.clone(), policy.row(), self.rules(), score.clone()),
             None => Run::recorded(state.clone(), score.clone()),
         };
         let plan = runner::Plan { rounds: history.rounds(), threads: self.threads, compares_guard: true };
+
         let mut unchecked_rounds = 0;
         let mut steps =
             history.by_ref().inspect(|step| unchecked_rounds += u64::from(step.as_ref().is_ok_and(is_unchecked)));
         let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
         note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --from and --to");
+
         let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
         Ok(Box::new(Report::new(source, policies, &runs, self.accept)))
     }
@@ -163,8 +176,10 @@ impl Backtest {
                 "use --interval, such as --interval 5m",
             ));
         }
+
         let file = trace::read(path, &self.trace_options, &self.period.filter())?;
         period::check_end(&self.period.filter(), file.rounds.skipped() + file.rounds.count())?;
+
         let settings = apply_settings(file.trace.settings(), &self.set)?;
         let library = Library::new(&settings, None)?;
         let policies = self.load(&library)?;
@@ -172,9 +187,12 @@ impl Backtest {
             let hint = "use the history of a super instead: --config FILE";
             return Err(Failure::usage("a signing policy judges records, and a trace has none", hint));
         }
+
         let defaults = library.default_policies()?;
-        let (count, mut rounds) = (file.rounds.count(), file.rounds.iter());
+        let count = file.rounds.count();
+        let mut rounds = file.rounds.iter();
         let first = rounds.next().transpose()?.unwrap_or_default();
+
         let score = self.empty_score(count, settings.interval_ms);
         let run = |policy: &Option<Candidate>| {
             let active = defaults.each_ref().map(|default| {
@@ -182,27 +200,31 @@ impl Backtest {
             });
             Run::on_trace((&file.trace, &first), settings.clone(), &active, self.rules(), score.clone())
         };
+
         let plan = runner::Plan { rounds: count, threads: self.threads, compares_guard: true };
         let mut steps = (0..count).map(move |_| Ok(Step::TraceRound { following: rounds.next().transpose()? }));
         let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
         drop(steps);
+
         let advice = "use the history of a super instead of a trace";
         note_missing_checks(&policies, count, advice);
         if let Some(policy) = policies.iter().flatten().find(|policy| policy.reads_labels_or_owners()) {
             note(&format!("{} reads labels or owners, but the nodes had none; {advice}", printable(&policy.label)));
         }
+
         let source = Source::Trace { file: Box::new(file), settings: self.set.clone() };
         Ok(Box::new(Report::new(source, policies, &runs, self.accept)))
     }
 
     /// Loads the baseline, followed by the candidates. `None` stands for the active policies.
     fn load(&self, library: &Library) -> Result<Vec<Option<Candidate>>, Failure> {
-        let baseline = (self.baseline != ACTIVE).then(|| library.load(&self.baseline)).transpose()?;
+        let baseline = if self.baseline == ACTIVE { None } else { Some(library.load(&self.baseline)?) };
         let has_baseline = baseline.is_some();
         let mut policies = vec![baseline];
         for text in &self.candidates {
             policies.push(Some(library.load(text)?));
         }
+
         let mut slots = policies.iter().flatten().map(Candidate::slot);
         if let Some(first) = slots.next()
             && let Some(other) = slots.find(|slot| *slot != first)
@@ -211,6 +233,7 @@ impl Backtest {
             let message = format!("a {first} policy cannot be compared with a {other} policy");
             return Err(Failure::usage(message, "run one backtest for each slot"));
         }
+
         candidates::number_equal_labels(&mut policies);
         Ok(policies)
     }
@@ -235,7 +258,8 @@ fn is_unchecked(step: &Step) -> bool {
 /// Without this note, a policy that had no results to read would look mild or harsh for no visible reason.
 fn note_missing_checks(policies: &[Option<Candidate>], unchecked_rounds: u64, advice: &str) {
     if let Some(policy) = policies.iter().flatten().find(|policy| policy.reads_checks() && unchecked_rounds > 0) {
-        let (label, rounds) = (printable(&policy.label), pluralize(&unchecked_rounds, "round", "rounds"));
+        let label = printable(&policy.label);
+        let rounds = pluralize(&unchecked_rounds, "round", "rounds");
         note(&format!("{label} reads the results of checks, but {rounds} had none, so they were unknown; {advice}"));
     }
 }

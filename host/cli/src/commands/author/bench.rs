@@ -65,8 +65,10 @@ impl Bench {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,
         };
+
         let location = self.file.display().to_string();
         let (unit, sizes) = self.sizes(slot)?;
+
         // The usual deadline would stop a slow policy, but only a call that finishes can be measured.
         let settings = self.under.settings()?;
         let limits = kernel::policies::decide::LimitSettings { deadline_ms: 60_000, ..settings.policy_limits() };
@@ -76,18 +78,24 @@ impl Bench {
                     .at(location.clone())
             })
         };
+
         let admitted = admit(&bytes, &config)?;
         let builtin = builtin::for_slot(slot);
         let baseline = builtin.map(|builtin| admit(builtin.component, builtin.config)).transpose()?;
+
         let units = format!("{unit}s");
-        let (ns_heading, fuel_heading) = (format!("ns/{unit}"), format!("fuel/{unit}"));
+        let ns_heading = format!("ns/{unit}");
+        let fuel_heading = format!("fuel/{unit}");
         let mut headings = vec![units.as_str(), "ms/call", &ns_heading, &fuel_heading];
         headings.extend(builtin.iter().flat_map(|builtin| [builtin.name, "ratio"]));
         let mut columns = Columns::new(&headings);
-        let (ns, fuel) = (format!("ns_per_{unit}"), format!("fuel_per_{unit}"));
+
+        let ns = format!("ns_per_{unit}");
+        let fuel = format!("fuel_per_{unit}");
         let body_bytes = self.bytes.unwrap_or(BENCH_BYTES) as usize;
         let mut measurements = Vec::new();
         let mut refused = 0;
+
         for size in sizes.iter().copied() {
             let count = pluralize(&size, unit, &units);
             let failure = |fault: &Fault| Failure::plain(format!("with {count}: {fault}")).at(location.clone());
@@ -103,10 +111,14 @@ impl Bench {
                             .output
                             .explain(&format!("FAULT with {count}\n"))
                             .and_then(|()| explain_fault(&engine, &bytes, &self.file, &failing, self.output));
-                        printed.err().map_or_else(|| failure(&failing.fault), |error| error.at(location.clone()))
+                        match printed {
+                            Ok(()) => failure(&failing.fault),
+                            Err(error) => error.at(location.clone()),
+                        }
                     })
                 }
             };
+
             let own = match measure(&admitted.policy, &config) {
                 Ok(own) => own,
                 Err(failure) if measurements.is_empty() => return Err(failure),
@@ -119,9 +131,11 @@ impl Bench {
                 }
             };
             refused += own.refused;
+
             let baseline =
                 baseline.as_ref().zip(builtin).map(|(admitted, builtin)| measure(&admitted.policy, builtin.config));
             let baseline = baseline.transpose()?;
+
             measurements.push(json!({
                 &units: size,
                 "call_ms": own.call.as_secs_f64() * 1_000.0,
@@ -129,6 +143,7 @@ impl Bench {
                 &fuel: own.fuel_per_member(),
                 "default_policy": baseline.map(|it| json!({ &ns: it.ns_per_member(), &fuel: it.fuel_per_member() })),
             }));
+
             let mut row = vec![
                 size.to_string(),
                 format!("{:.3}", own.call.as_secs_f64() * 1_000.0),
@@ -170,6 +185,7 @@ impl Bench {
                 ("check", &self.checks, &BENCH_CHECKS, hint)
             }
         };
+
         let decides_rounds = Slot::OF_ROUNDS.contains(&slot);
         let misplaced = [
             (!self.members.is_empty() && !decides_rounds, "--members is for policies that decide rounds"),

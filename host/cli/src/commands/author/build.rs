@@ -39,7 +39,9 @@ impl Build {
         let options = authoring::BuildOptions { locked: self.locked, target_dir: self.target_dir };
         let built = authoring::build(&self.dir, self.out.as_deref(), &options)
             .map_err(|error| Failure::plain(error.to_string()))?;
-        let (file, digest) = (built.path.display().to_string(), built.digest.to_string());
+
+        let file = built.path.display().to_string();
+        let digest = built.digest.to_string();
         let answer = serde_json::json!({ "file": file, "component": digest, "bytes": built.size });
         self.output
             .print(&answer, |_| pairs(&[("wrote", file), ("component", digest), ("bytes", built.size.to_string())]))

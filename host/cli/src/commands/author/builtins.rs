@@ -65,6 +65,7 @@ fn builtin_text(builtin: &Builtin) -> String {
         ("slot", builtin.slot.name().into()),
         ("summary", summary.unwrap_or_default()),
     ]);
+
     for ConfigKey { key, default, example, meaning, .. } in keys {
         let default = if default.is_null() { "no default".into() } else { format!("default {default}") };
         text.push_str(&format!("\n{key} ({default})\n"));
@@ -73,7 +74,9 @@ fn builtin_text(builtin: &Builtin) -> String {
             text.push_str(&format!("  example: {example}\n"));
         }
     }
-    let (slot, name) = (builtin.slot, builtin.name);
+
+    let slot = builtin.slot;
+    let name = builtin.name;
     text + "\nTo use it with a config, which is public:\n"
         + &format!("  pingward policy stage {slot} builtin:{name} --policy-config JSON --activate\n")
 }

@@ -29,14 +29,16 @@ pub fn for_component(bytes: &[u8]) -> Option<Cache> {
 /// home folder.
 fn read_or_create_key(folder: &Path) -> Option<[u8; 32]> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder).ok()?;
-    let mut options = OpenOptions::new();
     let is_private = |file: &File| {
         let user = rustix::process::geteuid().as_raw();
         file.metadata().is_ok_and(|metadata| metadata.uid() == user && metadata.mode() & 0o077 == 0)
     };
     File::open(folder).ok().filter(is_private)?;
+
+    let mut options = OpenOptions::new();
     options.read(true).append(true).create(true).mode(0o600);
     let mut file = options.open(folder.join("key")).ok().filter(is_private)?;
+
     let mut key = [0; 32];
     if file.read_exact(&mut key).is_err() {
         getrandom::fill(&mut key).ok()?;

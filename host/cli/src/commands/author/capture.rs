@@ -76,11 +76,36 @@ impl Capture {
         if let Some(out) = self.out.as_ref().filter(|out| out.exists()) {
             return Err(already_exists(out));
         }
+
         let component = match self.component.as_deref() {
             Some(file) => Some((file, read_component(file)?)),
             None => None,
         };
+        let mut cases = self.fetch_cases().await?;
+        let outcome = component.map(|(file, bytes)| run_cases(&mut cases, file, &bytes)).transpose()?;
+
+        let text = cases.iter().map(|case| case.text.as_str()).collect::<Vec<_>>().join("\n");
+        if text.len() > MAX_CASES_BYTES {
+            let message =
+                format!("the cases have {} bytes; the limit of `policy test` is {MAX_CASES_BYTES}", text.len());
+            return Err(Failure::new(message, "choose fewer rounds, or some members with --nodes"));
+        }
+
+        if self.out.as_deref() == Some(Path::new("-")) {
+            print(&text)?;
+            return outcome.unwrap_or(Ok(()));
+        }
+
+        let path = self.write(&text)?;
+        let answer = json!({ "file": path.display().to_string(), "cases": cases.len() });
+        self.connection.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
+        outcome.unwrap_or(Ok(()))
+    }
+
+    /// Returns a case for each of the chosen rounds in which the policy was called.
+    async fn fetch_cases(&self) -> Result<Vec<CapturedCase>, Failure> {
         let api = self.connection.operator_api()?;
+
         let mut query = format!("slot={}", self.slot);
         let mut nodes = Vec::new();
         for node in &self.nodes {
@@ -89,6 +114,7 @@ impl Capture {
         if !nodes.is_empty() {
             query.push_str(&format!("&nodes={}", nodes.join(",")));
         }
+
         let mut cases = Vec::new();
         for round in self.round..self.round.saturating_add(self.rounds) {
             match api.read(&format!("/v1/rounds/{round}/inputs?{query}")).await {
@@ -99,27 +125,11 @@ impl Capture {
                 Err(failure) => return Err(failure),
             }
         }
+
         if cases.is_empty() {
             return Err(Failure::new("the policy was not called in any of these rounds", "choose other rounds"));
         }
-        let outcome = component.map(|(file, bytes)| run_cases(&mut cases, file, &bytes)).transpose()?;
-        let text = cases.iter().map(|case| case.text.as_str()).collect::<Vec<_>>().join("\n");
-        if text.len() > MAX_CASES_BYTES {
-            let message =
-                format!("the cases have {} bytes; the limit of `policy test` is {MAX_CASES_BYTES}", text.len());
-            return Err(Failure::new(message, "choose fewer rounds, or some members with --nodes"));
-        }
-        if self.out.as_deref() == Some(Path::new("-")) {
-            print(&text)?;
-            return outcome.unwrap_or(Ok(()));
-        }
-        let path = self.write(&text)?;
-        let answer = json!({ "file": path.display().to_string(), "cases": cases.len() });
-        self.connection.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
-        match outcome {
-            Some(Err(failure)) => Err(failure),
-            Some(Ok(())) | None => Ok(()),
-        }
+        Ok(cases)
     }
 
     fn write(&self, text: &str) -> Result<PathBuf, Failure> {
@@ -127,6 +137,7 @@ impl Capture {
             Failure::new(format!("the case cannot be written: {error}"), "name another file with --out-file FILE")
                 .at(path.display().to_string())
         };
+
         match &self.out {
             None => {
                 let last = self.round.saturating_add(self.rounds - 1);
@@ -166,12 +177,16 @@ fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> Str
             }
             None => "with the policy's decisions".into(),
         };
+
         let all = pluralize(&view.population, "member", "members");
         let count = case.inputs.members.len();
         let members = if count == view.population { all } else { format!("{count} of {all}") };
-        let (slot, name, round) = (&view.slot, commands::client::printable(&view.name), view.round);
+        let slot = &view.slot;
+        let name = commands::client::printable(&view.name);
+        let round = view.round;
         text.push_str(&format!("round {round}, {slot}, {name}: {members}, {outcome}\n{}", case.fault_text));
     }
+
     let component = component.map_or_else(|| "POLICY.wasm".to_string(), |file| file.display().to_string());
     format!("{text}wrote {path}\nrun it: pingward policy test {component} --cases {path}\n")
 }
@@ -181,6 +196,7 @@ fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> Str
 fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Result<(), Failure>, Failure> {
     let engine = create_engine_for(bytes)?;
     let location = file.display().to_string();
+
     let mut different = 0;
     for case in cases {
         let parsed_cases = authoring::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
@@ -189,6 +205,7 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
                 .with_wasi_answers(case.answers_wasi(bytes))
                 .run(&engine, case.inputs.slot, bytes)
                 .map_err(|error| Failure::plain(error.to_string()).at(&location))?;
+
             different += usize::from(!result.passed());
             for line in &result.differences {
                 note(&format!("round {}: {}", case.view.round, commands::client::printable(line)));
@@ -198,6 +215,7 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
             }
         }
     }
+
     Ok(match different {
         0 => Ok(()),
         _ => Err(Failure::new(
@@ -213,13 +231,16 @@ impl CapturedCase {
         let release_mismatch = |message: String| {
             Failure::new(format!("round {}: {message}", view.round), "use the same release as the node that you ask")
         };
+
         let inputs = inputs(&view).map_err(release_mismatch)?;
         let names: Vec<String> = view.members.iter().map(|row| row.name.clone()).collect();
         let is_complete = inputs.members.len() == view.population;
         if is_complete && inputs.digest().to_string() != view.input {
             return Err(release_mismatch(format!("digest mismatch: expected {}, got {}", view.input, inputs.digest())));
         }
+
         let text = case_toml(&view, &inputs, &names).map_err(release_mismatch)?;
+
         // Read the case back: it must reproduce the call exactly.
         let description = Description {
             memory_bytes: view.memory_bytes,
@@ -231,6 +252,7 @@ impl CapturedCase {
             [case] => case.inputs(inputs.slot, &description),
             _ => Ok(None),
         });
+
         match reread {
             Ok(Some(reread)) if reread.digest() == inputs.digest() => {
                 Ok(Self { view, inputs, names, text, fault_text: String::new() })
@@ -249,18 +271,18 @@ impl CapturedCase {
 
     /// Reduces the case to the fewest members that cause its fault.
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
-        let Some(fault) = self.view.fault.as_ref().and_then(|fault| {
-            let kind = FaultKind::parse(&fault.kind)?;
-            Some(kernel::policies::decide::Fault::new(kind, &fault.message))
-        }) else {
-            return Ok(());
-        };
-        let (inputs, names) = (self.inputs.clone(), self.names.clone());
+        let Some(fault) = &self.view.fault else { return Ok(()) };
+        let Some(kind) = FaultKind::parse(&fault.kind) else { return Ok(()) };
+        let fault = kernel::policies::decide::Fault::new(kind, &fault.message);
+
+        let inputs = self.inputs.clone();
+        let names = self.names.clone();
         let limits = inputs.settings.policy_limits();
         let policy = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits)
             .map_err(|findings| Failure::plain(findings.to_string()))?
             .with_wasi_answers(self.answers_wasi(bytes));
         let Some(smallest) = (FailedCall { inputs, names, fault }).minimize(&policy) else { return Ok(()) };
+
         self.fault_text = smallest_text(&smallest);
         self.inputs = smallest.call.inputs;
         self.names = smallest.call.names;
@@ -269,7 +291,8 @@ impl CapturedCase {
     }
 }
 
-fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<String, String> {
+/// The comments at the top of a case: its origin, and advice for the author.
+fn case_remarks(view: &InputsView, inputs: &Inputs) -> Vec<String> {
     let mut remarks = vec![
         format!(
             "Captured from the cluster {}: the inputs of the {} policy in round {}.",
@@ -278,6 +301,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
         format!("Policy: {} {}, {}; engine {}.", view.name, view.version, view.policy, view.engine),
         format!("Digest of the inputs in the settlement: {}.", view.input),
     ];
+
     let members = inputs.members.len();
     if members != view.population {
         remarks.push(format!(
@@ -285,6 +309,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
             pluralize(&view.population, "member", "members")
         ));
     }
+
     if let Some(fault) = &view.fault {
         remarks.push(format!("The policy failed: {}: {}", fault.kind, fault.message));
         if fault.kind == FaultKind::Deadline.name() {
@@ -294,6 +319,12 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
         }
         remarks.push("After fixing the policy, write the expected decisions here, or: expect.fault = \"none\"".into());
     }
+
+    remarks
+}
+
+fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<String, String> {
+    let remarks = case_remarks(view, inputs);
     let name = format!("{}, round {}", view.slot, view.round);
     let mut written =
         CaseWriter { remarks: &remarks, name: &name, inputs, names, expected: Expected::Fault(FaultKind::NotPrepared) };
@@ -302,11 +333,13 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
         written.expected = Expected::Fault(kind.ok_or_else(|| format!("there is no fault `{}`", fault.kind))?);
         return Ok(written.text());
     }
+
     let missing = || "the answer of a member is missing".to_string();
     let mut memory = Vec::new();
     for row in &view.members {
         memory.extend(row.memory_after.as_deref().and_then(unhex).ok_or_else(missing)?);
     }
+
     match inputs.slot {
         Slot::Ban => {
             let judged = view.members.iter().map(|row| match row.answer {
@@ -321,6 +354,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
                 reasons: judged.iter().map(|row| row.reason).collect(),
                 memory,
             };
+
             written.expected = Expected::Judged(&judgement, &view.reasons);
             Ok(written.text())
         }
@@ -342,6 +376,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
                     record_fee_kib: tariff.record_fee_kib,
                 },
             };
+
             written.expected = Expected::Paid(&reward, &view.reasons);
             Ok(written.text())
         }
@@ -356,16 +391,19 @@ pub fn inputs(view: &InputsView) -> Result<Inputs, String> {
     for (key, value) in &view.settings {
         settings.set_unchecked(key, value).map_err(|error| format!("the setting {key}: {error}"))?;
     }
+
     let mut memory = Vec::new();
     for row in rows {
         let bytes = unhex(&row.memory).filter(|bytes| bytes.len() == view.memory_bytes as usize);
         memory.extend(bytes.ok_or("a member's memory has the wrong length")?);
     }
+
     let extra = view.extra.iter().enumerate().map(|(at, name)| {
         let values: Option<Vec<i64>> = rows.iter().map(|row| row.extra.get(at).copied()).collect();
         Ok(Column { name: name.clone(), values: values.ok_or("an extra column is too short")? })
     });
     let seed = unhex(&view.seed).and_then(|bytes| bytes.try_into().ok()).ok_or("the seed is not a digest")?;
+
     Ok(Inputs {
         slot: view.slot.parse().map_err(|_| format!("there is no slot `{}`", view.slot))?,
         config: config::json::canonical(&view.config.to_string()).map_err(|error| error.to_string())?,

@@ -48,58 +48,56 @@ impl Check {
         let location = self.file.display().to_string();
         let settings = self.under.settings()?;
         let limits = settings.policy_limits();
+
         let engine = create_engine_for(&bytes)?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,
         };
-        match policy::admit(&engine, slot, &bytes, &config, &limits) {
-            Ok(admitted) => {
-                let description = &admitted.description;
-                let rehearsal = SyntheticRehearsal {
-                    slot,
-                    policy: &admitted.policy,
-                    config: &config,
-                    settings: &settings,
-                    classes: &[],
-                };
-                let warnings: Vec<String> = rehearsal.run(REHEARSAL_TIME).iter().map(ToString::to_string).collect();
-                let mut answer = description_json(description);
-                if let Some(fields) = answer.as_object_mut() {
-                    fields.extend([
-                        ("slot".into(), slot.name().into()),
-                        ("digest".into(), admitted.digest.to_string().into()),
-                        ("component".into(), admitted.component.to_string().into()),
-                        ("config".into(), serde_json::from_str(&config).unwrap_or_default()),
-                        ("config_digest".into(), admitted.config_digest.to_string().into()),
-                        ("warnings".into(), warnings.clone().into()),
-                    ]);
-                }
-                let mut rows = vec![
-                    ("slot", slot.to_string()),
-                    ("name", format!("{} {}", description.name, description.version)),
-                    ("digest", admitted.digest.to_string()),
-                    ("component", admitted.component.to_string()),
-                    ("config", config),
-                    ("config digest", admitted.config_digest.to_string()),
-                ];
-                if Slot::OF_ROUNDS.contains(&slot) {
-                    rows.extend([
-                        ("memory", memory_text(description)),
-                        ("extra columns", join_or_none(&description.extra)),
-                    ]);
-                } else {
-                    rows.extend(description.transport.map(|transport| ("transport", transport.name().into())));
-                    rows.push(("reasons", reasons_text(description)));
-                }
-                self.output.print(&answer, |_| format!("ok\n{}{}", pairs(&rows), warnings_text(&warnings)))
-            }
+
+        let admitted = match policy::admit(&engine, slot, &bytes, &config, &limits) {
+            Ok(admitted) => admitted,
             Err(findings) => {
                 let call = (slot, config.as_str(), &settings);
                 explain_self_test_fault(&engine, call, &bytes, &self.file, &findings, self.output)?;
-                Err(rejected(&format!("nodes would reject this component for the {slot} slot"), &findings).at(location))
+                let message = format!("nodes would reject this component for the {slot} slot");
+                return Err(rejected(&message, &findings).at(location));
             }
+        };
+
+        let description = &admitted.description;
+        let rehearsal =
+            SyntheticRehearsal { slot, policy: &admitted.policy, config: &config, settings: &settings, classes: &[] };
+        let warnings: Vec<String> = rehearsal.run(REHEARSAL_TIME).iter().map(ToString::to_string).collect();
+
+        let mut answer = description_json(description);
+        if let Some(fields) = answer.as_object_mut() {
+            fields.extend([
+                ("slot".into(), slot.name().into()),
+                ("digest".into(), admitted.digest.to_string().into()),
+                ("component".into(), admitted.component.to_string().into()),
+                ("config".into(), serde_json::from_str(&config).unwrap_or_default()),
+                ("config_digest".into(), admitted.config_digest.to_string().into()),
+                ("warnings".into(), warnings.clone().into()),
+            ]);
         }
+
+        let mut rows = vec![
+            ("slot", slot.to_string()),
+            ("name", format!("{} {}", description.name, description.version)),
+            ("digest", admitted.digest.to_string()),
+            ("component", admitted.component.to_string()),
+            ("config", config),
+            ("config digest", admitted.config_digest.to_string()),
+        ];
+        if Slot::OF_ROUNDS.contains(&slot) {
+            rows.extend([("memory", memory_text(description)), ("extra columns", join_or_none(&description.extra))]);
+        } else {
+            rows.extend(description.transport.map(|transport| ("transport", transport.name().into())));
+            rows.push(("reasons", reasons_text(description)));
+        }
+
+        self.output.print(&answer, |_| format!("ok\n{}{}", pairs(&rows), warnings_text(&warnings)))
     }
 }
 
@@ -120,6 +118,7 @@ pub fn explain_self_test_fault(
     if findings.iter().all(|finding| finding.check != "self-test") {
         return Ok(());
     }
+
     let Ok(policy) = policy::prepare(engine, slot, bytes, config, &settings.policy_limits()) else { return Ok(()) };
     match FailedCall::from_self_test(&policy, slot, config, settings) {
         Some(failing) => {

@@ -68,6 +68,7 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
             Failure::new(format!("there is no such builtin: `{name}`"), hint).at(file.display().to_string())
         });
     }
+
     input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
         let similar = file.to_str().and_then(builtin::suggestion);
         let hint = if input::is_too_large(&error) {
@@ -93,6 +94,7 @@ pub fn read_config(text: &str) -> Result<String, Failure> {
         let file = text.strip_prefix('@').filter(|_| !Path::new(text).exists()).unwrap_or(text);
         (read_text(Path::new(file), "the config", CONFIG_FILE_BYTES, hint)?, file.to_string())
     };
+
     json::canonical(&json)
         .map_err(|error| Failure::new(error.to_string(), "write it as JSON, such as {\"warn\":2}").at(location))
 }
@@ -102,12 +104,14 @@ pub fn take_policy_config(option: Option<&str>, connection: &mut ConnectionOptio
     if let Some(text) = option {
         return read_config(text).map(Some);
     }
+
     let file = connection.config_file().filter(|file| file.extension().is_none_or(|ending| ending != "toml"));
-    let config = match file.map(|file| (file, read_config(&file.to_string_lossy()))) {
-        Some((file, Err(_))) if config::load(file, &config::environment()).is_ok() => return Ok(None),
-        Some((_, config)) => config?,
-        None => return Ok(None),
+    let Some(file) = file else { return Ok(None) };
+    let config = match read_config(&file.to_string_lossy()) {
+        Err(_) if config::load(file, &config::environment()).is_ok() => return Ok(None),
+        config => config?,
     };
+
     connection.set_config_file(None);
     Ok(Some(config))
 }
@@ -144,13 +148,16 @@ mod tests {
     #[test]
     fn a_config_is_json_or_a_file_with_json() {
         assert_eq!(read_config(" { \"b\": 1, \"a\": 2 }").unwrap(), r#"{"a":2,"b":1}"#);
+
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("c.json");
         std::fs::write(&file, "{ \"a\": 2 }").unwrap();
         assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
         assert_eq!(read_config(&format!("@{}", file.display())).unwrap(), r#"{"a":2}"#);
+
         std::fs::write(&file, "\u{feff}{ \"a\": 2 }\r\n").unwrap();
         assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
+
         assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("a fraction"));
         assert!(read_config("nowhere.json").unwrap_err().message.starts_with("the config cannot be read"));
     }

@@ -25,6 +25,7 @@ pub fn explain_fault(
     output: OutputOptions,
 ) -> Result<(), Failure> {
     output.explain(&format!("      {}\n", printable(&failing.fault.to_string())))?;
+
     let inputs = &failing.inputs;
     let limits = inputs.settings.policy_limits();
     let Ok(policy) = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits) else { return Ok(()) };
@@ -33,6 +34,7 @@ pub fn explain_fault(
             .explain("      the same call does not fail again: the cause was the time limit or this machine\n");
     };
     output.explain(&smallest_text(&smallest))?;
+
     let stem = component.file_stem().map_or_else(|| "rule".into(), |stem| stem.to_string_lossy().to_string());
     let text = smallest.call.to_case();
     match write_new_file(component.parent().unwrap_or(Path::new("")), &format!("{stem}.fault"), &text) {
@@ -47,7 +49,8 @@ pub fn explain_fault(
 
 /// Describes the members that cause a fault.
 pub fn smallest_text(smallest: &MinimalFailure) -> String {
-    let (needed, total) = (smallest.positions.len(), smallest.population);
+    let needed = smallest.positions.len();
+    let total = smallest.population;
     let numbers: Vec<String> = smallest.positions.iter().take(MAX_SHOWN).map(|at| (at + 1).to_string()).collect();
     let fewer = if smallest.ended_early { "; the search ended early, fewer may be enough" } else { "" };
     let summary = match needed {
@@ -59,6 +62,7 @@ pub fn smallest_text(smallest: &MinimalFailure) -> String {
         }
         _ => format!("the fault needs {needed} of {total} members{fewer}; the first of them"),
     };
+
     let rows: Vec<Vec<(String, String)>> =
         (0..needed.min(MAX_SHOWN)).map(|at| smallest.call.member_inputs(at)).collect();
     let mut keys: Vec<&str> = Vec::new();
@@ -70,6 +74,7 @@ pub fn smallest_text(smallest: &MinimalFailure) -> String {
     if needed == 0 {
         return format!("      {summary}\n");
     }
+
     let headings: Vec<String> = numbers.iter().map(|number| format!("member {number}")).collect();
     let mut columns =
         Columns::new(&[&[""], headings.iter().map(String::as_str).collect::<Vec<_>>().as_slice()].concat());
@@ -80,6 +85,7 @@ pub fn smallest_text(smallest: &MinimalFailure) -> String {
         };
         columns.row(std::iter::once(key.to_string()).chain(rows.iter().map(value)));
     }
+
     let table: String = columns.text("").lines().map(|line| format!("        {line}\n")).collect();
     format!("      {summary}:\n{table}")
 }
@@ -115,6 +121,7 @@ mod tests {
             let path = write_new_file(folder.path(), "a.fault", text).unwrap();
             path.file_name().unwrap().to_string_lossy().to_string()
         };
+
         assert_eq!(write("one"), "a.fault.toml");
         assert_eq!(write("two"), "a.fault-2.toml");
         assert_eq!((write("one"), write("two")), ("a.fault.toml".into(), "a.fault-2.toml".into()));

@@ -88,6 +88,7 @@ fn inspection_text(inspection: &policy::Inspection) -> String {
         ("authors", known(&inspection.authors)),
         ("revision", known(&inspection.revision)),
     ];
+
     match &inspection.describe_result {
         Ok(description @ Description { transport: Some(transport), .. }) => rows.extend([
             ("describes as", format!("{} {}", description.name, description.version)),
@@ -102,6 +103,7 @@ fn inspection_text(inspection: &policy::Inspection) -> String {
         ]),
         Err(why) => rows.push(("describes as", format!("no description: {why}"))),
     }
+
     pairs(&rows)
 }
 

@@ -44,8 +44,10 @@ impl New {
             Language::C => (authoring::Language::C, "rule.c", String::new()),
             Language::Js => (authoring::Language::JavaScript, "rule.js", format!("first:    npm ci --prefix {dir}\n")),
         };
+
         let name = self.name.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         authoring::project(&self.name, name, self.slot, language).map_err(|error| Failure::plain(error.to_string()))?;
+
         note(&format!(
             "created {dir}; the policy is in {dir}/{source_file}\n{first_step}build it: pingward policy build {dir}\n\
              try it:   pingward policy test {dir}/{name}.wasm"

@@ -55,18 +55,22 @@ impl Test {
         let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
         let config = self.config.as_deref().map(read_config).transpose()?;
         let cases = authoring::cases(&text).map_err(|error| case_failure(&error, &location))?;
+
         let engine = create_engine_for(&bytes)?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,
         };
-        let (mut failed_count, mut rows) = (0, Vec::new());
+
+        let mut failed_count = 0;
+        let mut rows = Vec::new();
         let count = cases.len();
         for case in cases {
             let case = match &config {
                 Some(config) => case.with_config(config.clone()),
                 None => case,
             };
+
             let result = match case.run(&engine, slot, &bytes) {
                 Ok(result) => result,
                 Err(error) => {
@@ -83,18 +87,21 @@ impl Test {
                     return Err(case_failure(&error, &location));
                 }
             };
+
             if self.output.output == Format::Table {
                 print(&result_text(&result))?;
             }
             if let Some(failing) = &result.failed_call {
                 explain_fault(&engine, &bytes, &self.file, failing, self.output)?;
             }
+
             failed_count += usize::from(!result.passed());
             rows.push(json!({
                 "name": result.name, "passed": result.passed(), "differences": result.differences,
                 "faults": result.faults, "log": result.log,
             }));
         }
+
         if self.output.output == Format::Json {
             print(&format!("{:#}\n", json!({ "slot": slot.name(), "failed": failed_count, "cases": rows })))?;
         }

@@ -61,6 +61,7 @@ impl ListCheck {
         let (members, mut skipped) = file.into_members();
         let services: Vec<(usize, Endpoint)> = members.into_iter().map(|(line, row)| (line, row.endpoint)).collect();
         let checks = self.admit_checks(&services)?;
+
         let mut targets = Vec::new();
         for (line, endpoint) in services {
             let transport = own_transport(&endpoint);
@@ -70,14 +71,17 @@ impl ListCheck {
                 None => skipped.add("other_protocol", "the check is for another protocol than the URL", line),
             }
         }
+
         if targets.is_empty() {
             output.explain(&skipped.text())?;
             return Err(Failure::new("the file has no URL to check", "see `pingward check --help` for its forms"));
         }
+
         let mut rows = block_on(self.check_all(targets))?;
         rows.sort_by_key(|row| (rank(row.outcome), row.view.reason_code, row.line));
         output.print(&report_json(&rows, &skipped), |_| report_text(&rows, &skipped))?;
         hints(&rows).iter().for_each(|hint| note(hint));
+
         let have_all_passed = rows.iter().all(|row| row.outcome == CheckOutcome::Passed);
         Ok(if have_all_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
@@ -99,16 +103,19 @@ impl ListCheck {
                 entry.insert(admit(component, &self.config)?);
             }
         }
+
         Ok(checks)
     }
 
     async fn check_all(&self, targets: Vec<Target<'_>>) -> Result<Vec<Row>, Failure> {
-        let (mut bar, mut rows) = (ProgressBar::counting("URLs", targets.len() as u64), Vec::new());
+        let mut bar = ProgressBar::counting("URLs", targets.len() as u64);
+        let mut rows = Vec::new();
         let mut results = stream::iter(targets).map(|target| self.check_one(target)).buffer_unordered(self.concurrency);
         while let Some(row) = results.try_next().await? {
             rows.push(row);
             bar.show(rows.len() as u64);
         }
+
         Ok(rows)
     }
 
@@ -116,13 +123,16 @@ impl ListCheck {
         let Target { line, endpoint, transport, check } = target;
         let seed = random_seed()?;
         let request = prepare(check, &self.config, seed, &self.prober)?;
+
         let visit =
             self.prober.visit(transport, &endpoint, None, seed, &request, Timing::on_request(self.timeout)).await;
         let has_several_addresses = visit.reached().count() > 1;
+
         // As on a super, a reply that makes the check fail costs only its own result.
         let (exchange, conclusion) = Exchange::deciding(visit, |replies| {
             exchange::judge_each(&check.policy, &self.config, replies, || true).verdicts
         });
+
         let result = conclusion.result;
         Ok(Row {
             line,
@@ -157,6 +167,7 @@ fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
         let cause = text_with_address(&field(&view.text), failed_at.map(|address| address.ip().into())) + &target;
         columns.row([field(&view.outcome), field(line), url.clone(), rtt(view.duration_us), cause]);
     }
+
     let [passed, failed, unknown] =
         [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown].map(|outcome| count(rows, outcome));
     let checked = pluralize(&rows.len(), "URL", "URLs");
@@ -179,13 +190,15 @@ fn report_json(rows: &[Row], skipped: &SkippedLines) -> Value {
 
 /// Names the passes that a super with the default config would not repeat, and advises on times and redirects.
 fn hints(rows: &[Row]) -> Vec<String> {
-    let (filter, passed) = (Filter::default(), rows.iter().filter(|row| row.outcome == CheckOutcome::Passed));
+    let filter = Filter::default();
+    let passed = rows.iter().filter(|row| row.outcome == CheckOutcome::Passed);
     let refusals: Vec<u16> = passed.filter_map(|row| Some(filter.permit(row.address?).err()?.reason)).collect();
     let hint = |(reason, place, key): (HostReason, &str, &str)| {
         let count = refusals.iter().filter(|code| **code == reason.code()).count();
         let urls = pluralize(&count, "URL", "URLs");
         (count > 0).then(|| format!("{urls} passed at {place} that a super checks only if its `{key}` allows it"))
     };
+
     let kinds = [
         (HostReason::AddressNotAllowed, "an address", "checks.allow_networks"),
         (HostReason::PortNotAllowed, "a port", "checks.allow_ports"),

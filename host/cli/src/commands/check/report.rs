@@ -63,6 +63,7 @@ impl Report {
             })
         });
         let redirects = self.exchange.redirects.iter().map(|to| json!({ "status": to.status, "url": to.url }));
+
         let more = json!({
             "address": self.exchange.address,
             "name": self.description.name,
@@ -83,23 +84,37 @@ impl Report {
     }
 
     pub fn text(&self) -> String {
-        let (request, Description { name, version, .. }) = (&self.hop.request, &self.description);
+        let request = &self.hop.request;
+        let Description { name, version, .. } = &self.description;
         let target = format!("{} {}", request.method, self.hop.url());
         let mut rows = vec![("request", target.trim_start().to_owned())];
         let server_name = &self.url.endpoint.service.name;
-        rows.extend((!server_name.is_empty()).then(|| ("", format!("host: {server_name}"))));
+        if !server_name.is_empty() {
+            rows.push(("", format!("host: {server_name}")));
+        }
         rows.extend(request.headers.iter().map(|(name, value)| ("", format!("{name}: {value}"))));
-        rows.extend((!request.body.is_empty()).then(|| ("", body_text(&request.body, false))));
+        if !request.body.is_empty() {
+            rows.push(("", body_text(&request.body, false)));
+        }
+
         let has_name = matches!(self.url.endpoint.host, Host::Name(_));
-        rows.extend(self.exchange.address.filter(|_| has_name).map(|address| ("address", address.to_string())));
+        if has_name && let Some(address) = self.exchange.address {
+            rows.push(("address", address.to_string()));
+        }
         rows.extend(self.exchange.redirects.iter().map(|to| ("redirect", format!("{} to {:.200}", to.status, to.url))));
-        rows.extend(self.exchange.reply.as_ref().ok().and_then(|reply| Some(("reply", self.reply_text(reply)?))));
+        if let Ok(reply) = &self.exchange.reply
+            && let Some(text) = self.reply_text(reply)
+        {
+            rows.push(("reply", text));
+        }
+
         rows.extend([
             ("value", self.verdict.value.to_string()),
             ("check", format!("{name} {version}")),
             ("config", self.config.clone()),
             ("seed", seed_text(self.seed)),
         ]);
+
         format!("{}\n{}", self.view().summary(), pairs(&rows))
     }
 
@@ -113,8 +128,10 @@ impl Report {
 
     /// What the user should know beside the result.
     pub fn hint(&self) -> Option<String> {
-        let (service, reason) = (&self.url.endpoint.service, HostReason::from_code(self.verdict.reason));
+        let service = &self.url.endpoint.service;
+        let reason = HostReason::from_code(self.verdict.reason);
         let reply = self.exchange.reply.as_ref().ok();
+
         if self.verdict.outcome == CheckOutcome::Passed {
             let port = service.port;
             let is_allowed = DEFAULT_PORTS.iter().any(|ports| ports.contains(&port));
@@ -161,9 +178,11 @@ fn body_text(body: &[u8], truncated: bool) -> String {
     if body.is_empty() {
         return size;
     }
+
     let shown = body.get(..SHOWN_BYTES).unwrap_or(body);
     let more = if shown.len() < body.len() { "…" } else { "" };
     let text = shown.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+
     // The limit may have split a character.
     let is_text = text.len() + if more.is_empty() { 0 } else { 3 } >= shown.len();
     if is_text && !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace()) {
@@ -181,9 +200,12 @@ mod tests {
 
     fn report(url: &str, reply: Result<Reply, Verdict>, outcome: CheckOutcome) -> Report {
         let judged = Verdict { outcome, reason: 1, value: reply.as_ref().map_or(0, |reply| reply.status.into()) };
-        let (name, version, reasons) = ("mine".into(), "1.0".into(), vec!["answered {number}".into()]);
+        let name = "mine".into();
+        let version = "1.0".into();
+        let reasons = vec!["answered {number}".into()];
         let url = ServiceUrl::parse(url, "").unwrap();
         let request = Request { method: "GET".into(), path: "/".into(), reply_bytes: 99, ..Request::default() };
+
         Report {
             hop: Hop::first(url.transport, &url.endpoint, &request).0,
             url,
@@ -207,6 +229,7 @@ mod tests {
         let expected = "failed: answered 404 (1.2 ms)\nrequest  GET http://a.example:80/lastsync/\naddress  192.0.2.1:80\n\
                         reply    status 404, 3 bytes: no\\n\nvalue    404\ncheck    mine 1.0\nconfig   {}\nseed     abab";
         assert!(report.text().starts_with(expected), "{}", report.text());
+
         let json = report.json();
         assert_eq!(
             (&json["outcome"], &json["value"], &json["reply"]["bytes"]),

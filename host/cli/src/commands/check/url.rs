@@ -30,6 +30,7 @@ impl ServiceUrl {
                 "remove the path from the URL",
             ));
         }
+
         Ok(Self { transport, endpoint })
     }
 
@@ -38,7 +39,9 @@ impl ServiceUrl {
         if self.endpoint.fits(of_check) {
             return Ok(());
         }
-        let (wanted, named) = (of_check.name(), self.transport.name());
+
+        let wanted = of_check.name();
+        let named = self.transport.name();
         Err(Failure::usage(
             format!("the check uses {wanted} with this config, but the URL is for {named}"),
             format!("begin the URL with {wanted}://, or change --component or --policy-config"),

@@ -106,6 +106,7 @@ impl ActivationOptions {
         let digest = staged.digest.as_str();
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let row = policies.slots.get(slot);
+
         // Another activation would clear the policy's faults. It is needed only to cancel another change.
         if row.scheduled.is_none()
             && row.active.as_ref().is_some_and(|active| active.digest == digest)
@@ -114,11 +115,13 @@ impl ActivationOptions {
             let summary = format!("nothing changed: {digest} is already active in the {slot} slot");
             return Ok(Activation { answer: json!({ "round": null }), summary, details: String::new() });
         }
+
         ask_after(&staged.warnings, confirm)?;
         let mut progress = Progress::new(api, slot, digest);
         // The others compile about as long as the first super did. A leader that is not ready in time must step down.
         let patience = PATIENCE.max(2 * staging_time);
         progress.wait_at_most(if self.emergency { Duration::ZERO } else { patience }).await?;
+
         let activation = loop {
             match self.activate(api, slot, digest).await {
                 Err(failure) if failure.has_code(Code::PolicyNotReady) && !progress.is_complete() => {
@@ -128,6 +131,7 @@ impl ActivationOptions {
                 result => break result?,
             }
         };
+
         let unready = progress.unready().join("; ");
         if !unready.is_empty() {
             note(&format!("warning: the policy is not ready on {unready}; see `pingward policy status`"));
@@ -139,6 +143,7 @@ impl ActivationOptions {
         let policies = api.read("/v1/policies").await?;
         let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
         let details = policy.map(|policy| diff_lines(&policy.diff) + &signers_line(policy.approvals.as_ref()));
+
         let round = match self.delay {
             // The round after the settled one has begun already.
             Some(ms) => Some(settled_round(api).await? + 2 + rounds_for(api, ms).await?),
@@ -146,11 +151,16 @@ impl ActivationOptions {
         };
         let body =
             ActivateBody { digest: digest.into(), round, emergency: self.emergency, reason: self.reason.clone() };
+
         let mode = if slot == Slot::Check { mode_text(api).await } else { None };
         let sent = api.send(Method::POST, &format!("/v1/policies/{slot}/activate"), &body).await;
         let answer = sent.map_err(|failure| with_approve_hint(failure, slot, digest))?;
         let from: EffectiveFrom = decode(&answer)?;
-        let effect = mode.map_or_else(|| handover_text(policy, &from), |mode| format!("; {mode}"));
+
+        let effect = match mode {
+            Some(mode) => format!("; {mode}"),
+            None => handover_text(policy, &from),
+        };
         let summary = format!("{digest} decides the {slot} slot from round {} on{effect}", from.round);
         Ok(Activation { answer, summary, details: details.unwrap_or_default() })
     }

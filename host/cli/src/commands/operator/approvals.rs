@@ -64,6 +64,7 @@ impl Approve {
         if let Some((component, config)) = &subject.parts {
             note(&format!("the component {component} with the config {config} is the policy {}", subject.policy));
         }
+
         let api = source.api()?;
         let signing = sign.context(&api).await?;
         let payload = |expires_ms| ApprovalPayload {
@@ -72,6 +73,7 @@ impl Approve {
             slot: slot.name().into(),
             policy: subject.policy.to_string(),
         };
+
         match sign.send(&api, &signing, &signers, source.output, payload).await {
             Ok(Some(answer)) => source.output.show(&answer, approval_text),
             Ok(None) => Ok(()),
@@ -95,7 +97,8 @@ impl Subject {
                 "name the component file, or give all 64 digits",
             )),
             (Err(_), _) => {
-                let (component, config) = (Digest::of(&read_component(policy)?), read_config(config.unwrap_or("{}"))?);
+                let component = Digest::of(&read_component(policy)?);
+                let config = read_config(config.unwrap_or("{}"))?;
                 let policy = Digest::of_policy(component, Digest::of(config.as_bytes()));
                 Ok(Self { policy, parts: Some((component, config)) })
             }
@@ -116,6 +119,7 @@ impl Subject {
         let component = self.parts.as_ref().map(|(component, _)| component.to_string());
         let row = policies.slots.get(slot);
         let mut staged = row.staged.iter().chain(&row.shadow);
+
         match staged.find(|policy| Some(&policy.component) == component.as_ref()) {
             Some(other) => format!(
                 "this component is staged with another config, {}; if you approve of it, pass it with --policy-config",
@@ -139,6 +143,7 @@ pub async fn current_approvals(api: &ApiClient, slot: Slot, digest: &str) -> Res
     if threshold == 0 {
         return Ok(None);
     }
+
     let policies = api.read("/v1/policies").await?;
     let known = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
     let unsigned = ApprovalsView { approved: false, threshold, signed: Vec::new(), missing: keys };
@@ -156,7 +161,8 @@ pub fn count_text(approvals: Option<&ApprovalsView>) -> String {
 
 /// Who has approved a policy and, while it needs more approvals, who has not.
 pub fn signers_text(approvals: &ApprovalsView) -> String {
-    let (count, missing) = (count_text(Some(approvals)), names(&approvals.missing));
+    let count = count_text(Some(approvals));
+    let missing = names(&approvals.missing);
     match (approvals.approved, approvals.signed.as_slice()) {
         (true, signed) => format!("approved by {}", names(signed)),
         (false, []) => format!("{count} approvals; missing: {missing}"),
@@ -222,9 +228,11 @@ pub mod tests {
 
     #[test]
     fn another_config_of_the_same_component_is_shown() {
-        let (subject, mut policies) = (read("builtin:ban-strikes", None).unwrap(), PoliciesView::default());
+        let subject = read("builtin:ban-strikes", None).unwrap();
+        let mut policies = PoliciesView::default();
         let component = Digest::of(builtin::BAN.component).to_string();
         policies.slots.ban.staged.push(PolicyView { component, config: json!({ "ban": 5 }), ..PolicyView::default() });
+
         assert!(subject.mismatch_hint(Slot::Ban, &policies).contains(r#"another config, {"ban":5};"#));
         assert!(subject.mismatch_hint(Slot::Reward, &policies).starts_with("an admin must first stage"));
     }

@@ -52,21 +52,27 @@ impl ApproveChange {
             let hint = "leave out --cluster; `pingward sign` then signs the file without a connection";
             return Err(Failure::usage("the words of a request come from the cluster", hint));
         }
+
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
-        let (mut api, output) = (connection.api()?, connection.output);
+        let mut api = connection.api()?;
+        let output = connection.output;
         if let Some(signer) = signers.first() {
             api = api.reading_as(signer);
         }
+
         let detail = read_request(&api, number).await?;
-        let (open, rows) = (&detail.request, rows_text(&detail)?);
+        let open = &detail.request;
+        let rows = rows_text(&detail)?;
         if dry_run || signers.is_empty() && !sign.is_sign_only() {
             let details: String = open.change.iter().skip(1).map(|line| format!("{}\n", field(line))).collect();
             return output.print(&to_json(&detail), |_| format!("{}\n{details}{rows}", change_request_text(open)));
         }
+
         if let Some(cause) = &open.void {
             let message = format!("request {number} is void, because {}", field(cause));
             return Err(Failure::new(message, "the operator repeats the change, which opens a new request"));
         }
+
         confirm.preview(output, rows.trim_start())?;
         let signing = sign.context(&api).await?;
         // The approver reads and signs the same words, so a super cannot show one change and get another approved.
@@ -76,11 +82,13 @@ impl ApproveChange {
             request: number,
             change: open.change.clone(),
         };
+
         // A file is shown when it is written, and nothing is approved until somebody submits it.
         if !sign.is_sign_only() {
             confirm.preview(output, &sign.prepare(&signing, &[], payload)?.text())?;
             confirm.ask(&format!("Approve request {number}? This cannot be taken back."))?;
         }
+
         match sign.send(&api, &signing, &signers, output, payload).await? {
             Some(answer) => output.show(&answer, change_request_text),
             None => Ok(()),
@@ -93,6 +101,7 @@ async fn read_request(api: &ApiClient, number: u64) -> Result<ChangeRequestDetai
         let message = format!("there is no request {number}: its change was made, or it has ended");
         Failure::new(message, "`pingward policy approvers` lists the open ones").with_code(Code::UnknownRequest)
     };
+
     match api.read(&format!("/v1/change-requests/{number}")).await {
         Err(failure) if failure.has_code(Code::UnknownRequest) => Err(unknown()),
         // An earlier release has only the list.

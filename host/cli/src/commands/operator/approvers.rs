@@ -131,6 +131,7 @@ impl Signatures {
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
         let api =
             if sign.is_sign_only() { connection.node_api_with_any_rights()? } else { connection.operator_api()? };
+
         let version = match next_version {
             Some(version) => version,
             None if sign.is_offline() => {
@@ -139,6 +140,7 @@ impl Signatures {
             }
             None => api.read::<ApproversView>(ROUTE).await?.next_version,
         };
+
         // Replacing a key must not end a protection by accident.
         let mut require = match require {
             Some(require) => require,
@@ -149,6 +151,7 @@ impl Signatures {
             None => api.read::<ApproversView>(ROUTE).await?.require,
         };
         require.retain(|scope| scope != POLICIES);
+
         let signing = sign.context(&api).await?;
         let entry = |approver: &Approver| ApproverKey { name: approver.name.clone(), key: approver.key.to_string() };
         let request = sign.prepare(&signing, &signers, |expires_ms| ApproversPayload {
@@ -159,10 +162,12 @@ impl Signatures {
             keys: approvers.iter().map(entry).collect(),
             require,
         })?;
+
         if sign.write(std::slice::from_ref(&request), connection.output)? {
             note("more approvers sign it with `pingward sign FILE --key KEY`; only an admin can submit it");
             return Ok(());
         }
+
         let answer = request.submit(&api, Some(reason)).await;
         connection.output.show(&answer.map_err(with_signature_hint)?, approvers_text)
     }

@@ -49,9 +49,12 @@ impl Audit {
         let store = temporary(|path| Store::open(&Disk::file(path), u64::MAX))?.1.map_err(store_failed)?;
         store.restore_backup(&backup).map_err(store_failed)?;
         drop(backup);
+
         let engine = compiler::engine(compiler::author_compiler(), None);
         let engine = engine.map_err(|error| Failure::plain(error.to_string()))?;
-        let (is_terminal, mut shown) = (std::io::stderr().is_terminal(), None);
+
+        let is_terminal = std::io::stderr().is_terminal();
+        let mut shown = None;
         let result = audit(&store, engine, &mut |done, all| {
             let percent = done.saturating_mul(100) / all.max(1);
             if is_terminal && shown.replace(percent) != Some(percent) {
@@ -61,11 +64,13 @@ impl Audit {
         if shown.is_some() {
             write_note("\n");
         }
+
         let result = result.map_err(|error| match error {
             AuditError::Store(error) => store_failed(error),
             AuditError::NoStart => Failure::new(error.to_string(), COMPARE_HINT),
             AuditError::Stopped(stop) => Failure::new(stop.to_string(), "upgrade pingward on this machine"),
         })?;
+
         let (name, verdict) = verdict(&result);
         let printed = self.connection.output.print(&to_json(&result, name), |_| text(&result, name));
         // A closed pipe must not turn a difference into exit code 0.
@@ -74,7 +79,9 @@ impl Audit {
 
     async fn download(&self) -> Result<Backup, Failure> {
         let level = self.read.unwrap_or(ReadLevel::Linearizable).name();
-        let (api, (mut file, ())) = (self.connection.operator_api()?, temporary(|_| ())?);
+        let api = self.connection.operator_api()?;
+        let (mut file, ()) = temporary(|_| ())?;
+
         let route = format!("/v1/cluster/backup?read={level}");
         api.download(&route, &mut |piece| file.write_all(piece).map_err(temporary_failed)).await?;
         Backup::read(file).map_err(store_failed)
@@ -134,6 +141,7 @@ fn to_json(result: &AuditResult, verdict: &str) -> Value {
             "name": result.name, "subject": found.subject, "recorded": found.recorded, "derived": found.derived,
         })
     });
+
     json!({
         "result": verdict, "difference": difference, "cluster": result.cluster.to_string(),
         "trusted_round": api::view::nonzero_round(result.trusted_until), "last_round": result.last_round.0,
@@ -153,6 +161,7 @@ fn text(result: &AuditResult, verdict: &str) -> String {
         0 => "the creation of the cluster".into(),
         round => format!("the state after round {round}, which is trusted: earlier history is deleted"),
     };
+
     let mut rows = vec![
         ("cluster", printable(&result.cluster.to_string())),
         ("start", start),
@@ -165,6 +174,7 @@ fn text(result: &AuditResult, verdict: &str) -> String {
         ("policy calls", format!("{} repeated, {} recorded as faults", totals.policy_calls, totals.faults)),
         ("statements", format!("{} confirmed", totals.statements)),
     ]);
+
     if totals.payouts > 0 {
         rows.push(("payouts", format!("{} closed again, and compared with their stored rows", totals.payouts)));
     }
@@ -174,12 +184,14 @@ fn text(result: &AuditResult, verdict: &str) -> String {
     if totals.skipped_rounds > 0 {
         rows.push(("skipped", format!("a policy in {}", pluralize(&totals.skipped_rounds, "round", "rounds"))));
     }
+
     let Some(found) = &result.difference else {
-        let (members, wallets) =
-            (pluralize(&result.members, "node", "nodes"), pluralize(&result.wallets, "wallet", "wallets"));
+        let members = pluralize(&result.members, "node", "nodes");
+        let wallets = pluralize(&result.wallets, "wallet", "wallets");
         rows.push(("result", format!("{verdict}: no difference for {members} and {wallets}")));
         return pairs(&rows);
     };
+
     rows.push(("first difference", format!("round {}, log index {}", found.round, found.index)));
     let name = result.name.as_ref().map(|name| format!(" ({})", printable(name))).unwrap_or_default();
     rows.extend(found.node.map(|node| ("node", format!("{node}{name}"))));
@@ -192,12 +204,13 @@ fn text(result: &AuditResult, verdict: &str) -> String {
 fn author_rows(totals: &Totals) -> Vec<(&'static str, String)> {
     let mut rows = vec![("signed requests", format!("{} verified", totals.signed_requests))];
     if [totals.claims, totals.transfers, totals.owner_requests] != [0; 3] {
-        let (claims, transfers) =
-            (pluralize(&totals.claims, "claim", "claims"), pluralize(&totals.transfers, "transfer", "transfers"));
+        let claims = pluralize(&totals.claims, "claim", "claims");
+        let transfers = pluralize(&totals.transfers, "transfer", "transfers");
         let requests = pluralize(&totals.owner_requests, "owner's request", "owners' requests");
         let text = format!("the authors of {claims}, {transfers} and {requests} from before feature level 5");
         rows.push(("not checked", text));
     }
+
     let forgeries = match totals.forgeries {
         0 => "none".into(),
         count => format!("{count} refused, without effect; `pingward changes` names the super that proposed them"),

@@ -56,12 +56,17 @@ pub struct Backup {
 
 impl Backup {
     pub async fn run(self) -> Result<(), Failure> {
-        let route = self
-            .read
-            .map_or_else(|| "/v1/cluster/backup".into(), |level| format!("/v1/cluster/backup?read={}", level.name()));
+        let route = match self.read {
+            Some(level) => format!("/v1/cluster/backup?read={}", level.name()),
+            None => "/v1/cluster/backup".into(),
+        };
         let api = self.connection.operator_api()?;
         let folder = self.keep.map(|keep| BackupFolder::open(&self.file, keep)).transpose()?;
-        let file = folder.as_ref().map_or_else(|| self.file.clone(), |folder| folder.next_file(Timestamp::now()));
+        let file = match &folder {
+            Some(folder) => folder.next_file(Timestamp::now()),
+            None => self.file.clone(),
+        };
+
         let verify = |draft: &Path| open_backup(draft).map_err(restore_failure);
         let (_, backup) = files::download(&api, &route, &file, self.force, verify).await?;
         if !matches!(self.read, Some(ReadLevel::Local)) {
@@ -70,6 +75,7 @@ impl Backup {
         if let Some(folder) = folder {
             folder.delete_oldest()?;
         }
+
         let location = file.display().to_string();
         let applied = backup.applied().map(|applied| applied.index);
         let summary = json!({
@@ -77,7 +83,9 @@ impl Backup {
             "release": backup.release(),
         });
         self.connection.output.print(&summary, |_| {
-            let (bytes, cluster, applied) = (backup.len(), backup.cluster(), field(&applied));
+            let bytes = backup.len();
+            let cluster = backup.cluster();
+            let applied = field(&applied);
             format!("wrote {location}: {bytes} bytes, cluster {cluster}, up to log index {applied}\n")
         })
     }

@@ -75,6 +75,7 @@ fn cures(answer: &view::Bans) -> Vec<String> {
             nodes.entry(&cause.cure).or_default().push(name_or_key(ban.name.as_ref(), &ban.node));
         }
     }
+
     let line = |(cure, mut names): (&String, Vec<String>)| {
         let more = names.len().saturating_sub(NAMED_NODES);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -104,6 +105,7 @@ fn bans_text(answer: &view::Bans) -> String {
             },
         ]);
     }
+
     columns.text("no node was banned")
 }
 
@@ -135,6 +137,7 @@ impl BanAdd {
             Some(ms) => rounds_for(&api, ms).await?,
             None => self.rounds.unwrap_or_default(),
         };
+
         let body = BanBody { node: node.to_string(), rounds, reason: self.reason, dry_run: false };
         let message = |answer: &Banned| {
             format!("banned {} through round {}, until about {}", self.node, answer.until_round, time(answer.until_ms))
@@ -142,6 +145,7 @@ impl BanAdd {
         let Err(failure) = self.connection.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await else {
             return Ok(());
         };
+
         let Some(longest) = failure.fact("max").and_then(Value::as_u64) else { return Err(failure) };
         let longest = Unit::Rounds.readable(longest, interval_ms(&api).await?);
         let hint =
@@ -198,6 +202,7 @@ impl BanLift {
             Some(Start::Round(round)) => Some(round),
             Some(Start::AgoMs(ms)) => Some(settled_round(&api).await?.saturating_sub(rounds_for(&api, ms).await?)),
         };
+
         let body = LiftBody { node, nodes: None, policy, since, reason: self.reason };
         let message = |answer: &Changed| {
             let nodes = pluralize(&answer.changed, "node", "nodes");
@@ -217,10 +222,12 @@ async fn resolve_policy(api: &ApiClient, text: &str) -> Result<String, Failure> 
     if let Ok(digest) = text.parse::<Digest>() {
         return Ok(digest.to_string());
     }
+
     let matches = match IdPrefix::parse(text) {
         Some(prefix) => policies_of_bans(&api.read("/v1/bans?limit=1000").await?, &prefix),
         None => BTreeSet::new(),
     };
+
     let all: Vec<String> = matches.into_iter().collect();
     match all.as_slice() {
         [digest] => Ok(digest.clone()),
@@ -271,6 +278,7 @@ round  name  key       until                 active  by      policy    reason
         let mut bans = Vec::from(["a", "b", "c", "d"].map(|name| ban(name, "Start it.", true)));
         bans.extend([ban("e", "Repair it.", true), ban("returned", "Repair it.", false)]);
         let answer = view::Bans { bans, links: HistoryLinks::default() };
+
         assert_eq!(cures(&answer), ["cure for e: Repair it.", "cure for a, b, c and 1 more: Start it."]);
         assert!(!bans_text(&answer).contains("yes"), "{}", bans_text(&answer));
     }

@@ -28,8 +28,10 @@ pub struct CheckNode {
 
 impl CheckNode {
     pub async fn run(self) -> Result<(), Failure> {
-        let (api, output) = (self.connection.operator_api()?, self.connection.output);
+        let api = self.connection.operator_api()?;
+        let output = self.connection.output;
         let node = resolve::node(&api, &self.node).await?;
+
         let answer = api.send(Method::POST, &format!("/v1/nodes/{node}/check"), &()).await?;
         output.show(&answer, text)?;
         verdict(&decode(&answer)?)
@@ -51,8 +53,10 @@ fn text(checked: &NodeChecked) -> String {
 }
 
 fn verdict(checked: &NodeChecked) -> Result<(), Failure> {
-    let (name, key) = (name(checked), short(&checked.node));
+    let name = name(checked);
+    let key = short(&checked.node);
     let explain = format!("`pingward explain {key}` says what to do");
+
     match CheckOutcome::parse(&checked.check.outcome).unwrap_or_default() {
         CheckOutcome::Passed if checked.in_pool => Ok(()),
         CheckOutcome::Passed => {

@@ -101,6 +101,7 @@ fn members_text(answer: &view::Members) -> String {
             field(&member.address),
         ]);
     }
+
     let mut text = columns.text("the group has no supers");
     for member in &answer.members {
         if let Some(problem) = &member.problem {

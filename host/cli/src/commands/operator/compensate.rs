@@ -66,33 +66,43 @@ impl Compensate {
         if self.dry_run {
             return self.show(&api, &lines).await;
         }
+
         let mut payments = Vec::with_capacity(lines.len());
         for line in &lines {
             payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
+
         let points: i128 = payments.iter().map(|payment| i128::from(payment.points.0)).sum();
-        let (points, count) = (pluralize(&points, "point", "points"), pluralize(&lines.len(), "line", "lines"));
+        let points = pluralize(&points, "point", "points");
+        let count = pluralize(&lines.len(), "line", "lines");
         self.confirm.ask(&format!("Pay {points} in {count}? This cannot be undone."))?;
+
         let message = |answer: &Compensated| {
             let points = pluralize(&answer.points, "point", "points");
             format!("paid {points} in {}", pluralize(&answer.lines, "line", "lines"))
         };
         let paid = self.connection.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
-        paid.map_err(|failure| {
-            if failure.has_code(Code::UnknownNode) {
-                let hint = "only members can be compensated. To credit another key, compensate a node of your own, and \
-                            run `pingward claim --amount POINTS --to KEY` with that node's config";
-                return Failure { hint: Some(hint.into()), ..failure };
-            }
+        paid.map_err(Self::with_payment_hint)
+    }
 
-            let hint = "nothing was paid; to pay the same lines again, add `--again`";
-            if failure.has_code(Code::PaidBefore) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
-        })
+    /// Adds advice to the refusals that the operator can do something about.
+    fn with_payment_hint(failure: Failure) -> Failure {
+        let hint = if failure.has_code(Code::UnknownNode) {
+            "only members can be compensated. To credit another key, compensate a node of your own, and \
+             run `pingward claim --amount POINTS --to KEY` with that node's config"
+        } else if failure.has_code(Code::PaidBefore) {
+            "nothing was paid; to pay the same lines again, add `--again`"
+        } else {
+            return failure;
+        };
+        Failure { hint: Some(hint.into()), ..failure }
     }
 
     /// Shows what would be paid, and all lines that would be refused.
     async fn show(&self, api: &ApiClient, lines: &[Line]) -> Result<(), Failure> {
-        let (mut payments, mut shown, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+        let mut payments = Vec::new();
+        let mut shown = Vec::new();
+        let mut refused = Vec::new();
         for line in lines {
             match payment(api, line).await {
                 Ok(payment) => {
@@ -104,15 +114,18 @@ impl Compensate {
                 Err(failure) => return Err(failure),
             }
         }
+
         // A request for approvals names only some of these lines, so approvers compare the digest.
         let is_long = payments.len() > APPROVAL_RECEIVERS;
         let digest = if is_long { format!("digest of the lines: {}\n", content_key(&payments)) } else { String::new() };
+
         let mut answer = if payments.is_empty() {
             to_json(&CompensationDryRun::default())
         } else {
             api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(payments) }).await?
         };
         let CompensationDryRun { points, refused: all_refused, lines: checked, .. } = decode(&answer)?;
+
         let sent = answer.get("lines").and_then(Value::as_array).into_iter().flatten().cloned();
         let mut rows: Vec<Row> = shown
             .into_iter()
@@ -122,6 +135,7 @@ impl Compensate {
             .collect();
         rows.extend(refused.into_iter().map(|(line, why)| Row::unknown_node(line, why)));
         rows.sort_by_key(|row| row.line.number);
+
         let accepted = all_refused.is_none() && rows.iter().all(|row| row.checked.refused.is_none());
         let text = digest + &dry_run_text(&rows, points, all_refused.as_deref());
         if let Some(answer) = answer.as_object_mut() {
@@ -137,7 +151,7 @@ impl Compensate {
     }
 
     fn body(&self, payments: Vec<Compensation>) -> CompensateBody {
-        let key = (!self.again).then(|| content_key(&payments));
+        let key = if self.again { None } else { Some(content_key(&payments)) };
         let line = |Compensation { node, points, round, reason }| CompensateLine {
             node: node.to_string(),
             points: points.0,
@@ -194,6 +208,7 @@ fn dry_run_text(rows: &[Row], points: i64, all_refused: Option<&str>) -> String 
     for Row { line, checked: DryRunLine { node, name, points, round, refused }, .. } in rows {
         columns.row([field(&line.number), field(name), short(node), field(points), field(round), field(refused)]);
     }
+
     let refused = rows.iter().filter(|row| row.checked.refused.is_some()).count();
     let summary = match (refused, all_refused) {
         (0, None) => {

@@ -47,11 +47,13 @@ impl ConfirmRestore {
         if self.dry_run {
             return self.connection.output.show(&api.read("/v1/cluster/restore").await?, status_text);
         }
+
         let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
         if let Some(report) = &status.unconfirmed {
             self.confirm.preview(self.connection.output, &report_text(report, Length::Short))?;
             self.confirm.ask("Accept these losses, and allow payouts again?")?;
         }
+
         let message = |answer: &Changed| {
             String::from(if answer.changed == 0 { "no restore is unconfirmed" } else { "confirmed the restore" })
         };
@@ -85,8 +87,11 @@ pub(super) fn has_used_files(report: &RestoreView) -> bool {
 pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     let mut lines =
         vec![format!("the state of {} was restored at {}", time(report.backup_ms), time(report.restored_ms))];
-    lines.extend((!report.applied.is_empty()).then(|| "applied again:".into()));
+    if !report.applied.is_empty() {
+        lines.push("applied again:".into());
+    }
     lines.extend(report.applied.iter().flat_map(|kind| kind_lines(kind, length)));
+
     lines.push("lost:".into());
     lines.extend(report.lost.iter().flat_map(|kind| kind_lines(kind, length)));
     lines.push("  the rounds after that state, with their strikes and uptime".into());
@@ -97,18 +102,21 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
         }
         None => lines.extend(WITHOUT_FILES.map(String::from)),
     }
+
     if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {
         lines.push("the listed validators sign again; to object to one, run `pingward validators remove NODE`".into());
     }
     if report.applied.iter().any(|kind| kind.kind == Subject::Supers.name()) {
         lines.push("each listed super returns only after `pingward cluster rejoin` in its folder".into());
     }
+
     let is_cut = report.applied.iter().chain(&report.lost).any(|kind| kind.count as usize > EXAMPLES);
     if length == Length::Short && is_cut {
         lines.push(
             "`pingward cluster confirm-restore --dry-run` shows the whole list, also after the confirmation".into(),
         );
     }
+
     sentences(&lines.join("\n"))
 }
 
@@ -123,14 +131,18 @@ fn kind_lines(kind: &ChangesAfterBackup, length: Length) -> Vec<String> {
         };
         format!("    {}", field(&if facts.is_empty() { subject } else { format!("{subject}: {}", facts.join(", ")) }))
     };
+
     let limit = if length == Length::Whole { usize::MAX } else { EXAMPLES };
     let mut lines: Vec<String> = kind.changes.iter().take(limit).map(line).collect();
     if kind.changes.is_empty() {
         // Earlier releases send only examples.
         lines.extend(kind.examples.iter().map(|example| format!("    {}", field(example))));
     }
+
     let more = (kind.count as usize).saturating_sub(lines.len());
-    lines.extend((more > 0).then(|| format!("    and {more} more")));
+    if more > 0 {
+        lines.push(format!("    and {more} more"));
+    }
     lines.insert(0, format!("  {} ({}):", field(&kind.kind.replace('_', " ")), kind.count));
     lines
 }

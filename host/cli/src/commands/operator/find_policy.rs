@@ -30,6 +30,7 @@ pub async fn find_policy(api: &ApiClient, text: &str) -> Result<(Slot, String), 
     if !by_digits.is_empty() || by_name.is_empty() {
         return single(&by_digits, text);
     }
+
     let mut search = NameSearch { name, policies: &by_name, last_resorts: BTreeSet::new() };
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
@@ -40,6 +41,7 @@ pub async fn find_policy(api: &ApiClient, text: &str) -> Result<(Slot, String), 
         let Some(previous) = page.links.previous else { break };
         position = format!("&before={previous}");
     }
+
     // The change log no longer reaches back that far.
     single(&by_name, text)
 }
@@ -66,6 +68,7 @@ fn single(matches: &Matches, text: &str) -> Result<(Slot, String), Failure> {
         let message = format!("`{text}` matches several policies:{all}");
         return Err(Failure::new(message, "use the digest, or more digits of it"));
     }
+
     matches.keys().next().cloned().ok_or_else(|| {
         let digits = IdPrefix::MIN_DIGITS;
         Failure::new(
@@ -91,6 +94,7 @@ impl NameSearch<'_> {
             let Some(digest) = &change.to else { continue };
             let known = self.policies.keys().find(|(_, known)| known == digest).cloned();
             let is_by_file = change.by == "file";
+
             match &*change.kind {
                 "builtin" => {
                     self.last_resorts.insert(digest.clone());
@@ -125,6 +129,7 @@ mod tests {
             let reason = Some(if digest == "other" { "lenient" } else { "strict" }.into());
             ChangeView { kind: kind.into(), by: by.into(), to: Some(digest), reason, ..ChangeView::default() }
         };
+
         let policies = ["a", "b"].map(|digest| ((Slot::Ban, digest.into()), String::new())).into();
         let mut search = NameSearch { name: "strict", policies: &policies, last_resorts: BTreeSet::new() };
         Ok(search.read_page(&log.split(", ").map(change).collect::<Vec<_>>())?.map(|(_, digest)| digest))
@@ -142,6 +147,7 @@ mod tests {
         ] {
             assert_eq!(last_staged(log), Ok(Some("a".into())), "{log}");
         }
+
         assert_eq!(last_staged("staged token other"), Ok(None));
     }
 
@@ -158,6 +164,7 @@ mod tests {
         policies.slots.ban.staged =
             digests.map(|digest| PolicyView { digest: digest.into(), ..PolicyView::default() }).into();
         let find = |text| single(&with_digits(&policies, text), text).map_err(|failure| failure.message);
+
         assert_eq!(find("BBBBBBBB"), Ok((Slot::Ban, digests[2].into())));
         assert_eq!(find("sha256:aaaaaaaa2"), Ok((Slot::Ban, digests[1].into())));
         assert!(find("aaaaaaaa").unwrap_err().contains("matches several policies"));

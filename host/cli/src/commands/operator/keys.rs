@@ -78,9 +78,11 @@ struct Admit {
 impl Admit {
     async fn run(self) -> Result<(), Failure> {
         let Self { key, terms, reason, connection } = self;
-        let (api, route) = (connection.operator_api()?, format!("/v1/keys/{key}/admit"));
+        let api = connection.operator_api()?;
+        let route = format!("/v1/keys/{key}/admit");
         let TermsOptions { class, owner, endpoint, server_name } = terms;
         let body = AdmitBody { class, owner, endpoint, server_name, reason };
+
         let answer = api.send(Method::POST, &route, &body).await?;
         connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is admitted, or has joined already\n"),
@@ -116,7 +118,9 @@ impl Expel {
         let key = resolve::node(&api, &self.key).await?;
         let name = resolve::label(&api, key).await;
         self.confirm.ask(&format!("Expel {name}? Only an admin can take this back."))?;
-        let (route, body) = (format!("/v1/keys/{key}/expel"), ExpelBody { reason: self.reason });
+
+        let route = format!("/v1/keys/{key}/expel");
+        let body = ExpelBody { reason: self.reason };
         let answer = api.send(Method::POST, &route, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is expelled already\n"),
@@ -194,6 +198,7 @@ bb   f-1   expelled  1970-01-01 00:00:00Z  it cheated
 cc   f-2   replaced  1970-01-01 00:00:00Z  by dd
 ",
         );
+
         assert_eq!(keys_text(&decode(&json!({ "keys": [] })).unwrap(), Some("expelled")), "no key is expelled\n");
     }
 }

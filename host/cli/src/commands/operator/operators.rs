@@ -77,10 +77,12 @@ impl Add {
     async fn run(self) -> Result<(), Failure> {
         let Self { name, role, valid, reason, connection } = self;
         let api = connection.operator_api()?;
+
         let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
         let digest = Digest::of(token.as_bytes()).to_string();
         let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
         let mut answer = api.send(Method::POST, OPERATORS, &body).await?;
+
         note(&added_text(&decode(&answer)?));
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("token".into(), token.as_str().into());
@@ -115,6 +117,7 @@ impl Revoke {
         let api = connection.operator_api()?;
         let operators: view::Operators = api.read(OPERATORS).await?;
         confirm.ask(&revocation_question(&name, &operators.operators))?;
+
         let message = |answer: &Changed| match answer.changed.saturating_sub(1) {
             0 => format!("revoked the token of {name}"),
             others => format!(
@@ -136,6 +139,7 @@ fn revocation_question(name: &str, operators: &[OperatorView]) -> String {
     }) {
         ending.push(&next.name);
     }
+
     let others = ending.split_off(1).join(", ");
     let others = if others.is_empty() { others } else { format!(", and with it those of {others}") };
     format!(
@@ -158,6 +162,7 @@ fn added_text(operator: &OperatorView) -> String {
     let end = operator.expires_ms.map_or_else(|| "it is revoked".into(), format_utc);
     let creator = operator.creator.as_ref().map(|name| format!(", and ends with the token of {}", field(name)));
     let end = end + &creator.unwrap_or_default();
+
     format!(
         "added {} with the role {}; the token is valid on all supers until {end}\n\
          keep it secret, and save it now: it cannot be shown again\n\

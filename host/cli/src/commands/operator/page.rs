@@ -64,6 +64,7 @@ fn page_text(page: &PageView) -> String {
         let names = std::iter::once(name).chain(std::iter::repeat(""));
         rows.extend(names.zip(text.as_deref().unwrap_or(NONE).lines().map(String::from)));
     }
+
     rows.extend(page.notice_ms.map(|ms| ("notice from", time(ms))));
     rows.push(("group by", field(&page.group_by)));
     rows.push(("link", field(&page.link)));

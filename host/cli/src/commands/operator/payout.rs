@@ -141,6 +141,7 @@ fn list_text(answer: &Payouts) -> String {
     if answer.payouts.is_empty() {
         return "no payouts\n".into();
     }
+
     let row = |PayoutView { name, time_ms, round, rows, points, returned, terms, .. }: &PayoutView| {
         [
             Some(field(name)),
@@ -153,6 +154,7 @@ fn list_text(answer: &Payouts) -> String {
             terms.until_ms.map(time),
         ]
     };
+
     let headings = ["name", "closed", "last round", "nodes", "points", "returned", "price", "earned before"];
     let columns = table(headings, &answer.payouts.iter().map(row).collect::<Vec<_>>());
     format!(
@@ -172,6 +174,7 @@ fn show_text(answer: &PayoutRows) -> String {
     ];
     let last = [("minimum", Some(field(minimum))), ("digest", Some(field(digest)))];
     let facts = known_pairs(first.into_iter().chain(terms_pairs(terms)).chain(last));
+
     let total = answer.total.as_ref().filter(|total| total.members > 0).map(|total| {
         let amount = total.amount.as_ref().map(|amount| format!(", amount {amount}")).unwrap_or_default();
         let sums = points_to_nodes(total.points, total.members);
@@ -182,15 +185,21 @@ fn show_text(answer: &PayoutRows) -> String {
 
 fn rows_text<'a>(rows: impl IntoIterator<Item = &'a PayoutRowView>) -> String {
     let cells = |row: &PayoutRowView| {
-        let change = row.address_change.as_ref().map(|it| if it.previous.is_some() { "changed" } else { "new" });
+        let remark = match &row.address_change {
+            _ if row.returned => Some("returned"),
+            Some(change) if change.previous.is_some() => Some("changed"),
+            Some(_) => Some("new"),
+            None => None,
+        };
         [
             Some(row_name(row)),
             Some(field(&row.points)),
             row.amount.clone(),
             Some(row.address.clone()),
-            row.returned.then_some("returned").or(change).map(String::from),
+            remark.map(String::from),
         ]
     };
+
     let rows: Vec<_> = rows.into_iter().map(cells).collect();
     table(["node", "points", "amount", "address", "note"], &rows).hiding_first(&["amount", "points"]).text("no rows")
 }
@@ -235,6 +244,7 @@ mod tests {
             { "node": KEY, "address": "account 7", "points": 10, "amount": "2.5", "returned": true },
         ]);
         let total = json!({ "members": 1, "points": 20, "amount": "5" });
+
         check(
             &show_text(&decode(&json!({ "payout": priced_payout(), "rows": rows, "total": total })).unwrap()),
             "

@@ -103,6 +103,7 @@ fn list_text(answer: &PoliciesView) -> String {
     let approvals = all.any(|policy| policy.approvals.is_some()).then_some("approvals");
     let headings = ["slot", "place", "name", "version", "digest"].into_iter().chain(approvals).chain(["config"]);
     let mut columns = Columns::new(&headings.collect::<Vec<_>>());
+
     let mut remarks = String::new();
     for slot in Slot::ALL {
         let row = answer.slots.get(slot);
@@ -112,6 +113,7 @@ fn list_text(answer: &PoliciesView) -> String {
             let has_failed = row.failures.iter().any(|failure| failure.replaced && failure.digest == policy.digest);
             (if has_failed { "failed" } else { "staged" }, policy)
         });
+
         for (place, policy) in single.chain(staged) {
             let cells =
                 [slot.name().into(), place.into(), field(&policy.name), field(&policy.version), field(&policy.digest)];
@@ -119,29 +121,39 @@ fn list_text(answer: &PoliciesView) -> String {
             columns.row(cells.into_iter().chain(count).chain([field(&policy.config)]));
             remarks.push_str(&approvals_remark(slot, place, policy));
         }
-        if let Some(scheduled) = &row.scheduled {
-            let digest = scheduled.policy.as_ref().map_or(NONE, |policy| &policy.digest);
-            let cause = match (scheduled.returned, scheduled.emergency) {
-                (true, _) => ": the active policy failed too often",
-                (false, true) => ": in an emergency, without notice",
-                (false, false) => "",
-            };
-            remarks.push_str(&format!("{slot}: {digest} decides from round {} on{cause}\n", scheduled.round));
-            remarks.extend(scheduled.policy.iter().map(|policy| approvals_remark(slot, "scheduled", policy)));
-        }
-        if row.faults_total > 0 {
-            let faults = pluralize(&row.faults_total, "fault", "faults");
-            remarks.push_str(&format!("{slot}: {faults} since the cluster was created\n"));
-        }
-        remarks.push_str(&faults_remark(slot, row));
-        if row.held {
-            remarks.push_str(&format!(
-                "{slot}: decisions are paused; `pingward policy accept {slot}` applies them, `pingward policy rollback \
-                 {slot}` returns to the previous policy\n"
-            ));
-        }
+        remarks.push_str(&slot_remarks(slot, row));
     }
+
     format!("{}{remarks}", columns.text("no slot has a policy: nobody is paid or banned, and nothing is signed"))
+}
+
+/// The lines below the list about a slot's scheduled policy, its faults and its paused decisions.
+fn slot_remarks(slot: Slot, row: &SlotView) -> String {
+    let mut remarks = String::new();
+    if let Some(scheduled) = &row.scheduled {
+        let digest = scheduled.policy.as_ref().map_or(NONE, |policy| &policy.digest);
+        let cause = match (scheduled.returned, scheduled.emergency) {
+            (true, _) => ": the active policy failed too often",
+            (false, true) => ": in an emergency, without notice",
+            (false, false) => "",
+        };
+        remarks.push_str(&format!("{slot}: {digest} decides from round {} on{cause}\n", scheduled.round));
+        remarks.extend(scheduled.policy.iter().map(|policy| approvals_remark(slot, "scheduled", policy)));
+    }
+
+    if row.faults_total > 0 {
+        let faults = pluralize(&row.faults_total, "fault", "faults");
+        remarks.push_str(&format!("{slot}: {faults} since the cluster was created\n"));
+    }
+    remarks.push_str(&faults_remark(slot, row));
+
+    if row.held {
+        remarks.push_str(&format!(
+            "{slot}: decisions are paused; `pingward policy accept {slot}` applies them, `pingward policy rollback \
+             {slot}` returns to the previous policy\n"
+        ));
+    }
+    remarks
 }
 
 /// The faults of the last rounds, then each policy's latest fault of each kind. No round is listed twice.
@@ -151,6 +163,7 @@ fn faults_remark(slot: Slot, row: &SlotView) -> String {
         (fault.round, format!("fault in round {}, {}: {}", fault.round, field(&fault.kind), field(&fault.message)))
     });
     let failures = row.failures.iter().map(|failure| (failure.round, field(&failure.summary(slot))));
+
     let mut remark = String::new();
     for (round, line) in faults.chain(failures) {
         remark.push_str(&format!("{slot}: {line}\n"));
@@ -165,6 +178,7 @@ fn faults_remark(slot: Slot, row: &SlotView) -> String {
 fn approvals_remark(slot: Slot, place: &str, policy: &PolicyView) -> String {
     let Some(approvals) = &policy.approvals else { return String::new() };
     let remark = format!("{slot}: {place} policy {}: {}", short(&policy.digest), signers_text(approvals));
+
     if approvals.approved {
         format!("{remark}\n")
     } else if place == PolicyState::Active.name() {
@@ -232,11 +246,15 @@ impl Rollback {
         let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/rollback", self.slot);
         let api = self.connection.operator_api()?;
+
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let before = policies.slots.get(self.slot);
-        if let Some(previous) = rollback_target(before).filter(|_| before.scheduled.is_none()) {
+        if before.scheduled.is_none()
+            && let Some(previous) = rollback_target(before)
+        {
             confirm_swap(&api, self.slot, &previous.digest, self.confirm).await?;
         }
+
         let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
         let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
@@ -258,8 +276,11 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
     let name = |policy: Option<&PolicyView>| {
         policy.map_or_else(|| "no policy".to_owned(), |policy| format!("{} ({})", field(&policy.name), policy.digest))
     };
-    let (round, active, previous) = (answer.round, name(before.active.as_ref()), name(before.previous.as_ref()));
+    let round = answer.round;
+    let active = name(before.active.as_ref());
+    let previous = name(before.previous.as_ref());
     let target = rollback_target(before);
+
     match &before.scheduled {
         Some(next) if next.returned => {
             format!("an automatic rollback is scheduled: {} decides from round {round} on", name(next.policy.as_ref()))
@@ -272,7 +293,8 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             format!("cancelled the activation of {}, which was just scheduled; {active} stays active", field(digest))
         }
         _ if let Some(target) = target => {
-            let (memory, changes) = (handover_text(Some(target), answer), diff_lines(&target.diff));
+            let memory = handover_text(Some(target), answer);
+            let changes = diff_lines(&target.diff);
             let signers = signers_line(target.approvals.as_ref());
             format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
         }
@@ -302,6 +324,7 @@ mod tests {
         let mut answer = PoliciesView::default();
         answer.slots.ban.active = Some(policy("sha256:aa", 0));
         answer.slots.ban.staged = vec![policy("sha256:bb", 1), policy("sha256:cc", 2)];
+
         check(
             &list_text(&answer),
             "
@@ -328,9 +351,12 @@ ban: staged policy cc: approved by alice, bob
             rollback_text(Slot::Ban, &first, &answer),
             "the previous ban policy decides from round 9 on: old (d)"
         );
+
         let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer.clone() });
         assert!(restarted.contains("old (d); strikes of 2 nodes start at 0"), "{restarted}");
-        let (digest, emergency) = (Some("d".to_owned()), false);
+
+        let digest = Some("d".to_owned());
+        let emergency = false;
         let next =
             ScheduledView { digest, policy: policy("next"), round: 99, returned: false, emergency, cancellable: true };
         let waiting = SlotView { scheduled: Some(next), ..first.clone() };
@@ -338,6 +364,7 @@ ban: staged policy cc: approved by alice, bob
             rollback_text(Slot::Ban, &waiting, &EffectiveFrom { cancelled: Some("d".into()), ..answer.clone() }),
             "cancelled the activation of next (d); new (d) stays active\nanother rollback would return to old (d)"
         );
+
         let second = SlotView { active: policy("old"), previous: policy("new"), rolled_back: true, ..first };
         assert!(rollback_text(Slot::Ban, &second, &answer).starts_with("nothing changed: new (d) was rolled back"));
     }
@@ -355,6 +382,7 @@ ban: staged policy cc: approved by alice, bob
             message: Some("it never ends".into()),
             replaced: true,
         }];
+
         let text = list_text(&answer);
         assert!(text.contains("\nban   failed  "), "{text}");
         assert!(text.contains("the ban policy loop (bb) failed in round 8 (1970-01-01"), "{text}");
@@ -370,6 +398,7 @@ ban: staged policy cc: approved by alice, bob
             config: json!({}),
             ..PolicyView::default()
         };
+
         let mut answer = PoliciesView::default();
         answer.slots.ban = SlotView {
             active: Some(policy("sha256:aa")),
@@ -387,6 +416,7 @@ ban: staged policy cc: approved by alice, bob
             held: true,
             ..SlotView::default()
         };
+
         assert_eq!(
             list_text(&answer),
             "slot  place   name         version  digest     config\n\

@@ -60,6 +60,7 @@ impl Profile {
         let name =
             self.out.unwrap_or_else(|| format!("{kind}-{}", jiff::Zoned::now().strftime("%Y%m%d-%H%M%S")).into());
         let pprof_file = with_ending(&name, ".pprof");
+
         // A wrong folder must not cost a recording of several minutes.
         let writable = files::create_draft(&pprof_file).and_then(|(draft, _)| std::fs::remove_file(draft));
         writable.map_err(|error| not_writable(&pprof_file, &error))?;
@@ -70,12 +71,14 @@ impl Profile {
         let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
         write(&pprof_file, &pprof::encode(&profile))?;
 
-        let (mut text, mut measures) = (String::new(), Vec::new());
+        let mut text = String::new();
+        let mut measures = Vec::new();
         for &measure in &profile.measures {
             let (measure_text, facts) = report(&profile, measure, &node, &name)?;
             text += &measure_text;
             measures.push(facts);
         }
+
         let pprof_file = pprof_file.display().to_string();
         let summary = json!({ "name": node, "seconds": self.seconds, "pprof": pprof_file, "measures": measures });
         self.connection.output.print(&summary, |_| format!("{text}for `go tool pprof`: {pprof_file}\n"))
@@ -100,9 +103,11 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
         Measure::Allocated => ("allocated", "bytes", "-allocated.svg"),
         Measure::Retained => ("retained", "bytes", ".svg"),
     };
+
     let mut costs = profile.own_costs(measure);
     let total = costs.iter().fold(0_u64, |sum, (_, cost)| sum.saturating_add(*cost));
     costs.truncate(SHOWN_FUNCTIONS);
+
     let title = format!(
         "{} in {}: {}",
         measure.title(),
@@ -119,6 +124,7 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
     if costs.is_empty() {
         text += "  too little for a sample: record longer with --for DURATION, or while the node is busy\n";
     }
+
     let file = file.display().to_string();
     text += &format!("flame graph, for a browser: {file}\n\n");
     let functions: Vec<_> = costs.iter().map(|(name, cost)| json!({ "name": name, "cost": cost })).collect();

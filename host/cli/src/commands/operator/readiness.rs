@@ -76,7 +76,8 @@ impl<'a> Progress<'a> {
             }
 
             if self.began.elapsed().as_secs() >= STAGE_S {
-                let (minutes, waiting) = (STAGE_S / 60, self.names(Readiness::Waiting).join(", "));
+                let minutes = STAGE_S / 60;
+                let waiting = self.names(Readiness::Waiting).join(", ");
                 return Err(Failure::new(
                     format!("the policy is staged, but after {minutes} min it is not compiled on: {waiting}"),
                     "a majority is enough to activate the policy; check that these nodes are running",
@@ -92,6 +93,7 @@ impl<'a> Progress<'a> {
         let policy = policy.ok_or_else(|| {
             Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
         })?;
+
         let before = std::mem::replace(&mut self.nodes, nodes(policy).cloned().collect());
         if self.nodes != before {
             let all = if policy.validators.is_empty() {

@@ -59,8 +59,11 @@ pub struct Restore {
 impl Restore {
     pub async fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
-        let default = if self.no_previous { Previous::None } else { Previous::Beside };
-        let previous = self.previous.as_deref().map_or(default, Previous::Folder);
+        let previous = match self.previous.as_deref() {
+            Some(folder) => Previous::Folder(folder),
+            None if self.no_previous => Previous::None,
+            None => Previous::Beside,
+        };
         let options = RestoreOptions {
             backup: self.file.as_deref(),
             previous,
@@ -69,6 +72,7 @@ impl Restore {
             is_forced: self.force,
         };
         let restored = Box::pin(restore::restore(&config, options, system_time_ms())).await.map_err(restore_failure)?;
+
         restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         if let Some(folder) = &restored.archived {
             note(&format!("moved the old data folder of an earlier restore to {}", folder.display()));
@@ -76,11 +80,13 @@ impl Restore {
         if let Some(folder) = &restored.replaced {
             note(&format!("moved the data folder to {}", folder.display()));
         }
+
         let report = &restored.report;
         write_note(&report.as_ref().map(|report| report_text(report, Length::Short)).unwrap_or_default());
         if !self.no_previous && report.as_ref().is_some_and(|report| !has_used_files(report)) {
             note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
         }
+
         let others: Vec<String> = restored.other_supers.iter().map(|other| field(&other.display_name())).collect();
         if !self.no_previous && !others.is_empty() {
             note(&format!(
@@ -91,6 +97,7 @@ impl Restore {
             ));
         }
         note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
+
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,

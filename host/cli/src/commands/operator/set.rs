@@ -56,6 +56,7 @@ impl Set {
             Some(value) => (self.key, value),
             None => assignment(&self.key).map_err(|hint| Failure::usage(format!("{} has no value", self.key), hint))?,
         };
+
         if let Some((slot, _)) = key.strip_prefix("policy.").and_then(|rest| rest.split_once('.')) {
             let hint =
                 format!("run `pingward policy stage {slot} --policy-config JSON --activate`; that config is public");
@@ -65,6 +66,7 @@ impl Set {
             let message = format!("{key} is a setting of a single node, not of the cluster");
             return Err(Failure::usage(message, "set it in the config file of each node"));
         }
+
         let wrong = |error: String| {
             Failure::usage(format!("{key}: {error}"), "`pingward cluster settings` lists keys and values")
         };
@@ -72,14 +74,17 @@ impl Set {
             SettingValue::Plain(value) => value,
             SettingValue::Rounds(ms) => rounds_for(&self.connection.operator_api()?, ms).await?.to_string(),
         };
+
         // Reject unknown keys and malformed values before the request. Only the cluster can check the value against its
         // other settings.
         let mut settings = Settings::default();
         settings.set_unchecked(&key, &value).map_err(|error| wrong(error.to_string()))?;
         let key = Settings::full_name(&key);
+
         let api = self.connection.operator_api()?;
         require_support(&api, key).await?;
         let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
+
         let SettingsPreview { diff, warnings, note: all_clear } =
             self.confirm.accept_preview(preview(&api, &body).await)?;
         if let Some(text) = all_clear {
@@ -88,10 +93,12 @@ impl Set {
         for warning in &warnings {
             note(&format!("warning: {}: {}", field(&warning.setting), field(&warning.text)));
         }
+
         if !warnings.is_empty() {
             let change = diff.first().map_or_else(|| format!("{key} to {value}"), |difference| difference.text.clone());
             self.confirm.ask(&format!("Set {change}?"))?;
         }
+
         let message = |answer: &SettingsChanged| {
             if key == ADMISSION {
                 admission_text(&settings)
@@ -108,6 +115,7 @@ async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
     let Some(key) = Settings::KEYS.iter().find(|key| key.name == name && key.feature() != Feature::Original) else {
         return Ok(());
     };
+
     let status = api.read::<Status>("/v1/status").await.ok();
     if status.and_then(|status| status.group).is_some_and(|group| !FeatureLevel(group.feature_level).has(key.feature()))
     {

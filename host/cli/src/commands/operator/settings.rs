@@ -37,6 +37,7 @@ impl ShowSettings {
         // In a super's folder, this shows the cluster that `cluster set` changes.
         let api = self.source.api()?;
         let mut answer = api.get("/v1/settings").await?;
+
         let interval_ms = answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64);
         let mut defaults = interval_ms.map(Settings::for_interval).unwrap_or_default();
         defaults.interval_ms = Settings::default().interval_ms;
@@ -46,6 +47,7 @@ impl ShowSettings {
                 has_text(key) && (!self.changed || other_default(&defaults, key, value).is_some())
             });
         }
+
         let view = decode(&answer)?;
         self.source.output().print(&answer, |_| settings_text(&view, &defaults))?;
         if let Some(slot) = self.text.and_then(|text| text.parse::<Slot>().ok()) {
@@ -68,11 +70,13 @@ fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
         let readable = field(&answer.readable.get(key.as_ref()).cloned());
         columns.row([key.to_string(), text, readable, other_default(defaults, key, value).unwrap_or_default()]);
     }
+
     let mut text = columns.text("no setting matches; the rules for bans and rewards are in `pingward policy list`");
     if answer.settings.len() <= MAX_EXPLAINED {
         let keys = Settings::KEYS.iter().filter(|key| answer.settings.contains_key(key.name));
         text.extend(keys.map(|key| sentence(&format!("{}: {}", key.name, key.doc), 2)));
     }
+
     if let Some(next) = &answer.next {
         // Older supers send only the new values.
         let values = next.settings.iter().filter(|_| next.diff.is_empty());
@@ -81,7 +85,8 @@ fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
         text.extend(changes.map(|change| sentence(&format!("from round {} on: {change}", next.round), 2)));
     }
     if let Some(next) = &answer.next_versions {
-        let (key, range) = (Settings::ACCEPT_VERSIONS, &next.accept_versions);
+        let key = Settings::ACCEPT_VERSIONS;
+        let range = &next.accept_versions;
         text.push_str(&sentence(&format!("from round {} on: {key} = {range}", next.round), 2));
     }
     text

@@ -44,6 +44,7 @@ impl ShadowPolicy {
         if let Ok(slot) = named_slot {
             require_round_slot(slot)?;
         }
+
         let api = self.connection.operator_api()?;
         match (named_slot, self.end) {
             (Ok(slot), true) => {
@@ -66,6 +67,7 @@ impl ShadowPolicy {
                 require_round_slot(slot)?;
                 let policies = api.read("/v1/policies").await?;
                 let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
+
                 let body = ShadowBody { digest: Some(digest.clone()), reason: self.reason };
                 let message = |answer: &EffectiveFrom| {
                     let from = field(&answer.round);
@@ -87,11 +89,13 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
     let Some(shadow) = shadow else {
         return format!("the {slot} slot has no shadow policy; start one with `pingward policy shadow DIGEST`\n");
     };
+
     let mut columns = Columns::new(&["", "points", "warned", "suspended", "banned", "paused", "clamped", "faults"]);
     for (name, sums) in [("active", &shadow.active), ("shadow", &shadow.shadow)] {
         let counts = [sums.warned, sums.suspended, sums.banned, sums.held, sums.clamped, sums.faults];
         columns.row([name.into(), field(&sums.points)].into_iter().chain(counts.iter().map(field)));
     }
+
     let mut text = format!(
         "{} ({} to {}): {} with different decisions, first in round {}\n{}",
         pluralize(&shadow.rounds, "round", "rounds"),
@@ -101,8 +105,11 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
         field(&shadow.first_difference),
         columns.text("")
     );
+
     if let Some(fault) = &shadow.fault {
-        let (round, kind, message) = (field(&fault.round), field(&fault.kind), field(&fault.message));
+        let round = field(&fault.round);
+        let kind = field(&fault.kind);
+        let message = field(&fault.message);
         text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
     }
     if let Some(round) = shadow.returned {
@@ -117,11 +124,17 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
     if shadow.waits {
         text.push_str("the shadow waits for a policy that is not compiled on this super; see its log\n");
     }
+
+    text + &members_text(shadow)
+}
+
+/// The nodes for which the shadow decides differently.
+fn members_text(shadow: &ShadowView) -> String {
     let members = &shadow.members;
     if members.is_empty() {
-        text.push_str("no node would get other points or another standing\n");
-        return text;
+        return "no node would get other points or another standing\n".into();
     }
+
     let mut columns = Columns::new(&[
         "node",
         "name",
@@ -144,7 +157,8 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
             field(&member.shadow_reason),
         ]);
     }
-    text.push_str(&columns.text(""));
+    let mut text = columns.text("");
+
     for member in members {
         let unseen = member.unseen_rounds;
         if unseen > 0 {
@@ -155,6 +169,7 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
             )));
         }
     }
+
     let all = shadow.members_otherwise;
     if all > members.len() as u64 {
         text.push_str(&format!("and {} more\n", all - members.len() as u64));
@@ -189,9 +204,11 @@ mod tests {
              8a88e3dd  follower-1  11           warned    banned           20      0              too many misses\n\
              and 1 more\n"
         );
+
         shadow["members"][0]["unseen_rounds"] = json!(40);
         let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
         assert!(text.contains("8a88e3dd follower-1 was banned and so not pinged in 40 of these rounds"), "{text}");
+
         shadow["members"] = json!([]);
         shadow["waits"] = json!(true);
         let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
@@ -200,6 +217,7 @@ mod tests {
                 && text.ends_with("no node would get other points or another standing\n"),
             "{text}"
         );
+
         assert!(shadow_text(Slot::Ban, None).starts_with("the ban slot has no shadow policy"));
     }
 }

@@ -95,6 +95,7 @@ impl Stage {
         if self.file.is_none() && config.is_none() {
             return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
         }
+
         let config = config.unwrap_or_else(|| "{}".into());
         let component = self.file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
@@ -105,8 +106,11 @@ impl Stage {
         if config != "{}" {
             note(&publicity_note(self.slot));
         }
+
         if self.dry_run {
-            let (client, component, config) = (api.clone(), component.clone(), config.clone());
+            let client = api.clone();
+            let component = component.clone();
+            let config = config.clone();
             let run =
                 tokio::task::spawn_blocking(move || dry_run(&client, self.slot, (&component, &config), self.period));
             match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
@@ -120,6 +124,7 @@ impl Stage {
                 DryRun::AskSuper => {}
             }
         }
+
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
         let began = Instant::now();
         let answer = Box::pin(upload::send(&api, &route, &component, &config)).await?;
@@ -131,19 +136,22 @@ impl Stage {
 
     /// Shows the super's answer. Then waits and activates, if the options ask for that.
     async fn finish(&self, api: &ApiClient, mut answer: Value, staging_time: Duration) -> Result<(), Failure> {
-        let (staged, output) = (decode::<StagedView>(&answer)?, self.connection.output);
+        let staged = decode::<StagedView>(&answer)?;
+        let output = self.connection.output;
         if self.activate {
             // The warnings must come before the activation, but JSON is one document, which is complete only after it.
             output.explain(&staged_text(&staged))?;
         } else {
             output.print(&answer, |_| staged_text(&staged) + &next_steps(&staged, &self.connection.as_typed()))?;
         }
+
         if self.wait {
             Progress::new(api, self.slot, &staged.digest).wait_for_all().await?;
         }
         if !self.activate {
             return Ok(());
         }
+
         let activation =
             Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await;
         let activation = activation.map_err(|failure| failure.with("digest", staged.digest))?;
@@ -169,7 +177,9 @@ async fn active_component(api: &ApiClient, slot: Slot) -> Result<Vec<u8>, Failur
     let active = policies.slots.get(slot).active.as_ref().ok_or_else(|| {
         Failure::usage(format!("the {slot} slot has no active policy"), "name a component file, or builtin:NAME")
     })?;
-    let (api, route) = (api.clone(), format!("/v1/history/components/{}", active.component));
+
+    let api = api.clone();
+    let route = format!("/v1/history/components/{}", active.component);
     let download = tokio::task::spawn_blocking(move || fetch(&api, &route));
     download.await.map_err(|error| Failure::plain(format!("the download failed: {error}")))?
 }
@@ -179,19 +189,20 @@ fn staged_text(answer: &StagedView) -> String {
     let ready = replicas.iter().filter(|replica| replica.state == Readiness::Ready.name()).count();
     let supers = pluralize(&replicas.len(), "super", "supers");
     let others = if ready < replicas.len() { "; see the others with `pingward policy status`" } else { "" };
+
     let mut rows = vec![
         ("staged", format!("{} {} for the {} slot", field(&answer.name), field(&answer.version), field(&answer.slot))),
         ("digest", field(&answer.digest)),
     ];
+
     let memory = answer.incoming_memory.as_deref().and_then(IncomingMemory::parse);
-    let handover = describe_handover(memory, answer.strikes_reset);
-    rows.extend(
-        handover.map(|text| {
-            (if memory.is_some() { "memory" } else { "strikes" }, format!("if it is activated now, {text}"))
-        }),
-    );
+    if let Some(text) = describe_handover(memory, answer.strikes_reset) {
+        let label = if memory.is_some() { "memory" } else { "strikes" };
+        rows.push((label, format!("if it is activated now, {text}")));
+    }
     rows.push(("ready", format!("{ready} of {supers}{others}")));
     rows.extend(answer.approvals.as_ref().map(|approvals| ("approvers", signers_text(approvals))));
+
     let removed = answer.removed.as_ref().map(|removed| {
         format!(
             "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
@@ -204,14 +215,19 @@ fn staged_text(answer: &StagedView) -> String {
 
 /// `options` are those that the suggested commands need.
 fn next_steps(answer: &StagedView, options: &str) -> String {
-    let (digest, digits) = (field(&answer.digest), short(&answer.digest));
-    let lacking = answer.approvals.as_ref().filter(|approvals| !approvals.approved);
-    let approve = lacking.map(|_| format!("approvers run: {}\n", approve_command(&answer.slot, &digest)));
+    let digest = field(&answer.digest);
+    let digits = short(&answer.digest);
+    let approve = if answer.approvals.as_ref().is_some_and(|approvals| !approvals.approved) {
+        format!("approvers run: {}\n", approve_command(&answer.slot, &digest))
+    } else {
+        String::new()
+    };
     let shadow = match answer.slot.parse::<Slot>().map(require_round_slot) {
         Ok(Ok(())) => format!("to try it first: pingward policy shadow {digits}{options}\n"),
         Ok(Err(_)) | Err(_) => String::new(),
     };
-    format!("{}{shadow}next: pingward policy activate {digits}{options}\n", approve.unwrap_or_default())
+
+    format!("{approve}{shadow}next: pingward policy activate {digits}{options}\n")
 }
 
 /// What differs from the active policy; empty if nothing does, or if the super is too old to say.
@@ -234,6 +250,7 @@ fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
     let signers = signers_line(answer.approvals.as_ref());
     let policy = format!("{} {} ({}){signers}\n", field(&answer.name), field(&answer.version), field(&answer.digest));
     let policy = policy + &changes_text(&answer.diff);
+
     let differences = answer.differences.as_ref();
     match differences {
         Some(_) => format!("{policy}{}nothing was staged\n", shadow_text(slot, differences)),

@@ -74,7 +74,9 @@ struct Outcome {
 impl SyncList {
     pub async fn run(self) -> Result<(), Failure> {
         let file = ListFile::read(&self.file, &self.reading, &self.columns)?;
-        let (api, output) = (self.connection.operator_api()?, self.connection.output);
+        let api = self.connection.operator_api()?;
+        let output = self.connection.output;
+
         // A super keeps the member of a row that has an id and no valid URL.
         let unreadable =
             file.unreadable_ids.iter().map(|id| ListRowBody { id: Some(id.clone()), ..ListRowBody::default() });
@@ -85,6 +87,7 @@ impl SyncList {
             preview_digest: None,
             reason: self.reason.clone(),
         };
+
         let preview = match self.send(&api, &body, &file).await {
             Err(failure) if failure.has_code(Code::ListShrinks) => {
                 // The dropped members and the skipped rows show whether the file or its reading is wrong.
@@ -95,13 +98,16 @@ impl SyncList {
             }
             answer => answer?,
         };
+
         let text = self.preview_text(&preview, &file);
         if self.dry_run || !has_changes(&preview.synced) {
             output.print(&preview.json, |_| text + &summary(&preview.synced))?;
             return check_complete(&preview.synced);
         }
+
         self.confirm.preview(output, &text)?;
         self.confirm.ask(&format!("Change the list `{}`: {}?", self.list, counts(&preview.synced)))?;
+
         body.dry_run = false;
         body.preview_digest = Some(preview.synced.preview_digest);
         let mut done = self.send(&api, &body, &file).await.map_err(|failure| {
@@ -109,25 +115,29 @@ impl SyncList {
                 "the sync may have been applied; it is safe to run it again, and a long list is fastest at the leader";
             if is_outcome_unknown(&failure) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
         })?;
+
         // The first answer was lost. The digest has ensured that its changes were those of the preview.
         if done.synced.repeated
             && let Some((changes, previewed)) = done.json.get_mut("changes").zip(preview.json.get("changes"))
         {
             changes.clone_from(previewed);
         }
+
         output.print(&done.json, |_| summary(&done.synced))?;
         check_complete(&done.synced)
     }
 
     async fn send(&self, api: &ApiClient, body: &SyncListBody, file: &ListFile) -> Result<Outcome, Failure> {
         let mut json = api.send(Method::PUT, &format!("/v1/lists/{}", self.list), body).await?;
-        let (synced, mut skipped) = (decode::<ListSynced>(&json)?, file.skipped.clone());
+        let synced = decode::<ListSynced>(&json)?;
+        let mut skipped = file.skipped.clone();
         for group in &synced.skipped {
             // The reader has counted the unreadable rows, which come last.
             for row in group.rows.iter().map(|row| *row as usize).filter(|row| *row < file.rows.len()) {
                 skipped.add(&group.reason, &group.text, file.line(row));
             }
         }
+
         if let Some(fields) = json.as_object_mut() {
             fields.insert("dry_run".into(), (self.dry_run || body.dry_run && has_changes(&synced)).into());
             fields.insert("skipped".into(), skipped.json());
@@ -170,13 +180,16 @@ fn changes_text(synced: &ListSynced, limit: usize) -> String {
     if synced.changes.is_empty() {
         return String::new();
     }
-    let (mut columns, mut hidden) = (Columns::new(&["change", "name", "url"]), 0);
+
+    let mut columns = Columns::new(&["change", "name", "url"]);
+    let mut hidden = 0;
     let mut changes: Vec<_> = synced.changes.iter().collect();
     changes.sort_by_key(|change| &change.kind);
     for of_kind in changes.chunk_by(|one, next| one.kind == next.kind) {
         of_kind.iter().take(limit).for_each(|it| columns.row([field(&it.kind), field(&it.name), field(&it.url)]));
         hidden += of_kind.len().saturating_sub(limit);
     }
+
     let more = if hidden > 0 { format!("and {hidden} more, which --dry-run shows\n") } else { String::new() };
     columns.text("") + &more
 }
@@ -196,7 +209,8 @@ fn counts(synced: &ListSynced) -> String {
 }
 
 fn summary(synced: &ListSynced) -> String {
-    let (list, members) = (&synced.list, pluralize(&synced.members, "node", "nodes"));
+    let list = &synced.list;
+    let members = pluralize(&synced.members, "node", "nodes");
     let line = match (has_changes(synced), synced.dry_run) {
         (false, _) => format!("nothing changed: the list `{list}` has {members}"),
         (true, true) => format!("the list `{list}` would have {members}: {}", counts(synced)),
@@ -220,6 +234,7 @@ mod tests {
             name: Some(name.into()),
             url: format!("http://{name}"),
         };
+
         let changes = [("added", "a"), ("added", "b"), ("dropped", "c"), ("added", "d")].map(change).into();
         let synced = ListSynced {
             list: "x".into(),
@@ -230,6 +245,7 @@ mod tests {
             changes,
             ..ListSynced::default()
         };
+
         check(
             &(changes_text(&synced, 1) + &summary(&synced)),
             "

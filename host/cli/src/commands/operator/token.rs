@@ -110,11 +110,13 @@ impl Create {
             let hint = "leave out --uses, and create an invitation for each endpoint";
             return Err(Failure::usage("an endpoint belongs to one node", hint));
         }
+
         let is_closed = role == Role::Follower && is_closed(&connection.node_api_with_any_rights()?).await?;
         let permit_role = match role.trusted() {
             Some(TrustedRole::Super) => Some(PermitRole::Super),
             Some(TrustedRole::Validator) => Some(PermitRole::Validator),
-            Some(TrustedRole::Follower) | None => (invites || is_closed).then_some(PermitRole::Follower),
+            Some(TrustedRole::Follower) | None if invites || is_closed => Some(PermitRole::Follower),
+            Some(TrustedRole::Follower) | None => None,
         };
         if permit_role.is_none() && valid_for.is_some() {
             let invitation = if role == Role::Follower { ", or add --uses N for an invitation" } else { "" };
@@ -123,24 +125,29 @@ impl Create {
                 format!("leave out --valid-for{invitation}"),
             ));
         }
+
         let api = if permit_role.is_some() { connection.operator_api() } else { connection.node_api_with_any_rights() };
         let api = api.map_err(|failure| {
             let cause = if is_closed { "this network is closed, so only an operator can invite: " } else { "" };
             Failure { message: format!("{cause}{}", failure.message), ..failure }
         })?;
         let mut token = public_token(&api, role).await?;
+
         let mut permit = None;
         if let Some(permit_role) = permit_role {
             token.secret = new_secret().map_err(|error| Failure::plain(format!("cannot get random bytes: {error}")))?;
             let TermsOptions { class, owner, endpoint, server_name } = terms;
-            let (digest, valid_ms) = (Digest::of(&token.secret).to_string(), valid_for.unwrap_or(DEFAULT_VALID_MS));
+            let digest = Digest::of(&token.secret).to_string();
+            let valid_ms = valid_for.unwrap_or(DEFAULT_VALID_MS);
             let body =
                 IssuePermit { digest, role: permit_role, valid_ms, uses, class, owner, endpoint, server_name, reason };
             api.send(Method::POST, "/v1/permits", &body).await?;
+
             let issued = permit.insert(find_permit(&api, &body.digest).await?);
             note(&issued_text(issued));
             token.expires_ms = Some(issued.expires_ms);
         }
+
         if invites && !is_closed {
             note(
                 "this network is open, so others can join too; `pingward cluster set cluster.admission invited` closes it",
@@ -152,6 +159,7 @@ impl Create {
             );
         }
         note("on the new node, run: pingward join TOKEN");
+
         let answer = json!({
             "token": token.to_string(), "role": role.name(), "expires_ms": token.expires_ms,
             "id": permit.as_ref().map(|permit| id_of(&permit.digest)), "uses": permit.and_then(|permit| permit.uses),
@@ -171,8 +179,10 @@ impl Revoke {
             Ok(token) => Digest::of(&token.secret).to_string(),
             Err(_) => self.token,
         };
+
         let digest = find_permit(&api, &named).await?.digest;
         self.confirm.ask(&format!("Revoke the token {}? This cannot be undone.", id_of(&digest)))?;
+
         let body = RevokePermit { digest: digest.clone(), reason: self.reason };
         let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
         self.connection.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
@@ -207,9 +217,11 @@ fn list_text(answer: &Permits) -> String {
 async fn public_token(api: &ApiClient, role: Role) -> Result<JoinToken, Failure> {
     let envelope = api.get("/v1/directory").await?.to_string();
     let token = Directory::open(envelope.as_bytes()).ok().and_then(|(directory, _)| {
-        let (cluster, supers) = (directory.cluster.parse().ok()?, directory.super_addresses());
+        let cluster = directory.cluster.parse().ok()?;
+        let supers = directory.super_addresses();
         Some(JoinToken { role, cluster, supers, secret: Vec::new(), expires_ms: None })
     });
+
     token.ok_or_else(|| {
         Failure::new("the node has no valid list of supers", "ask a super of the cluster").at(api.address())
     })
@@ -241,7 +253,8 @@ mod tests {
     fn permits() -> Vec<PermitView> {
         let validator = PermitView { digest: KEY.into(), role: "validator".into(), ..PermitView::default() };
         let terms = TermsView { class: Some(2), owner: Some("ee".into()), ..TermsView::default() };
-        let (role, used_by) = ("follower".into(), Some(KEY.into()));
+        let role = "follower".into();
+        let used_by = Some(KEY.into());
         vec![PermitView { role, used_by, uses: Some(12), used: Some(3), terms, ..validator.clone() }, validator]
     }
 

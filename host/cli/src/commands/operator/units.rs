@@ -39,7 +39,11 @@ impl SettingValue {
     /// Reads `1h`, `30%` and `64MiB` for keys with such a unit. Other texts stay, and are checked later.
     pub fn parse(key: &str, text: &str) -> Result<Self, String> {
         let has_unit = text.starts_with(|c: char| c.is_ascii_digit()) && text.ends_with(|c: char| !c.is_ascii_digit());
-        let number = match Unit::of_key(key).filter(|_| has_unit) {
+        if !has_unit {
+            return Ok(Self::Plain(text.into()));
+        }
+
+        let number = match Unit::of_key(key) {
             None | Some(Unit::Thousandths) => return Ok(Self::Plain(text.into())),
             Some(Unit::Rounds) => return Ok(Self::Rounds(duration_ms(text)?)),
             Some(Unit::Ms) => duration_ms(text)?,
@@ -81,6 +85,7 @@ mod tests {
         ] {
             assert_eq!(SettingValue::parse(key, text), Ok(SettingValue::Plain(expected.into())), "{text}");
         }
+
         assert_eq!(SettingValue::parse("guardrails.ban_rounds_max", "1h"), Ok(SettingValue::Rounds(3_600_000)));
         for (key, text) in [("a.b_days", "36h"), ("a.b_bp", "0.125%"), ("a.b_bp", "1h"), ("a.b_bytes", "1MB")] {
             assert!(SettingValue::parse(key, text).is_err(), "{text}");

@@ -59,7 +59,8 @@ pub struct VerifyOwner {
 
 impl VerifyOwner {
     pub async fn run(self) -> Result<(), Failure> {
-        let (api, output) = (self.connection.operator_api()?, self.connection.output);
+        let api = self.connection.operator_api()?;
+        let output = self.connection.output;
         let node = resolve::node(&api, &self.node).await?;
         let detail: NodeDetail = api.read(&format!("/v1/nodes/{node}")).await?;
         let name = name_or_key(detail.node.name.as_ref(), &detail.node.node);
@@ -67,15 +68,19 @@ impl VerifyOwner {
             let hint = "the owner of a follower sets an owner key with `pingward owner set`";
             return Err(Failure::new(format!("{name} is not a listed node"), hint));
         };
+
         let site = Site::of(endpoint, detail.server_name.as_deref().unwrap_or_default())
             .map_err(|error| Failure::new(format!("cannot read the URL of {name}: {error}"), "update this program"))?;
         let owner = site.fetch_key().await.map_err(|failure| failure.at(site.url()))?;
-        if let Some(expected) = self.owner.filter(|expected| *expected != owner) {
+        if let Some(expected) = self.owner
+            && expected != owner
+        {
             let hint = "nothing was changed; ask the owner which key is right";
             return Err(
                 Failure::new(format!("the host serves the key {owner}, and not {expected}"), hint).at(site.url())
             );
         }
+
         match &detail.node.owner {
             Some(known) if *known != owner.to_string() => {
                 let message = format!("{name} belongs to {known} already, but its host serves the key {owner}");
@@ -96,6 +101,7 @@ impl VerifyOwner {
                 self.confirm.ask(&format!("Give {name} to this key? Only that key can change the owner again."))?;
             }
         }
+
         let reason =
             self.reason.unwrap_or_else(|| plain::shortened(&format!("key served at {}", site.url()), REASON_CHARS / 2));
         let mut answer = match detail.node.owner {
@@ -105,6 +111,7 @@ impl VerifyOwner {
                 api.send(Method::PUT, &format!("/v1/nodes/{node}/owner"), &body).await?
             }
         };
+
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("owner".into(), owner.to_string().into());
         }
@@ -140,6 +147,7 @@ impl Site {
         let headers = vec![(REDIRECTS.into(), Redirects::ToHttps.name().into())];
         let request =
             Request { method: "GET".into(), path: PATH.into(), headers, reply_bytes: FILE_BYTES, ..Request::default() };
+
         let prober = Prober::with_authorities(net::authorities::read_for_checks);
         let exchange = prober.exchange(self.transport, &self.endpoint, None, Seed::default(), &request, TIMEOUT).await;
         let reply = exchange.reply.map_err(|verdict| {
@@ -174,15 +182,18 @@ fn key_in_file(bytes: &[u8]) -> Result<NodeId, Failure> {
                     `pingward key show` for a new one";
         return Err(Failure::new("the host serves a secret key, which anybody may have copied", hint));
     }
+
     // The error page of a site can contain a digest, or a text that a visitor wrote.
     if text.trim_start().starts_with('<') {
         return Err(wrong("the host serves a web page, and not a key".into()));
     }
+
     let json = serde_json::from_str::<serde_json::Value>(&text).unwrap_or_default();
     let text = json.get("node").and_then(|key| key.as_str()).unwrap_or(&text);
     let lines = text.split(['\r', '\n']).map(|line| line.split('#').next().unwrap_or_default().trim());
     let keys: Result<BTreeSet<NodeId>, _> = lines.filter(|line| !line.is_empty()).map(NodeId::parse).collect();
     let mut keys = keys.map_err(|_| wrong("the file has a line that is not a public key of 64 hex digits".into()))?;
+
     match (keys.pop_first(), keys.is_empty()) {
         (Some(key), true) => Ok(key),
         (Some(_), false) => Err(wrong("the file has several keys, but a node has one owner".into())),
@@ -217,6 +228,7 @@ mod tests {
             format!("{{\n  \"file\": \"owner.key\",\n  \"node\": \"{KEY}\"\n}}\n"),
         ];
         let utf16 = format!("\u{feff}{KEY}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
+
         for bytes in texts.map(String::into_bytes).into_iter().chain([utf16]) {
             assert_eq!(key_in_file(&bytes).unwrap().to_string(), KEY);
         }

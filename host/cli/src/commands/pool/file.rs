@@ -53,9 +53,11 @@ impl PoolFile {
     pub fn replace(&self, text: &str, needs_reload: bool) -> io::Result<()> {
         let (draft, file) = create_draft(&self.hidden(""))?;
         let was_due = self.is_reload_due();
+
         // The marker comes first, so that no crash can leave a new file without its reload.
         let mark = |()| if needs_reload { replace_file(&self.reload_marker(), b"") } else { Ok(()) };
         let replaced = self.fill(&file, text).and_then(mark).and_then(|()| move_over(&draft, &self.path));
+
         // If the draft is still there, the old file is too, and it needs no reload.
         if replaced.is_err() && std::fs::remove_file(&draft).is_ok() && !was_due {
             let _best_effort = self.confirm_reload();
@@ -65,6 +67,7 @@ impl PoolFile {
 
     fn fill(&self, mut draft: &File, text: &str) -> io::Result<()> {
         draft.write_all(text.as_bytes())?;
+
         if let Some(old) = &self.metadata {
             let group = fchown(draft, None, Some(old.gid()));
             let owner = fchown(draft, Some(old.uid()), None);
@@ -73,6 +76,7 @@ impl PoolFile {
                 tracing::warn!(%error, "the file gets another owner or group; check that its reader still has access");
             }
         }
+
         let new_mode = || Permissions::from_mode(NEW_FILE_MODE);
         draft.set_permissions(self.metadata.as_ref().map_or_else(new_mode, Metadata::permissions))?;
         draft.sync_all()
@@ -109,7 +113,8 @@ mod tests {
     #[test]
     fn a_link_stays_a_link_and_its_target_keeps_its_mode() {
         let dir = tempfile::tempdir().unwrap();
-        let (link, folder) = (dir.path().join("link"), dir.path().join("real"));
+        let link = dir.path().join("link");
+        let folder = dir.path().join("real");
         let target = folder.join("pool.conf");
         std::fs::create_dir(&folder).unwrap();
         symlink("real/pool.conf", &link).unwrap();

@@ -130,6 +130,7 @@ impl Layout {
         let (targets, omitted) = self.select(pool, answers, &old_text.lines().collect());
         let mut servers: Vec<&Server> = targets.iter().map(|target| &target.server).collect();
         let name = self.name.as_deref().unwrap_or_default();
+
         let list: String = match self.format {
             FileFormat::Nginx if targets.is_empty() => NGINX_PLACEHOLDER.into(),
             FileFormat::Nginx => with_weights(&targets).map(nginx_line).collect(),
@@ -143,6 +144,7 @@ impl Layout {
                 lines.into_iter().map(|(_, line)| line).collect()
             }
         };
+
         let mut text = format!("{HEADER}{list}");
         for (why, names) in &omitted {
             text.extend(names.iter().map(|name| format!("# {name}{LEFT_OUT}{}\n", why.text())));
@@ -151,6 +153,7 @@ impl Layout {
         if let Some(scope) = &pool.scope {
             text.push_str(&removal::record_of(scope, &servers));
         }
+
         Content { text, members: targets.len(), omitted }
     }
 
@@ -171,9 +174,12 @@ impl Layout {
                 Err(why) => omitted.entry(why).or_default().push(title(entry)),
             }
         }
+
         // Any follower can declare a name, so it must not displace the member for which that name is approved.
         targets.sort_by_key(|target| !target.server.has_approved_name());
-        let (mut nodes, mut destinations, mut names) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut nodes = BTreeSet::new();
+        let mut destinations = BTreeSet::new();
+        let mut names = BTreeSet::new();
         targets.retain(|Target { server, text }| {
             // HAProxy can reach several sites at one address.
             let own_name = self.is_called_by_own_name(server).then(|| server.authority());
@@ -187,6 +193,7 @@ impl Layout {
             omitted.entry(why).or_default().push(server.title.clone());
             false
         });
+
         (targets, omitted)
     }
 
@@ -215,11 +222,13 @@ impl Layout {
         {
             return Err(Omission::Family);
         }
+
         let text = match self.format {
             FileFormat::Urls => server.mirror_line(self.template()),
             FileFormat::Hosts => ip?.to_string(),
             FileFormat::Nginx | FileFormat::Haproxy => SocketAddr::new(ip?, server.service.port).to_string(),
         };
+
         self.check_request(&server, check)?;
         if self.publishes_unchecked_name(&server) {
             match check_name(&server, answers) {
@@ -244,6 +253,7 @@ impl Layout {
         };
         // A URL has the member's own path, so only the option restricts it.
         let any_path = self.format == FileFormat::Urls && self.path.is_none();
+
         if wanted_scheme.is_some_and(|wanted| wanted != *scheme) {
             Err(Omission::Scheme)
         } else if scheme.is_http() && !any_path && service.path != self.path.as_deref().unwrap_or_default() {
@@ -263,6 +273,7 @@ impl Layout {
         if !sends_name(server.scheme) || has_default_site || (self.any_name && self.format != FileFormat::Urls) {
             return true;
         }
+
         match &self.name {
             Some(wanted) => server.service.name == *wanted,
             None if server.service.name.is_empty() => true,
@@ -284,6 +295,7 @@ fn check_name(server: &Server, answers: &Answers) -> Result<(), Omission> {
     if addresses.is_empty() {
         return Err(Omission::NoAddress);
     }
+
     let checked = match &server.host {
         Host::Ip(ip) => vec![IpAddr::from(*ip)],
         Host::Name(approved) => answers.addresses(approved).ok_or(Omission::Unresolved)?.to_vec(),

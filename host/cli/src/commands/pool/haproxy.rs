@@ -27,6 +27,7 @@ pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String 
     if sets_host {
         text.push_str(SEND_NAME);
     }
+
     for (Target { server, text: address }, weight) in with_weights(targets) {
         let name = match server.sent_name() {
             Some(_) if sets_host => server.authority(),
@@ -35,6 +36,7 @@ pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String 
             // Servers need different names, and members can choose equal display names and beginnings of keys.
             Some(_) | None => server.node.to_string(),
         };
+
         // If all servers are alike, the user's config decides about TLS, and may pass it through.
         let tls = match (server.scheme.has_tls(), check.has_tls()) {
             (true, false) => tls_options(layout, server),
@@ -42,6 +44,7 @@ pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String 
             (false, true) => " no-ssl".into(),
             (true, true) | (false, false) => String::new(),
         };
+
         let weight = weight.map(|weight| format!(" weight {weight}")).unwrap_or_default();
         text.push_str(&format!("    server {name} {address}{weight}{tls} # {}\n", server.title));
     }

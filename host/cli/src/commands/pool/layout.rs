@@ -61,6 +61,7 @@ impl Layout {
         // Members of a TCP check can have TLS, which sends a name.
         let has_names =
             sends_name(transport) || pool.entries.iter().any(|entry| entry.scheme.as_deref() == Some("tls"));
+
         let options = [
             ("--line", self.line.is_some() && self.format != FileFormat::Urls),
             ("--backend", self.backend.is_some() && self.format != FileFormat::Haproxy),

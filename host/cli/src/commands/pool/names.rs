@@ -51,6 +51,7 @@ impl Answers {
         let is_first = !self.names.contains_key(name);
         let lookups = self.names.entry(name.to_owned()).or_default();
         let before = lookups.addresses.clone();
+
         if found.is_ok() || found == Err(HostReason::NoSuchName) {
             let mut addresses: Vec<IpAddr> = found.iter().flatten().map(IpAddr::to_canonical).collect();
             addresses.sort_unstable();
@@ -63,6 +64,7 @@ impl Answers {
                 lookups.addresses = Some(Vec::new());
             }
         }
+
         lookups.last_count = self.count;
         is_first || lookups.addresses != before
     }
@@ -110,6 +112,7 @@ impl Names {
             let task = refresh(name.clone(), self.resolver.clone(), Arc::clone(&self.permits), self.answers.clone());
             self.followed.insert(name.clone(), self.tasks.spawn(task));
         }
+
         let mut answers = self.answers();
         let all_tried = answers.wait_for(|answers| new.iter().all(|name| answers.names.contains_key(name)));
         let _some_are_slow = timeout(patience, all_tried).await;
@@ -155,17 +158,20 @@ mod tests {
         for name in ["a.test", "b.test"] {
             assert!(answers.record(name, Ok(vec![ADDRESS])));
         }
+
         for _ in 0..100 {
             for name in ["a.test", "b.test"] {
                 assert!(!answers.record(name, Err(HostReason::Unresolved)));
             }
         }
         assert_eq!(answers.addresses("a.test"), Some(&[ADDRESS][..]));
+
         for _ in 0..LONE_FAILURES {
             answers.record("b.test", Ok(vec![ADDRESS]));
             answers.record("a.test", Err(HostReason::Unresolved));
         }
         assert_eq!(answers.addresses("a.test"), Some(&[][..]));
+
         assert!(answers.record("b.test", Err(HostReason::NoSuchName)));
         assert_eq!(answers.addresses("b.test"), Some(&[][..]));
     }
@@ -180,12 +186,15 @@ mod tests {
             }
             Ok(vec![ADDRESS])
         }));
+
         names.follow(["a-slow.test", "b.test"].map(String::from).into(), Duration::ZERO).await;
         let mut answers = names.answers();
         answers.wait_for(|answers| answers.addresses("b.test").is_some()).await.unwrap();
         assert_eq!(answers.borrow().addresses("a-slow.test"), None);
+
         names.give_up();
         assert_eq!(answers.borrow().addresses("a-slow.test"), Some(&[][..]));
+
         drop(release);
         answers.wait_for(|answers| answers.addresses("a-slow.test") == Some(&[ADDRESS][..])).await.unwrap();
     }

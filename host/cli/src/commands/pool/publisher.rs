@@ -111,9 +111,11 @@ impl Publisher {
         let own_text = old_text.filter(|text| is_own_file(text));
         let format = self.layout.format;
         let without_removed = || remainder(own_text.as_deref()?, format, &pool);
+
         if pool.state == PoolState::Off {
             return Err(self.keep(without_removed(), (Obstacle::ChecksOff, Failure::new(OFF, OFF_HINT))));
         }
+
         let problem = pool.old.as_ref().map(|old| {
             let message = format!("the pool is old since {}: {}", format_utc(old.since_ms), old.reason.text());
             (Obstacle::OldPool(old.reason), Failure::new(message, STALE_HINT))
@@ -124,12 +126,14 @@ impl Publisher {
         {
             return Err(self.keep(without_removed(), problem.clone()));
         }
+
         let answers = self.names.answers();
         let order = Order::new(&host_name().unwrap_or_default(), system_time_ms());
         let Content { mut text, members, omitted } =
             self.layout.render(&pool, &answers.borrow(), own_text.as_deref().unwrap_or_default(), &order);
         self.log_omissions(omitted);
         self.log_ignored(self.layout.ignored_options(&pool));
+
         if members < self.min {
             match without_removed() {
                 // The rest of the old list offers no more than the pool does.
@@ -138,6 +142,7 @@ impl Publisher {
             }
         }
         self.log_shortage(members);
+
         let text = problem.as_ref().and_then(|(obstacle, _)| marked_as_old(&text, obstacle.text())).unwrap_or(text);
         let is_changed = self.write(&text).map_err(|error| (Obstacle::Unwritable, self.unwritable(&error)))?;
         Ok(Update { round: pool.round, members, omitted: pool.entries.len() - members, is_changed, problem })
@@ -208,6 +213,7 @@ impl Publisher {
     pub async fn reload(&self) -> Result<bool, Failure> {
         let due = PoolFile::find(&self.out).ok().filter(PoolFile::is_reload_due);
         let (Some(command), Some(file)) = (&self.command, due) else { return Ok(false) };
+
         match timeout(self.time_limit, external::run(command, &[], String::new())).await {
             Ok(Ok(status)) if status.success() => {
                 file.confirm_reload().map(|()| true).map_err(|error| self.unwritable(&error))

@@ -99,6 +99,7 @@ pub fn remainder(text: &str, file_format: FileFormat, pool: &PoolView) -> Option
     if !text.contains(&scope) {
         return None;
     }
+
     let candidates = pool.candidates.as_ref()?;
     // A sync that moves all URLs to HTTPS must not empty the file before the new ones are checked.
     let pending: BTreeSet<_> =
@@ -125,10 +126,12 @@ pub fn remainder(text: &str, file_format: FileFormat, pool: &PoolView) -> Option
             kept_ids.push(id);
         }
     }
+
     let members = kept_ids.len();
     if members == lines.len() && !text.contains(SHORTENED) {
         return None;
     }
+
     if members == 0 && file_format == FileFormat::Nginx {
         kept_lines.push_str(NGINX_PLACEHOLDER);
     }

@@ -52,6 +52,7 @@ impl Source {
     pub async fn read(&mut self) -> Reading {
         let mut reading = Err(Failure::usage("no super is named", "add --api URL"));
         self.needs_new_token = true;
+
         for api in self.apis.clone() {
             let silent = || Failure::new(format!("{} does not answer", api.address()), "check that super's log");
             reading = timeout(ANSWER_TIMEOUT, self.read_from(&api)).await.unwrap_or_else(|_| Err(silent()));
@@ -59,6 +60,7 @@ impl Source {
             if reading.is_ok() {
                 break;
             }
+
             self.known = None;
             self.apis.rotate_left(1);
         }
@@ -98,17 +100,18 @@ impl Source {
                 Err(failure) if self.needs_new_token => return failure,
                 reading => reading,
             };
-            let api = self.apis.first().filter(|_| reading.is_ok());
+            let api = if reading.is_ok() { self.apis.first() } else { None };
             readings.send_replace(Some(reading));
+
             stream = match (api, stream) {
                 (Some(api), Some((address, mut events))) if address == api.address() => {
-                    let is_open = wait_for_events(&mut events).await;
-                    if is_open {
+                    if wait_for_events(&mut events).await {
                         retry.reset();
+                        Some((address, events))
                     } else {
                         sleep(retry.after_failure()).await;
+                        None
                     }
-                    is_open.then_some((address, events))
                 }
                 (api, _) => {
                     // The next read follows at once, and sees the changes that happened before the subscription.
@@ -132,6 +135,7 @@ async fn subscribe(api: Option<&ApiClient>) -> Option<(String, EventReader)> {
 /// Waits for an event or the next poll, and skips the events that follow closely. Returns whether the stream is open.
 async fn wait_for_events(events: &mut EventReader) -> bool {
     let Ok(mut event) = timeout(POLL_INTERVAL, events.next_event()).await else { return true };
+
     let mut pause = std::pin::pin!(sleep(READ_PAUSE));
     while matches!(event, Ok(Some(_))) {
         tokio::select! {

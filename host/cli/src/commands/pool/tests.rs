@@ -24,7 +24,8 @@ fn key(number: u8) -> String {
 }
 
 fn entry(number: u8, host: &str) -> PoolEntryView {
-    let (name, address) = (Some(format!("m-{number}")), format!("{host}:80"));
+    let name = Some(format!("m-{number}"));
+    let address = format!("{host}:80");
     PoolEntryView { node: key(number), name, address, host: host.into(), port: 80, ..PoolEntryView::default() }
 }
 
@@ -86,6 +87,7 @@ fn each_format_has_a_line_for_each_address() {
         lines(&layout(FileFormat::Nginx), &entries),
         "server 192.0.2.1:80; # m-1\nserver [2001:db8::2]:80; # m-2\n"
     );
+
     assert_eq!(
         lines(&layout(FileFormat::Haproxy), &entries),
         format!(
@@ -94,6 +96,7 @@ fn each_format_has_a_line_for_each_address() {
             key(2)
         )
     );
+
     let hosts = Layout { name: Some("a.org".into()), ..layout(FileFormat::Hosts) };
     assert_eq!(lines(&hosts, &entries), "192.0.2.1 a.org # m-1\n2001:db8::2 a.org # m-2\n");
     assert!(lines(&layout(FileFormat::Nginx), &[]).starts_with("server 127.0.0.1:1 down;"));
@@ -108,6 +111,7 @@ fn a_mirror_list_has_the_name_and_path_of_each_member() {
         named(3, "a.org"),
         named(4, "192.0.2.4"),
     ];
+
     for (transport, expected) in [
         ("http", "http://[2001:db8::2]:443/ http://a.org/ http://a.org/pub/debian/"),
         ("https", "https://[2001:db8::2]/ https://a.org:80/ https://a.org:80/pub/debian/"),
@@ -118,6 +122,7 @@ fn a_mirror_list_has_the_name_and_path_of_each_member() {
         assert_eq!(sorted(&text), expected);
         assert_eq!(text.contains("# m-4 is left out"), transport != "udp");
     }
+
     let debian = Layout { path: Some("/pub/debian".into()), ..layout(FileFormat::Urls) };
     assert_eq!(lines(&debian, &entries), "http://a.org/pub/debian/\n");
 }
@@ -133,13 +138,17 @@ fn a_mirror_list_has_a_name_only_if_it_leads_to_the_address_that_passed() {
         named(5, "approved.org", "approved.org"),
         named(6, "gone.org", "a.org"),
     ];
-    let (urls, pool) = (layout(FileFormat::Urls), view(PoolState::Current, &entries));
+
+    let urls = layout(FileFormat::Urls);
+    let pool = view(PoolState::Current, &entries);
     assert_eq!(Vec::from_iter(urls.names_to_resolve(&pool)), ["a.org", "failing.org", "gone.org"]);
     assert!(layout(FileFormat::Nginx).names_to_resolve(&pool).is_empty());
     assert_eq!(sorted(&lines(&urls, &entries)), "http://a.org/ http://approved.org/");
+
     let omitted = urls.render(&pool, &answers(), "", &Order::default()).omitted;
     let names = [Omission::OtherAddress, Omission::NoAddress, Omission::Unresolved].map(|why| omitted[&why].join(" "));
     assert_eq!(names, ["m-2 m-6", "m-3", "m-4"]);
+
     let kept = urls.render(&pool, &answers(), "http://gone.org/\nhttp://failing.org/\n", &Order::default()).text;
     assert!(kept.contains("http://failing.org/") && !kept.contains("http://gone.org/"), "{kept}");
 }
@@ -156,10 +165,13 @@ fn members_that_would_get_unchecked_requests_are_left_out() {
         PoolEntryView { host: "a.org".into(), ..debian(5) },
         entry(6, "192.0.2.6"),
     ];
+
     let plain = layout(FileFormat::Nginx);
     assert_eq!(lines(&plain, &entries), "server 192.0.2.6:80; # m-6\n");
+
     let chosen = Layout { path: Some("/debian".into()), name: Some("a.org".into()), port: Some(80), ..plain };
     assert_eq!(lines(&chosen, &entries), "server 192.0.2.1:80; # m-1\nserver 192.0.2.2:80; # m-2\n");
+
     let omitted =
         [(Omission::Name, "m-3"), (Omission::Port, "m-4"), (Omission::HostName, "m-5"), (Omission::Path, "m-6")];
     let mut pool = view(PoolState::Current, &entries);
@@ -173,6 +185,7 @@ fn members_that_would_get_unchecked_requests_are_left_out() {
             .text
             .contains("\n# m-4 is left out: the port differs from --port\n")
     );
+
     assert_eq!(chosen.ignored_options(&pool), [""; 0]);
     pool.transport = Some("udp".into());
     assert_eq!(chosen.ignored_options(&pool), ["--path", "--name"]);
@@ -193,10 +206,12 @@ fn no_text_of_a_super_becomes_a_directive() {
         entry(6, "::ffff:192.0.2.1"),
         entry(1, "192.0.2.7"),
     ];
+
     let nginx = layout(FileFormat::Nginx);
     assert_eq!(lines(&nginx, &entries), format!("server 192.0.2.1:80; # {}\n", &key(1)[..8]));
     let omitted = nginx.render(&view(PoolState::Current, &entries), &answers(), "", &Order::default()).omitted;
     assert_eq!([Omission::Invalid, Omission::Repeated].map(|why| omitted[&why].len()), [4, 2]);
+
     let entries = [
         PoolEntryView { path: Some("/a\nhttp://b.org".into()), ..entry(1, "192.0.2.1") },
         PoolEntryView { server_name: Some("a.org@b.org".into()), ..entry(2, "192.0.2.2") },
@@ -230,6 +245,7 @@ fn the_old_file_stays_unless_enough_members_are_usable() {
     let dir = tempfile::tempdir().unwrap();
     let mut publisher = Publisher { min: 2, ..publisher(dir.path(), "true") };
     assert!(publisher.update(current(2)).unwrap().is_changed);
+
     let one_usable = view(PoolState::Current, &[entry(1, "192.0.2.1"), entry(2, "a.org")]);
     for (reading, obstacle) in [
         (current(1), Obstacle::TooFew),
@@ -239,6 +255,7 @@ fn the_old_file_stays_unless_enough_members_are_usable() {
     ] {
         assert_eq!(publisher.update(reading).unwrap_err().0, obstacle);
     }
+
     assert!(!publisher.update(current(2)).unwrap().is_changed);
 }
 
@@ -251,9 +268,11 @@ async fn an_old_list_has_a_notice_that_causes_no_reload() {
         let old = Some(OldPoolView::new(kernel::RoundId(7), 0, reason));
         Ok(Arc::new(PoolView { state: PoolState::Stale, old, ..(*current(members).unwrap()).clone() }))
     };
+
     publisher.update(current(2)).unwrap();
     assert_eq!(publisher.reload().await, Ok(true));
     let list = read();
+
     for (reading, why) in [
         (Err(Failure::plain("unreachable")), "no super"),
         (current(0), "the pool has fewer"),
@@ -265,6 +284,7 @@ async fn an_old_list_has_a_notice_that_causes_no_reload() {
         assert!(text.lines().nth(1).unwrap().starts_with(&format!("# This list is old: {why}")), "{text}");
         assert!(text.lines().skip(2).eq(list.lines().skip(1)), "{text}");
     }
+
     publisher.update(current(2)).unwrap();
     assert_eq!((read(), publisher.reload().await), (list, Ok(false)));
 
@@ -299,11 +319,14 @@ fn the_list_says_when_it_is_empty_or_old() {
         pool_text(&pool, &Selection::default())
             .ends_with("0      http    192.0.2.1:80  -     -\n1 node after round 9\n")
     );
-    (pool.state, pool.old) = (PoolState::Stale, Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked)));
+
+    pool.state = PoolState::Stale;
+    pool.old = Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked));
     pool.entries[0].old = true;
     for words in ["192.0.2.1:80 (old)", "1 of them without a current pass", "old, from round 7"] {
         assert!(pool_text(&pool, &Selection::default()).contains(words), "{words}");
     }
+
     let selection = Selection { class: Some(2), labels: vec!["country=DE".parse().unwrap()], ..Selection::default() };
     assert!(
         pool_text(&view(PoolState::Stale, &[]), &selection)

@@ -97,6 +97,7 @@ impl Watch {
         let level = Some(ReadLevel::Linearizable.name());
         let apis = self.connection.apis()?.into_iter().map(|api| api.with_read_level(level)).collect();
         let source = Source::new(apis, self.selection);
+
         let publisher = Publisher {
             out: self.out,
             layout: self.layout,
@@ -110,6 +111,7 @@ impl Watch {
         };
         // A wrong path is an error now, and not only when the pool has members.
         publisher.file()?;
+
         let _flush_guard = self.logs.start("info")?;
         if self.timeout.is_some() && publisher.command.is_none() {
             tracing::warn!("ignoring --timeout, because there is no command");
@@ -118,14 +120,17 @@ impl Watch {
             let hint = "test the config first: sh -c 'nginx -tq && nginx -s reload'";
             tracing::warn!(hint, "`-s reload` succeeds even if nginx keeps its old servers, as with a full zone");
         }
+
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
-        let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+        let mut terminate = listen(SignalKind::terminate())?;
+        let mut interrupt = listen(SignalKind::interrupt())?;
         let watcher = Watcher::new(publisher, self.connection.output.output);
         tokio::select! {
             result = Box::pin(watcher.run(source, self.once)) => return result,
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
+
         if self.once { Err(Failure::new("interrupted", "run this command again")) } else { Ok(()) }
     }
 }
@@ -145,24 +150,34 @@ impl Watcher {
         Self { publisher, format, obstacle: None, retry_at: None, retry: RETRY }
     }
 
+    /// Updates the file from one reading, and fails if its list is old.
+    async fn run_once(&mut self, source: &mut Source) -> Result<(), Failure> {
+        let reading = source.read().await;
+        self.publisher.resolve_names(&reading, ONCE_NAME_PATIENCE).await;
+        self.publisher.names.give_up();
+
+        let update = self.publisher.update(reading);
+        if let Ok(update) = &update {
+            self.print(update);
+        }
+
+        // An earlier run may have left a reload, which is due even if the file stays.
+        self.publisher.reload().await?;
+
+        match update {
+            Ok(Update { problem: None, .. }) => Ok(()),
+            Ok(Update { problem: Some((_, failure)), .. }) => Err(failure),
+            Err((_, failure)) => {
+                Err(Failure { message: format!("the file keeps its old list: {}", failure.message), ..failure })
+            }
+        }
+    }
+
     async fn run(mut self, mut source: Source, once: bool) -> Result<(), Failure> {
         if once {
-            let reading = source.read().await;
-            self.publisher.resolve_names(&reading, ONCE_NAME_PATIENCE).await;
-            self.publisher.names.give_up();
-            let update = self.publisher.update(reading);
-            if let Ok(update) = &update {
-                self.print(update);
-            }
-            // An earlier run may have left a reload, which is due even if the file stays.
-            self.publisher.reload().await?;
-            let stays = |failure: Failure| Failure {
-                message: format!("the file keeps its old list: {}", failure.message),
-                ..failure
-            };
-            let problem = update.map_err(|(_, failure)| stays(failure))?.problem;
-            return problem.map_or(Ok(()), |(_, failure)| Err(failure));
+            return self.run_once(&mut source).await;
         }
+
         // The two run side by side, so that a super that hangs delays no retry of the command.
         let (sender, receiver) = channel(None);
         let refusal = tokio::select! {
@@ -185,6 +200,7 @@ impl Watcher {
                 }
                 () = sleep_until(self.retry_at.unwrap_or_else(Instant::now)), if self.retry_at.is_some() => false,
             };
+
             let mut is_due = !has_news || self.retry_at.is_none();
             let reading = if has_news { readings.borrow_and_update().clone() } else { None };
             if let Some(reading) = reading {
@@ -198,6 +214,7 @@ impl Watcher {
                     is_due = true;
                 }
             }
+
             if is_due {
                 self.reload().await;
             }
@@ -206,17 +223,23 @@ impl Watcher {
 
     fn update(&mut self, reading: Reading) -> Option<Update> {
         let update = self.publisher.update(reading);
-        let problem = update.as_ref().map_or_else(Some, |update| update.problem.as_ref());
+        let problem = match &update {
+            Ok(update) => update.problem.as_ref(),
+            Err(problem) => Some(problem),
+        };
         let obstacle = problem.map(|(obstacle, failure)| (*obstacle, failure.code.clone()));
         let before = std::mem::replace(&mut self.obstacle, obstacle);
+
         match problem {
             _ if before == self.obstacle => {}
             None => tracing::info!("the file follows the pool again"),
             Some((_, failure)) => {
-                let (hint, at) = (failure.hint.as_deref(), failure.location.as_deref());
+                let hint = failure.hint.as_deref();
+                let at = failure.location.as_deref();
                 tracing::warn!(reason = failure.message, at, hint, "the list in the file is old");
             }
         }
+
         update.ok()
     }
 
@@ -253,6 +276,7 @@ impl Watcher {
                 format!("round {round}: {action}, with {members}{omitted}")
             }
         };
+
         // The file must follow the pool even if the output is closed or its disk is full.
         if let Err(failure) = print(&format!("{line}\n")) {
             tracing::warn!(error = failure.message, "cannot print");

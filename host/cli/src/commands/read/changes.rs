@@ -56,6 +56,7 @@ impl Changes {
         ]);
         let none = if filters.is_empty() { "nobody has changed anything yet" } else { "no change matches" };
         let text = |answer: &view::Changes| table(answer).text(none);
+
         // In a super's folder, this shows the cluster that an operator's commands change.
         let api = self.source.api()?;
         let route = self.page.route("/v1/changes")? + &filters;

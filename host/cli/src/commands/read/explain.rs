@@ -41,11 +41,14 @@ impl Explain {
         if let Some(file) = &self.replay {
             return reproduce::replay(file, output);
         }
+
         let (api, explanation) = self.question.answer(&self.source).await?;
         let Some(file) = self.reproduce else { return Ok(()) };
+
         let explanation: Explanation = decode(&explanation)?;
         let file = file.unwrap_or_else(|| format!("decision-round-{}.json", explanation.round).into());
         reproduce::write(&api, &explanation, &file).await?;
+
         let file = file.display();
         output.explain(&format!("\nwrote {file}\nanyone can check it offline: pingward explain --replay {file}\n"))
     }

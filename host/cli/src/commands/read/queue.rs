@@ -37,6 +37,7 @@ fn queue_text(answer: &view::Queue) -> String {
             field(&entry.address),
         ]);
     }
+
     let empty = match &answer.outdated {
         Some(outdated) => {
             let members = pluralize(&outdated.members, "node", "nodes");
@@ -70,10 +71,12 @@ turn  name        key       standing   address
 2     -           8a88e3dd  probation  -
 ",
         );
+
         check(
             &queue_text(&decode(&json!({ "round": 3, "queue": [] })).unwrap()),
             "the queue is empty: no follower has joined yet, and no list has a node\n",
         );
+
         let outdated =
             json!({ "round": 3, "queue": [], "outdated": { "members": 5, "accept_versions": ">=0.2, <0.3" } });
         check(

@@ -52,6 +52,7 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
     if file.exists() {
         return Err(failed("the file exists already, and nothing is overwritten".into()));
     }
+
     let mut calls = Vec::new();
     for slot in [Slot::Ban, Slot::Reward] {
         match fetch(api, round, slot).await {
@@ -59,11 +60,13 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
             call => calls.push(call?),
         }
     }
+
     let node = explanation.node.clone();
     if !calls.iter().flat_map(|call| &call.inputs.members).any(|row| row.node == node) {
         let message = format!("no policy decided about this node in round {round}");
         return Err(Failure::new(message, "choose another round with --round"));
     }
+
     let store =
         || -> std::io::Result<()> { files::write_new(file, &serde_json::to_vec(&DecisionFile { node, calls })?) };
     store().map_err(|error| failed(format!("the file cannot be written: {error}")))
@@ -80,12 +83,14 @@ async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, 
         }
         inputs.members.extend(members);
     }
+
     let mut component = Vec::new();
     let mut append = |piece: &[u8]| {
         component.extend_from_slice(piece);
         Ok(())
     };
     api.download(&format!("/v1/rounds/{round}/component?slot={slot}"), &mut append).await?;
+
     Ok(RecordedCall { inputs, component: STANDARD.encode(component) })
 }
 
@@ -99,7 +104,9 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
     if recorded.calls.is_empty() {
         return Err(invalid("it has no call of a policy".into()));
     }
-    let (engine, mut results) = (create_engine()?, Vec::new());
+
+    let engine = create_engine()?;
+    let mut results = Vec::new();
     for call in &recorded.calls {
         results.push(call.replay(&engine, &recorded.node).map_err(|why| {
             let message = format!("the {} policy in round {}: {why}", call.inputs.slot, call.inputs.round);
@@ -107,24 +114,27 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
             Failure::new(printable(&message), hint).at(&location)
         })?);
     }
+
     output.print(&json!({ "node": recorded.node, "calls": results }), |_| {
-        let call = |call: &ReplayedCall| {
-            let ReplayedCall { slot, name, round, members, decision, policy, input, .. } = call;
-            let members = pluralize(members, "node", "nodes");
-            let result = if call.repeated {
-                format!("the same answer for {members}, byte for byte")
-            } else {
-                "there is no answer to compare".into()
-            };
-            format!(
-                "round {round}, {slot} policy {name}: {result}\n  \
-                 decision  {decision}\n  policy    {policy}\n  input     {input}\n"
-            )
-        };
-        let calls: String = results.iter().map(call).collect();
+        let calls: String = results.iter().map(call_text).collect();
         let round = recorded.calls.first().map_or(0, |call| call.inputs.round);
         format!("node {}\n{calls}Any super shows these digests at /v1/rounds/{round}.\n", recorded.node)
     })
+}
+
+fn call_text(call: &ReplayedCall) -> String {
+    let ReplayedCall { slot, name, round, members, decision, policy, input, .. } = call;
+    let members = pluralize(members, "node", "nodes");
+    let result = if call.repeated {
+        format!("the same answer for {members}, byte for byte")
+    } else {
+        "there is no answer to compare".into()
+    };
+
+    format!(
+        "round {round}, {slot} policy {name}: {result}\n  \
+         decision  {decision}\n  policy    {policy}\n  input     {input}\n"
+    )
 }
 
 /// The result of a call that was run again.
@@ -156,17 +166,20 @@ impl RecordedCall {
         let inputs = capture::inputs(view)?;
         let component =
             STANDARD.decode(&self.component).map_err(|error| format!("its component is not base64: {error}"))?;
+
         let digest = Digest::of_policy(Digest::of(&component), Digest::of(inputs.config.as_bytes()));
         for (what, expected, got) in [("policy", &view.policy, digest), ("input", &view.input, inputs.digest())] {
             if *expected != got.to_string() {
                 return Err(format!("{what} digest mismatch: expected {expected}, got {got}"));
             }
         }
+
         let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..inputs.settings.policy_limits() };
         let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
             .map_err(|findings| findings.to_string())?
             .with_wasi_answers(view.answers_wasi);
         let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its rows")?;
+
         // Whether a call ends in time depends on the machine.
         let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline.name());
         let decision = match (derive(&inputs, &policy), &view.fault) {
@@ -181,6 +194,7 @@ impl RecordedCall {
                 describe(own.answer, &policy)
             }
         };
+
         Ok(ReplayedCall {
             slot: view.slot.clone(),
             round: view.round,
@@ -203,6 +217,7 @@ fn derive(inputs: &Inputs, policy: &dyn Policy) -> Result<DerivedAnswer, Fault> 
             |(((standing, strikes), until), reason)| RowAnswer::Judged(JudgedView { standing, strikes, until, reason });
         return Ok(DerivedAnswer { rows: rows.map(row).collect(), memory: judged.memory, tariff: None });
     }
+
     let paid = inputs.reward(policy).result?;
     let rows =
         paid.points.into_iter().zip(paid.reasons).map(|(points, reason)| RowAnswer::Paid(PaidView { points, reason }));
@@ -213,13 +228,15 @@ fn compare(view: &InputsView, answer: &DerivedAnswer, policy: &dyn Policy) -> Re
     let bytes = policy.description().memory_bytes as usize;
     for (at, (row, derived)) in view.members.iter().zip(&answer.rows).enumerate() {
         if row.answer != Some(*derived) {
-            let (recorded, derived) = (describe(row.answer, policy), describe(Some(*derived), policy));
+            let recorded = describe(row.answer, policy);
+            let derived = describe(Some(*derived), policy);
             return Err(format!("for {} the file has [{recorded}], but the policy decides [{derived}]", row.node));
         }
         if row.memory_after != answer.memory.get(at * bytes..(at + 1) * bytes).map(|bytes| hex(bytes).to_string()) {
             return Err(format!("its memory of {} after the round differs", row.node));
         }
     }
+
     if view.tariff == answer.tariff { Ok(()) } else { Err("its tariff differs".into()) }
 }
 
@@ -234,6 +251,7 @@ fn describe(answer: Option<RowAnswer>, policy: &dyn Policy) -> String {
             (format!("{standing}{length}, {}", pluralize(&strikes, "strike", "strikes")), reason)
         }
     };
+
     match policy.description().reason_text(reason) {
         "" => text,
         reason => format!("{text}: {reason}"),

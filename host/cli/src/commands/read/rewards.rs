@@ -35,20 +35,30 @@ impl Rewards {
 fn rewards_text(answer: &view::Rewards) -> String {
     // Only operators see addresses, unless the supers publish them.
     let has_addresses = answer.rewards.iter().any(|row| row.address.is_some());
-    let mut headings = vec!["name", "key", "balance", "claimed", "penalties"];
     let has_payouts = answer.rewards.iter().any(|row| row.paid_out > 0);
-    headings.extend(has_payouts.then_some("paid out").into_iter().chain(has_addresses.then_some("address")));
+
+    let mut headings = vec!["name", "key", "balance", "claimed", "penalties"];
+    if has_payouts {
+        headings.push("paid out");
+    }
+    if has_addresses {
+        headings.push("address");
+    }
+
     let mut columns = Columns::new(&headings);
     for row in &answer.rewards {
         let claimed = row.claimed.saturating_sub(row.paid_out);
-        let cells = [field(&row.name), short(&row.node), field(&row.earned), field(&claimed), field(&row.penalties)];
-        columns.row(
-            cells
-                .into_iter()
-                .chain(has_payouts.then(|| field(&row.paid_out)))
-                .chain(has_addresses.then(|| field(&row.address))),
-        );
+        let mut cells =
+            vec![field(&row.name), short(&row.node), field(&row.earned), field(&claimed), field(&row.penalties)];
+        if has_payouts {
+            cells.push(field(&row.paid_out));
+        }
+        if has_addresses {
+            cells.push(field(&row.address));
+        }
+        columns.row(cells);
     }
+
     format!("{}total earned: {}\n", columns.text("no node has earned points"), field(&answer.total_issued))
 }
 

@@ -60,18 +60,30 @@ enum RoundsChange {
 fn rounds_text(answer: &view::Rounds) -> String {
     let has_doubt = answer.rounds.iter().any(|round| round.node_counts().doubtful > 0);
     let has_maintenance = answer.rounds.iter().any(|round| round.node_counts().maintenance > 0);
-    let mut titles = vec!["round", "time", "up", "down"];
-    titles.extend(has_doubt.then_some("doubtful"));
-    titles.extend(has_maintenance.then_some("maintenance"));
-    titles.extend(["unknown", "earned", "moves", "suspect", "reward", "ban"]);
     let has_checks = answer.rounds.iter().any(|round| round.checks.is_some());
-    titles.extend(has_checks.then_some("checks"));
+
+    let mut titles = vec!["round", "time", "up", "down"];
+    if has_doubt {
+        titles.push("doubtful");
+    }
+    if has_maintenance {
+        titles.push("maintenance");
+    }
+    titles.extend(["unknown", "earned", "moves", "suspect", "reward", "ban"]);
+    if has_checks {
+        titles.push("checks");
+    }
+
     let mut columns = Columns::new(&titles).hiding_first(&["ban", "reward"]);
     for round in &answer.rounds {
         let nodes = round.node_counts();
         let mut cells = vec![field(&round.round), time(round.time_ms), field(&nodes.up), field(&nodes.down)];
-        cells.extend(has_doubt.then(|| field(&nodes.doubtful)));
-        cells.extend(has_maintenance.then(|| field(&nodes.maintenance)));
+        if has_doubt {
+            cells.push(field(&nodes.doubtful));
+        }
+        if has_maintenance {
+            cells.push(field(&nodes.maintenance));
+        }
         cells.extend([
             field(&nodes.unknown),
             field(&round.issued),
@@ -80,9 +92,12 @@ fn rounds_text(answer: &view::Rounds) -> String {
             short(&round.policies.reward),
             short(&round.policies.ban),
         ]);
-        let checks = has_checks.then(|| round.checks.as_ref().map_or_else(|| NONE.into(), checks_text));
-        columns.row(cells.into_iter().chain(checks));
+        if has_checks {
+            cells.push(round.checks.as_ref().map_or_else(|| NONE.into(), checks_text));
+        }
+        columns.row(cells);
     }
+
     match &answer.links.ends_at {
         Some(end) => columns.text(&format!("the last settled round is {end}")),
         None => columns.text("no round is settled yet"),
@@ -112,6 +127,7 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
     ];
     rows.extend(round.checks.as_ref().map(|checks| ("checks", checks_text(checks))));
     let mut text = pairs(&rows);
+
     let mut columns = Columns::new(&["slot", "policy", "called", "fuel", "fault"]);
     for part in slots {
         let fault = part.fault.as_ref();
@@ -123,6 +139,7 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
             fault.map_or_else(|| NONE.into(), |fault| format!("{}: {}", field(&fault.kind), field(&fault.message))),
         ]);
     }
+
     text.push('\n');
     text.push_str(&columns.text("no policy was called"));
     text
@@ -178,6 +195,7 @@ mod tests {
             "slots": [{ "slot": "reward", "policy": digest, "called": true, "input": digest, "fuel": 12_000,
                         "fault": { "kind": "trap", "message": "my own words" } }],
         });
+
         check(
             &rounds_text(&decode(&json!({ "rounds": [round] })).unwrap()),
             "
@@ -185,6 +203,7 @@ round  time                  up  down  unknown  earned  moves  suspect  reward  
 9      2025-11-25 09:55:02Z  3   1     0        30      0      lag      ba7816bf  -
 ",
         );
+
         let text = round_text(&decode(&round).unwrap());
         assert!(text.contains("  up 3, down 1, unknown 0\n"), "{text}");
         assert!(text.contains(&format!("reward  {digest}  yes     12000  trap: my own words\n")), "{text}");

@@ -24,9 +24,11 @@ impl Cluster {
         let Some(node) = member.node.take() else {
             return Err(Failure::new(format!("{name} is killed already"), format!("`restart {name}` starts it again")));
         };
+
         member.context = None;
         let role = member.config.role;
         node.kill().await;
+
         if role == Role::Validator {
             return Ok(self.killed_validator(name));
         }
@@ -36,7 +38,9 @@ impl Cluster {
                  it again"
             ));
         }
-        let (up, all) = (self.supers.iter().filter(|member| member.node.is_some()).count(), self.supers.len());
+
+        let up = self.supers.iter().filter(|member| member.node.is_some()).count();
+        let all = self.supers.len();
         Ok(if up > all / 2 {
             format!(
                 "killed {name}, as with kill -9: {up} of {all} supers continue, without strikes; `restart {name}` \
@@ -54,7 +58,9 @@ impl Cluster {
     fn killed_validator(&self, name: &str) -> String {
         let up = self.validators.iter().filter(|member| member.node.is_some()).count();
         let quorum = self.read(State::quorum).unwrap_or_default();
-        let (all, again) = (self.validators.len(), format!("`restart {name}` starts it again"));
+        let all = self.validators.len();
+        let again = format!("`restart {name}` starts it again");
+
         if up >= quorum {
             format!("killed {name}, as with kill -9: {up} of {all} validators continue, quorum {quorum}; {again}")
         } else {
@@ -72,16 +78,20 @@ impl Cluster {
             member.context = None;
             node.kill().await;
         }
+
         member.faults.change(|faults| faults.offline = false);
-        let (id, is_super) = (member.key.id(), member.config.role == Role::Super);
+        let id = member.key.id();
+        let is_super = member.config.role == Role::Super;
         let is_validator = member.config.role == Role::Validator;
         member.start().await?;
+
         if is_validator {
             return Ok(format!("restarted {name}: it fetches the records that it missed, and signs again"));
         }
         if is_super {
             return Ok(format!("restarted {name} from its disk: followers reconnect automatically"));
         }
+
         let banned = self
             .read(|state| state.members.get(&id).filter(|m| m.hot.standing == Standing::Banned).map(|m| m.hot.until));
         Ok(match banned.flatten() {
@@ -119,17 +129,24 @@ impl Cluster {
             }
             partitions.push(nodes);
         }
+
         let supers = self.supers.len();
         let count_supers =
             |nodes: &BTreeSet<NodeId>| self.supers.iter().filter(|m| nodes.contains(&m.key.id())).count();
         let named: usize = partitions.iter().map(count_supers).sum();
         let rest = supers - named;
         // Supers on no side reach every side. But if there is only one side, they are the other side.
-        let counts = partitions.iter().map(count_supers);
-        let counts = counts.map(|count| if partitions.len() > 1 { count + rest } else { count });
-        let most = counts.chain((partitions.len() == 1).then_some(rest)).max().unwrap_or(0);
+        let largest_side = partitions.iter().map(count_supers).max();
+        let most = match largest_side {
+            Some(count) if partitions.len() == 1 => count.max(rest),
+            Some(count) => count + rest,
+            None => 0,
+        };
+
         self.network_faults.partition(partitions);
+
         let names = sides.iter().map(|side| side.join(", ")).collect::<Vec<_>>().join(" | ");
+
         let outcome = if most > supers / 2 {
             "the side with a majority of the supers continues"
         } else {

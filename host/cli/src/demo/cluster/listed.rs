@@ -30,7 +30,9 @@ impl Cluster {
             let earlier_port =
                 self.read(|state| Some(state.members.get(&node)?.profile.approved_endpoint()?.service.port));
             let mirror = self.start_mirror(earlier_port.flatten()).await?;
-            let (url, labels) = (format!("http://{LOOPBACK}:{}/", mirror.port()), vec![(LABEL.into(), country.into())]);
+
+            let url = format!("http://{LOOPBACK}:{}/", mirror.port());
+            let labels = vec![(LABEL.into(), country.into())];
             rows.push(InputRow { url, id: Some(name.clone()), labels });
             self.mirrors.insert(node, mirror);
             self.listed.push(ListedMirror { name, node });
@@ -46,8 +48,10 @@ impl Cluster {
 
     pub(super) async fn set_up(&self, operation: Operation) -> Result<(), Failure> {
         let group = self.group().ok_or_else(|| self.no_super_runs())?;
-        let (by, reason) = (AuthMethod::Console, "the demo's setup".into());
+        let by = AuthMethod::Console;
+        let reason = "the demo's setup".into();
         let operate = Operate { by, reason, now_ms: group.now_ms(), operation, author: None };
+
         let reply =
             group.propose(Command::Operate(operate)).await.map_err(|error| cannot_set_up(&error.to_string()))?;
         reply.map(drop).map_err(|rejection| cannot_set_up(&Problem::from(rejection).detail))

@@ -47,17 +47,20 @@ impl DemoNode {
         let dir = options.data_dir.as_ref().map_or_else(PathBuf::new, |dir| dir.join(name));
         let mut config = Config::in_memory(role, name, &dir);
         config.cluster_id = CLUSTER.into();
+
         let key = if options.data_dir.is_some() {
             config.storage = Storage::Disk;
             NodeKey::load_or_create(&config.key_file).map_err(anyhow::Error::new)?.0
         } else {
             NodeKey::generate().map_err(anyhow::Error::new)?
         };
+
         let disk = options.data_dir.is_none().then(Disks::memory);
         let stores_records = matches!(role, Role::Validator | Role::Follower) && options.data_dir.is_none();
         let records = stores_records.then(Disk::memory);
         config.records.raw_open = true;
         let compiler = options.compiler.clone();
+
         Ok(Self {
             key,
             config,
@@ -104,6 +107,7 @@ impl DemoNode {
             local_validators: self.local_validators.clone(),
             ..StartOptions::default()
         };
+
         let node = node::start(self.config.clone(), options).await.map_err(|error| {
             Failure::new(
                 format!("{} cannot start: {error:#}", self.name()),

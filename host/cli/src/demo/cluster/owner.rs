@@ -49,16 +49,19 @@ impl Cluster {
         if self.owner.is_done || names.is_empty() {
             return None;
         }
+
         if self.read(|state| state.payout(PAYOUT).is_some())? {
             let line = format!("script      the owner of {} got the payout `{PAYOUT}`", names.join(", "));
             self.owner.is_done = true;
             return Some(line);
         }
+
         let ready = self.owned_followers().filter(|follower| self.prepare_for_payout(follower).unwrap_or(false));
         if ready.count() == names.len() {
             let group = self.group()?;
             let operation = Operation::ClosePayout { name: PAYOUT.into(), minimum: 1 };
-            let (by, reason) = (AuthMethod::Console, "the demo's script".into());
+            let by = AuthMethod::Console;
+            let reason = "the demo's script".into();
             let operate = Operate { by, reason, now_ms: group.now_ms(), operation, author: None };
             tokio::spawn(async move { drop(group.propose(Command::Operate(operate)).await) });
         }
@@ -67,22 +70,27 @@ impl Cluster {
 
     /// Sends the next request about a follower. Returns whether a payout would have a row for it.
     fn prepare_for_payout(&self, follower: &DemoNode) -> Option<bool> {
-        let (node, owner) = (follower.key.id(), &self.owner.key);
+        let node = follower.key.id();
+        let owner = &self.owner.key;
         let (cluster, owner_now, has_address, has_points) = self.read(|state| {
             let member = state.members.get(&node)?;
             let cluster = state.meta.cluster.to_string();
             Some((cluster, member.owner_key(), member.payout_address().is_some(), member.hot.earned.0 > 0))
         })??;
+
         let sequence = self.group()?.now_ms();
-        let (node, expires_ms) = (node.to_string(), sequence + EXPIRES_MS);
+        let node = node.to_string();
+        let expires_ms = sequence + EXPIRES_MS;
         if owner_now.is_none() {
             let payload = OwnerPayload { cluster, sequence, expires_ms, node, owner: owner.id().to_string() };
             self.send_later(&payload, &[follower.key.clone().into(), owner.clone().into()]);
         } else if owner_now == Some(owner.id()) && !has_address {
-            let (node, address) = (Some(node), Some(ADDRESS.into()));
+            let node = Some(node);
+            let address = Some(ADDRESS.into());
             let payload = PayoutAddressPayload { cluster, sequence, expires_ms, node, address };
             self.send_later(&payload, &[owner.clone().into()]);
         }
+
         Some(has_address && has_points)
     }
 
@@ -103,6 +111,7 @@ impl Cluster {
     pub(super) async fn claim_as_owner(&self, node: NodeId, amount: Amount) -> Result<(), Failure> {
         let api = ApiClient::url(&self.rest_url())?;
         let SigningContext { cluster, now_ms } = SigningContext::fetch(&api).await?;
+
         let payload = ClaimPayload {
             cluster: cluster.to_string(),
             sequence: now_ms,
@@ -114,6 +123,7 @@ impl Cluster {
             },
             to: None,
         };
+
         let request = Request::new(&payload, &[self.owner.key.clone().into()])?;
         request.submit(&api, None).await.map(drop)
     }

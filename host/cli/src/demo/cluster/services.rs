@@ -71,6 +71,7 @@ impl Cluster {
         if state.check_mode() == CheckMode::Off {
             return Vec::new();
         }
+
         let changing =
             state.members.iter().filter(|(node, member)| match (&member.profile.service, guest_port(member)) {
                 (None, _) => !self.mirrors.contains_key(node),
@@ -98,6 +99,7 @@ impl Cluster {
             found.pop()
         };
         let node = self.member(wanted).map(|own| own.key.id()).or_else(|unknown| guest().ok_or(unknown))?;
+
         let no_mirror = || Failure::new(format!("{wanted} has no mirror in the demo"), "name a follower of the demo");
         Ok((node, self.mirrors.get(&node).ok_or_else(no_mirror)?))
     }
@@ -110,6 +112,7 @@ impl Cluster {
                 format!("try `repair {name}`"),
             ));
         }
+
         let effect = match self.read(|state| state.check_mode()) {
             Some(CheckMode::Off) => "nobody notices, because `checks.mode` is off",
             Some(_) if self.is_listed(name) => "it will leave the pool and get strikes",
@@ -124,6 +127,7 @@ impl Cluster {
         if !mirror.set_broken(false) {
             return Err(Failure::new(format!("the mirror of {name} is not broken"), format!("try `break {name}`")));
         }
+
         let banned = self.read(|state| {
             let member = state.members.get(&node)?;
             (member.imposed_standing() == Standing::Banned).then_some(member.hot.until)

@@ -29,6 +29,7 @@ impl Cluster {
             0 => String::new(),
             count => format!(" {},", pluralize(&count, "listed mirror", "listed mirrors")),
         };
+
         format!(
             "cluster {id}: {supers},{validators} {} ({flaky}),{listed} rounds of {}",
             pluralize(&self.followers.len(), "follower", "followers"),
@@ -44,6 +45,7 @@ impl Cluster {
             Some(member) => format!("in {}", token_file(&member.config.data_dir).display()),
             None => ADMIN_TOKEN.as_deref().unwrap_or("missing").into(),
         };
+
         Status {
             url: self.rest_url(),
             token,
@@ -60,6 +62,7 @@ impl Cluster {
         let url = self.rest_url();
         let route = format!("/v1/nodes/{}/explain?read=local", query_text(name));
         let explanation: Explanation = ApiClient::url(&url)?.read(&route).await?;
+
         let mut lines = Vec::new();
         for paragraph in explanation.text.iter().filter(|paragraph| !paragraph.evidence) {
             lines.push(printable(&paragraph.title));
@@ -76,6 +79,7 @@ impl Cluster {
         });
         let up = self.followers.iter().filter(|member| member.node.is_some()).count();
         let followers = pluralize(&self.followers.len(), "follower", "followers");
+
         match state {
             Some((settled, treasury, suspect)) => format!(
                 "round {settled} settled{suspect}   {up} of {followers} running   {} earned",
@@ -93,6 +97,7 @@ impl Cluster {
             let leader = self.preferred_super().map(|leader| leader.key.id());
             lines.extend(self.supers.iter().map(|member| super_line(member, &members, leader)));
         }
+
         lines.extend(self.records_line());
         if let Some(part) = self.super_part() {
             lines.extend(Slot::ALL.into_iter().flat_map(|slot| policy_lines(part, slot)));
@@ -105,13 +110,16 @@ impl Cluster {
         if self.validators.is_empty() {
             return None;
         }
+
         let up = self.validators.iter().filter(|member| member.node.is_some()).count();
         self.read(|state| {
             let counters = &state.meta.records;
-            let (quorum, waiting) = (state.quorum(), state.record_index.pending.len());
+            let quorum = state.quorum();
+            let waiting = state.record_index.pending.len();
             let refused = if counters.refused > 0 { format!(", {} refused", counters.refused) } else { String::new() };
             let batches = pluralize(&waiting, "batch", "batches");
             let waiting = if waiting > 0 { format!(", {batches} waiting") } else { String::new() };
+
             format!(
                 "records: {} signed{refused}{waiting}   {up} of {} running, quorum {quorum}",
                 counters.signed,
@@ -137,11 +145,13 @@ fn policy_lines(part: &SuperPart, slot: Slot) -> Vec<String> {
         let row = policy.and_then(|policy| state.policies.get(&policy));
         row.map_or_else(|| "none".into(), |row| format!("{} {}", row.description.name, row.description.version))
     };
+
     let (scheduled, shadow) = part.group.read(|state| {
         let row = &state.slot(slot).row;
         let scheduled = row.scheduled.map(|next| (name(state, next.policy), next.round));
         (scheduled, row.shadow.map(|shadow| name(state, Some(shadow.policy))))
     });
+
     let mut lines = Vec::new();
     if let Some((next, round)) = scheduled {
         lines.push(format!("next {slot} policy, from round {round} on: {next}"));
@@ -160,6 +170,7 @@ fn policy_lines(part: &SuperPart, slot: Slot) -> Vec<String> {
 fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId>) -> String {
     let name = member.name();
     let Some(part) = member.super_part() else { return format!("{name:<12} killed: `restart {name}`") };
+
     let id = member.key.id();
     let row = members.iter().rfind(|row| row.key == id);
     let leads = member.leadership().is_some_and(|now| now.ready);
@@ -171,6 +182,7 @@ fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId
         Some(_) => "learner",
         None => "not a member",
     };
+
     let settled = part.group.read(|state| state.meta.settled);
     let lag = row.and_then(|row| row.lag).map_or_else(String::new, |lag| format!("   lag {lag}"));
     let unreachable = if row.is_some_and(|row| row.reachable == Some(false)) { "   unreachable" } else { "" };
@@ -178,16 +190,24 @@ fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId
 }
 
 fn fault_of(follower: &DemoNode) -> Option<&'static str> {
-    if follower.node.is_none() { Some("killed") } else { follower.faults.current().offline.then_some("silent") }
+    if follower.node.is_none() {
+        Some("killed")
+    } else if follower.faults.current().offline {
+        Some("silent")
+    } else {
+        None
+    }
 }
 
 fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, state: Option<&State>) -> Row {
     let member = state.and_then(|state| state.members.get(&id));
     let wallet = state.map_or(0, |state| state.wallet_balance(&id).0);
+
     let mut notes: Vec<String> = fault.into_iter().map(Into::into).collect();
     if mirror.is_some_and(Mirror::is_broken) {
         notes.push("broken".into());
     }
+
     let mut shown = NodeState::Unknown;
     let mut standing = "";
     if let Some((state, member)) = state.zip(member) {
@@ -199,6 +219,7 @@ fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, sta
             notes.push(format!("until round {}", member.hot.until));
         }
     }
+
     Row {
         name: name.into(),
         key: id.short(),

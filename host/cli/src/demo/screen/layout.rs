@@ -96,6 +96,7 @@ fn events_area(view: &View, width: usize, height: usize) -> (Vec<Line>, usize) {
             visible_events += 1;
         }
         newest_first.truncate(height - 1);
+
         let keys = match view.newer_events {
             0 => "PgUp scrolls".into(),
             count => format!("{count} newer: PgDn scrolls, Esc returns"),
@@ -103,6 +104,7 @@ fn events_area(view: &View, width: usize, height: usize) -> (Vec<Line>, usize) {
         lines.push(rule("events", &keys, width));
         lines.extend(styled(Style::Normal, newest_first.into_iter().rev()));
     }
+
     lines.resize(height, Line { text: String::new(), style: Style::Normal });
     (lines, visible_events.max(usize::from(height > 1)))
 }
@@ -113,6 +115,7 @@ fn answer_area(answer: &Answer, width: usize, height: usize) -> (Vec<Line>, Opti
     let text = wrap_all(&answer.lines, width);
     let start = answer.scroll.min(text.len().saturating_sub(page_height));
     let page = (text.len() > page_height).then_some(start..start + page_height);
+
     let keys = match &page {
         Some(page) => format!("lines {}-{} of {}: PgDn/PgUp scroll, Esc closes", start + 1, page.end, text.len()),
         None => "Esc closes".into(),
@@ -194,6 +197,7 @@ mod tests {
         for (size, followers) in SIZES.into_iter().flat_map(|size| [1, 8, 2_000].map(|followers| (size, followers))) {
             let mut view = view(followers);
             view.press(KeyCode::Char('k').into(), size);
+
             let screen = screen(&view, size);
             let last_row = if followers > 8 { "`status` lists all".into() } else { format!("follower-{followers} ") };
             for expected in [URL, TOKEN, "round 6", &last_row, "event 99."] {
@@ -210,6 +214,7 @@ mod tests {
             let mut view = view(2_000);
             view.add_answer(answer);
             add_events(&mut view, 100..2_000);
+
             let screen = screen(&view, size);
             assert!(words(&screen).contains(&words(answer)), "{size:?}:\n{screen}");
             assert!(screen.contains(URL) && screen.contains(TOKEN), "{screen}");
@@ -220,14 +225,18 @@ mod tests {
     fn a_long_answer_scrolls_by_pages() {
         let mut view = view(8);
         (1..=50).for_each(|number| view.add_answer(&format!("line {number}.")));
-        let (up, down) = (KeyCode::PageUp, KeyCode::PageDown);
+
+        let up = KeyCode::PageUp;
+        let down = KeyCode::PageDown;
         for (key, first) in [(up, 1), (down, 21), (down, 31), (down, 31), (up, 11), (up, 1)] {
             view.press(key.into(), STANDARD);
-            let (screen, last) = (screen(&view, STANDARD), first + 19);
+            let screen = screen(&view, STANDARD);
+            let last = first + 19;
             for expected in [format!("lines {first}-{last} of 50"), format!("line {first}."), format!("line {last}.")] {
                 assert!(screen.contains(&expected), "{expected}:\n{screen}");
             }
         }
+
         view.press(KeyCode::Esc.into(), STANDARD);
         assert!(screen(&view, STANDARD).contains("follower-8"));
     }
@@ -251,6 +260,7 @@ mod tests {
         view.status.details.push(text.clone());
         view.add_event(&text);
         text.chars().for_each(|c| _ = view.press(KeyCode::Char(c).into(), STANDARD));
+
         for has_answer in [false, true] {
             if has_answer {
                 view.start_answer(&text);

@@ -38,6 +38,7 @@ impl LogCapture {
         let original = io::stderr().as_fd().try_clone_to_owned()?;
         let (reader, writer) = io::pipe()?;
         let (reading, drained) = channel();
+
         let last_lines = Arc::new(Mutex::new(LastLines::default()));
         let stored = Arc::clone(&last_lines);
         std::thread::Builder::new().name("log-capture".into()).spawn(move || {
@@ -45,6 +46,7 @@ impl LogCapture {
             for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
                 let line = anstream::adapter::strip_str(&String::from_utf8_lossy(&line)).to_string();
                 show(&line);
+
                 let mut last = stored.lock();
                 if last.lines.len() == MAX_REPLAYED_LINES {
                     last.lines.pop_front();
@@ -53,6 +55,7 @@ impl LogCapture {
                 last.lines.push_back(line);
             }
         })?;
+
         dup2_stderr(writer)?;
         Ok(Self { original, last_lines, drained })
     }
@@ -62,6 +65,7 @@ impl LogCapture {
         if dup2_stderr(&self.original).is_err() {
             return;
         }
+
         let _in_time = self.drained.recv_timeout(DRAIN_TIMEOUT);
         let last = std::mem::take(&mut *self.last_lines.lock());
         if last.is_truncated {

@@ -57,13 +57,16 @@ impl Prompt {
     pub fn visible_part(&self, width: usize) -> (String, usize) {
         // The cursor needs a cell, and another one if the mark of a cut may follow.
         let available = width.saturating_sub(if self.after_cursor.is_empty() { 1 } else { 2 });
-        let (mut start, mut cursor) = (self.before_cursor.len(), 0);
+        let mut start = self.before_cursor.len();
+        let mut cursor = 0;
         for (at, c) in self.before_cursor.char_indices().rev() {
             if cursor + char_width(c) > available {
                 break;
             }
-            (start, cursor) = (at, cursor + char_width(c));
+            start = at;
+            cursor += char_width(c);
         }
+
         let (_, shown) = self.before_cursor.split_at(start);
         (truncate(&format!("{shown}{}", self.after_cursor), width), cursor)
     }
@@ -127,6 +130,7 @@ mod tests {
     fn keys_edit_the_line_at_the_cursor() {
         let mut prompt = Prompt::default();
         type_text(&mut prompt, "kill né");
+
         for (key, line, cursor) in [
             (KeyCode::Left.into(), "kill né", 6),
             (KeyCode::Char('x').into(), "kill nxé", 7),
@@ -144,6 +148,7 @@ mod tests {
             assert_eq!(prompt.press(key), None);
             assert_eq!(prompt.visible_part(80), (line.into(), cursor), "{key:?}");
         }
+
         assert_eq!(prompt.press(control('j')).unwrap(), "ill");
         assert!(prompt.is_empty());
     }
@@ -156,7 +161,9 @@ mod tests {
             prompt.press(KeyCode::Enter.into());
         }
         type_text(&mut prompt, "thr");
-        let (up, down) = (KeyCode::Up, KeyCode::Down);
+
+        let up = KeyCode::Up;
+        let down = KeyCode::Down;
         for (key, line) in [(up, "two"), (up, "one"), (up, "one"), (down, "two"), (down, "thr"), (down, "thr")] {
             prompt.press(key.into());
             assert_eq!(prompt.visible_part(80).0, line);

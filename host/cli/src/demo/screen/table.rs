@@ -75,6 +75,7 @@ pub fn fitted(rows: &[Row], width: usize, height: usize) -> Vec<String> {
     if count == 0 {
         return Vec::new();
     }
+
     let mut lines = format_rows(&select_rows(rows, count), width.saturating_sub(NOTE_WIDTH + COLUMN_GAP));
     if count < rows.len() {
         lines.push(format!("and {} more: `status` lists all", rows.len() - count));
@@ -106,6 +107,7 @@ fn format_rows(rows: &[&Row], width: usize) -> Vec<String> {
     let column_width = |at: usize, heading: &str| {
         cells.iter().filter_map(|row| row.get(at)).map(|cell| text_width(cell)).fold(heading.len(), usize::max)
     };
+
     let mut shown: Vec<(usize, &str)> = HEADINGS.into_iter().enumerate().collect();
     for optional in OPTIONAL_COLUMNS {
         let before_notes = shown.iter().filter(|(_, heading)| !heading.is_empty());
@@ -114,6 +116,7 @@ fn format_rows(rows: &[&Row], width: usize) -> Vec<String> {
             shown.retain(|(_, heading)| *heading != optional);
         }
     }
+
     let mut columns = Columns::new(&shown.iter().map(|(_, heading)| *heading).collect::<Vec<_>>());
     for row in &cells {
         columns.row(shown.iter().filter_map(|(at, _)| row.get(*at).cloned()));
@@ -180,6 +183,7 @@ pub(super) mod tests {
     fn a_long_table_shows_followers_with_problems_first() {
         let mut rows: Vec<Row> = (0..40).map(|number| row(number, "good")).collect();
         rows[39].standing = "banned";
+
         for (lines, length, last) in [
             (plain(&rows), 1 + MAX_PLAIN_ROWS + 1, "and 24 more: pingward nodes"),
             (fitted(&rows, 80, 10), 10, "and 32 more: `status` lists all"),

@@ -45,12 +45,15 @@ impl Terminal {
     pub fn open(show_log_line: impl Fn(&str) + Send + 'static) -> io::Result<Self> {
         terminal::enable_raw_mode()?;
         let this = Self(Arc::new(Mutex::new(Some(Session { shown: Frame::default(), log: None }))));
+
         // Restore the terminal before a panic is printed. Otherwise its message would vanish with the full screen.
-        let (on_panic, print_panic) = (this.clone(), std::panic::take_hook());
+        let on_panic = this.clone();
+        let print_panic = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             on_panic.restore();
             print_panic(info);
         }));
+
         this.enter(show_log_line).inspect_err(|_| this.restore())?;
         Ok(this)
     }
@@ -90,11 +93,13 @@ impl Terminal {
         // The lock is held to the end, so that other threads print their plain lines to a restored terminal.
         let mut session = self.0.lock();
         let Some(Session { log, .. }) = session.take() else { return };
+
         // These calls fail only if the terminal is gone. After a resize, tmux would move parts of an uncleared screen
         // into the scrollback.
         let _ = execute!(io::stdout(), Clear(ClearType::All));
         let _ = execute!(io::stdout(), terminal::EnableLineWrap, terminal::LeaveAlternateScreen, cursor::Show);
         let _ = terminal::disable_raw_mode();
+
         if let Some(log) = log {
             log.finish();
         }
@@ -106,10 +111,12 @@ fn encode_changes(old: &Frame, new: &Frame) -> io::Result<Vec<u8>> {
     let cell = |at: usize| u16::try_from(at).map_err(io::Error::other);
     let mut bytes = Vec::new();
     queue!(bytes, cursor::Hide)?;
+
     for (row, line) in new.lines.iter().enumerate() {
         if old.size == new.size && old.lines.get(row) == Some(line) {
             continue;
         }
+
         let attribute = match line.style {
             Style::Normal => Attribute::Reset,
             Style::Bold => Attribute::Bold,
@@ -118,6 +125,7 @@ fn encode_changes(old: &Frame, new: &Frame) -> io::Result<Vec<u8>> {
         queue!(bytes, cursor::MoveTo(0, cell(row)?), Clear(ClearType::CurrentLine))?;
         queue!(bytes, SetAttribute(attribute), Print(&line.text), SetAttribute(Attribute::Reset))?;
     }
+
     queue!(bytes, cursor::MoveTo(cell(new.cursor)?, cell(new.lines.len().saturating_sub(1))?), cursor::Show)?;
     Ok(bytes)
 }
@@ -142,6 +150,7 @@ mod tests {
         if !Command::new("script").arg("--version").output().is_ok_and(|output| output.status.success()) {
             return test_support::skip("`script` of util-linux is not installed");
         }
+
         let name = std::thread::current().name().unwrap().to_owned();
         let mut script = Command::new("script")
             .args(["--quiet", "--command", &format!("\"${CHILD}\" --exact {name} --nocapture; stty -a"), "/dev/null"])
@@ -153,6 +162,7 @@ mod tests {
             .unwrap();
         let _open_input = script.stdin.take();
         let output = String::from_utf8(script.wait_with_output().unwrap().stdout).unwrap();
+
         let mut rest = output.as_str();
         for expected in ["\u{1b}[?1049h", "\u{1b}[?1049l", "a log line\r\n", "the message\r\n", " icanon", " echo "] {
             rest = rest.split_once(expected).unwrap_or_else(|| panic!("{expected:?} is missing in {output:?}")).1;

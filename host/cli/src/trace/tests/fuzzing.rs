@@ -5,6 +5,7 @@ use super::*;
 fn fuzz_files(samples: &[&str]) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("t.csv");
+
     fuzz::check(samples, |bytes| {
         std::fs::write(&path, bytes).unwrap();
         let Ok(file) = read(&path, &TraceOptions::default(), &RoundFilter::default()) else { return false };

@@ -104,6 +104,7 @@ impl Library {
             }
             None => (text, None),
         };
+
         let admitted = if let Some(name) = name.strip_prefix("builtin:") {
             let builtin = builtin::find(name).ok_or_else(|| {
                 let hint = builtin::unknown_name_hint(name);
@@ -131,6 +132,7 @@ impl Library {
             failure.with_code(Code::NotAdmitted)
         })?;
         self.prepared.lock().insert(admitted.digest, admitted.policy.clone());
+
         let row = supernode::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
         let label = if row.description.name.is_empty() { "unnamed".into() } else { row.description.name.clone() };
         Ok(Candidate { label, digest: admitted.digest, row, policy: admitted.policy })
@@ -139,11 +141,13 @@ impl Library {
     /// The active policy of a slot, which is fetched and compiled at its first use.
     pub fn active(&self, state: &State, slot: Slot) -> Result<Option<PreparedPolicy>, Failure> {
         let Some((digest, row)) = state.active(slot) else { return Ok(None) };
+
         // The lock is held while compiling, because the other runs need the same policy.
         let mut prepared = self.prepared.lock();
         if let Some(policy) = prepared.get(&digest) {
             return Ok(Some(policy.with_wasi_answers(row.description.answers_wasi)));
         }
+
         let unavailable = |why: String| {
             let round = state.meta.settled.next();
             Failure::new(
@@ -151,6 +155,7 @@ impl Library {
                 "start after its last round with --from",
             )
         };
+
         // A state from a keyframe has no bytes of components.
         let bytes = match (state.components.get(&row.component).filter(|bytes| !bytes.is_empty()), &self.api) {
             (Some(bytes), _) => bytes.to_vec(),
@@ -161,6 +166,7 @@ impl Library {
             }
             (None, None) => return Err(unavailable("its component is missing".into())),
         };
+
         let policy = policy::prepare(&self.engine, slot, &bytes, &row.config, &self.limits)
             .map_err(|findings| unavailable(findings.to_string()))?;
         prepared.insert(digest, policy.clone());

@@ -34,6 +34,7 @@ impl Document {
             let head = format!("{}. {}", section.title, section.explanation);
             text.push_str(&format!("\n{}\n{}", head.trim_end(), columns.text("")));
         }
+
         if !self.notes.is_empty() {
             text.push('\n');
         }

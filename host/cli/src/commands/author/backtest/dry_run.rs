@@ -34,6 +34,7 @@ pub fn dry_run(
     period: PeriodOptions,
 ) -> Result<DryRun, Failure> {
     require_replayable(slot)?;
+
     let can_ask_super = slot != Slot::Signing && !period.is_given();
     let mut history = match History::open(api, &period.filter()) {
         Ok(None) if can_ask_super => return Ok(DryRun::AskSuper),
@@ -42,21 +43,27 @@ pub fn dry_run(
         }
         history => history?.ok_or_else(no_rounds)?,
     };
+
     let library = Library::new(history.settings(), Some(api.clone()))?;
     let candidate = library.admit(slot, component, config)?;
     let state = history.start_state()?;
+
     if slot == Slot::Signing {
         let report = signing::run(history, state, vec![None, Some(candidate)], None)?;
         return Ok(DryRun::Records(report.json(1_000), report.document(10).text()));
     }
+
     let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
     let run = Run::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
     let runs = plan.run(vec![run], &mut history, &library)?;
     let differences = runs.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
+
     let description = &candidate.row.description;
-    let (name, version) = (non_empty(&description.name), non_empty(&description.version));
+    let name = non_empty(&description.name);
+    let version = non_empty(&description.version);
     let digest = candidate.digest.to_string();
     let (about, diff) = block_on(compare_with_active(api, &candidate.row))?;
+
     Ok(DryRun::Rounds(Box::new(DryRunView {
         digest,
         name,
@@ -71,10 +78,13 @@ pub fn dry_run(
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.
 async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<(PolicyAbout, Vec<Difference>), Failure> {
-    let (policies, interval_ms) = (api.read::<PoliciesView>("/v1/policies").await?, interval_ms(api).await?);
+    let policies = api.read::<PoliciesView>("/v1/policies").await?;
+    let interval_ms = interval_ms(api).await?;
+
     let active = policies.slots.get(row.slot).active.as_ref().and_then(|active| {
         let mut description = row.description.clone();
-        (description.name, description.version) = (active.name.clone()?, active.version.clone().unwrap_or_default());
+        description.name = active.name.clone()?;
+        description.version = active.version.clone().unwrap_or_default();
         Some((active.component.parse().ok()?, active.config.to_string(), description))
     });
     let active = active.as_ref().map(|(component, config, description)| PolicyParts {
@@ -82,5 +92,6 @@ async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<(Policy
         config,
         description,
     });
+
     Ok((PolicyAbout::of(row.into(), interval_ms), Difference::of_policies(active, Some(row.into()), interval_ms)))
 }

@@ -44,6 +44,7 @@ impl History {
         ];
         let query: Vec<String> =
             bounds.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
+
         let bytes = match fetch(api, format!("/v1/history/start?{}", query.join("&")).trim_end_matches('?')) {
             Err(failure) if failure.has_code(Code::UnknownRound) => return Ok(None),
             Err(failure) if failure.has_code(Code::UnknownRoute) => {
@@ -52,6 +53,7 @@ impl History {
             }
             answer => answer?,
         };
+
         let excerpt = Excerpt::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
         super::period::check_end(filter, excerpt.last_round.0)?;
 
@@ -62,6 +64,7 @@ impl History {
                 "note: the super's history does not reach back to --from; the period begins with round {first}"
             ));
         }
+
         Ok(Some(Self { api: api.clone(), excerpt, page: ExcerptPage::default(), position: LogIndex(0) }))
     }
 
@@ -82,6 +85,7 @@ impl History {
     pub fn start_state(&mut self) -> Result<State, Failure> {
         // The super often runs on this machine, and its pings must not wait. The result is the same if this fails.
         let _ = rustix::process::setpriority_process(None, NICENESS);
+
         let mut state = self.excerpt.state().map_err(|error| unreadable(&error))?;
         self.position = state.meta.applied;
         while state.meta.settled.next() < self.excerpt.first_round {
@@ -96,12 +100,14 @@ impl History {
         if self.position >= self.excerpt.last_index {
             return Ok(None);
         }
+
         let mut entry = self.page.next();
         if entry.is_none() {
             let bytes = fetch(&self.api, &format!("/v1/history/entries?after={}", self.position.0))?;
             self.page = ExcerptPage::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
             entry = self.page.next();
         }
+
         let entry = entry.transpose().map_err(|error| unreadable(&error))?;
         self.position = entry.as_ref().map_or(self.excerpt.last_index, |(index, _)| *index);
         Ok(entry.filter(|(index, _)| *index <= self.excerpt.last_index))
@@ -128,6 +134,7 @@ pub fn fetch(api: &ApiClient, route: &str) -> Result<Vec<u8>, Failure> {
             bytes.extend_from_slice(piece);
             Ok(())
         };
+
         match block_on(api.download(route, &mut append)) {
             Err(failure) if failure.has_code(Code::Busy) && attempts < ATTEMPTS => attempts += 1,
             result => return result.map(|_| bytes),

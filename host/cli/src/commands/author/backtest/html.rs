@@ -43,24 +43,29 @@ fn section(section: &Section) -> String {
             format!("<{tag}>{}</{tag}>", for_html(&group_digits(text)))
         }
     };
+
     let mut table = String::from("<tr>");
     table.extend(section.headings.iter().map(|heading| cell("th", heading, heading)));
     for row in &section.rows {
         table += "</tr>\n<tr>";
         table.extend(section.headings.iter().zip(row).map(|(heading, text)| cell("td", heading, text)));
     }
-    let (title, explanation) = (for_html(&section.title), for_html(&section.explanation));
+
+    let title = for_html(&section.title);
+    let explanation = for_html(&section.explanation);
     let body = format!("<p>{explanation}</p>\n<div class=\"table\" tabindex=\"0\"><table>{table}</tr></table></div>\n");
     if section.is_list {
         return format!("<details><summary>{title}</summary>{body}</details>\n");
     }
+
     let plots: String = section.plots.iter().map(Plot::html).collect();
     format!("<h2>{title}</h2>{body}<div class=\"plots\">{plots}</div>\n")
 }
 
 /// Writes the numbers in a text with commas between thousands.
 fn group_digits(text: &str) -> String {
-    let (mut reversed, mut digits) = (Vec::new(), 0);
+    let mut reversed = Vec::new();
+    let mut digits = 0;
     for c in text.chars().rev() {
         digits = if c.is_ascii_digit() { digits + 1 } else { 0 };
         if digits > 1 && digits % 3 == 1 {
@@ -68,5 +73,6 @@ fn group_digits(text: &str) -> String {
         }
         reversed.push(c);
     }
+
     reversed.into_iter().rev().collect()
 }

@@ -51,9 +51,11 @@ fn since(text: &str) -> Result<RoundFilter, &'static str> {
         span_ms: duration_ms(text).ok(),
         ..RoundFilter::default()
     };
-    Some(filter)
-        .filter(|filter| *filter != RoundFilter::default())
-        .ok_or("write it like 1200, 2026-01-31, 2026-01-31T12:00:00Z or 7d")
+
+    if filter == RoundFilter::default() {
+        return Err("write it like 1200, 2026-01-31, 2026-01-31T12:00:00Z or 7d");
+    }
+    Ok(filter)
 }
 
 fn until(text: &str) -> Result<RoundFilter, &'static str> {
@@ -77,7 +79,9 @@ mod tests {
 
     #[test]
     fn a_bound_is_a_round_a_date_or_a_duration() {
-        let (all, day) = (RoundFilter::default(), Some(86_400_000));
+        let all = RoundFilter::default();
+        let day = Some(86_400_000);
+
         assert_eq!(since("12"), Ok(RoundFilter { first_round: Some(12), ..all }));
         assert_eq!(since("1d"), Ok(RoundFilter { span_ms: day, ..all }));
         assert_eq!(since("1970-01-02"), Ok(RoundFilter { from_ms: day, ..all }));

@@ -51,12 +51,16 @@ impl LinePlot {
         let x = |at: usize| LEFT + (RIGHT - LEFT) * at as i64 / last.max(1) as i64;
         let y =
             |value: i64| BOTTOM - (i128::from(value - low) * i128::from(BOTTOM - TOP) / i128::from(high - low)) as i64;
-        let (mut svg, mut legend) = (String::new(), String::new());
+
+        let mut svg = String::new();
+        let mut legend = String::new();
         let width = (x(1) - x(0)).clamp(4, 40);
         for (at, _) in self.columns.iter().enumerate().filter(|(_, (_, is_suspect))| *is_suspect) {
-            let (left, height) = (x(at) - width / 2, BOTTOM - TOP);
+            let left = x(at) - width / 2;
+            let height = BOTTOM - TOP;
             svg += &format!(r#"<rect class="suspect" x="{left}" y="{TOP}" width="{width}" height="{height}"/>"#);
         }
+
         for value in (low / step..=high / step).map(|at| at * step) {
             svg += &format!(r#"<path class="grid" d="M{LEFT} {}H{RIGHT}"/>"#, y(value));
             svg += &format!(
@@ -66,14 +70,17 @@ impl LinePlot {
                 compact(value, step)
             );
         }
+
         for (at, (label, _)) in
             self.columns.iter().enumerate().filter(|(at, _)| (0..=4).any(|part| last * part / 4 == *at))
         {
             svg +=
                 &format!(r#"<text x="{}" y="{}" text-anchor="middle">{}</text>"#, x(at), BOTTOM + 38, for_html(label));
         }
+
         for (number, line) in self.lines.iter().enumerate() {
-            let (mut path, mut is_drawing) = (String::new(), false);
+            let mut path = String::new();
+            let mut is_drawing = false;
             for (at, value) in line.values.iter().enumerate() {
                 if let Some(value) = value {
                     // `h0` makes a single value between two gaps visible.
@@ -82,6 +89,7 @@ impl LinePlot {
                 }
                 is_drawing = value.is_some();
             }
+
             let class = format!("line c{}{}", number % COLOURS, if number < COLOURS { "" } else { " dashed" });
             svg += &format!(r#"<path class="{class}" d="{path}"><title>{}</title></path>"#, for_html(&line.label));
             legend += &key(&class, &line.label);
@@ -89,6 +97,7 @@ impl LinePlot {
         if self.columns.iter().any(|(_, is_suspect)| *is_suspect) {
             legend += &key("suspect", "suspect round");
         }
+
         let title = for_html(&self.title);
         let svg = format!(r#"<svg viewBox="0 0 1200 500" role="img" aria-label="{title}">{svg}</svg>"#);
         format!("<figure><figcaption>{title}</figcaption>{svg}<p>{legend}</p></figure>\n")
@@ -97,6 +106,7 @@ impl LinePlot {
 
 fn bars_html(parts: &[&str; 4], bars: &[(String, [u64; 4])]) -> String {
     let longest = bars.iter().map(|(_, values)| values.iter().sum::<u64>()).max().unwrap_or_default().max(1);
+
     let mut html = String::new();
     for (label, values) in bars {
         html += &format!(r#"<span>{}</span><svg viewBox="0 0 1000 1" preserveAspectRatio="none">"#, for_html(label));
@@ -111,6 +121,7 @@ fn bars_html(parts: &[&str; 4], bars: &[(String, [u64; 4])]) -> String {
         }
         html += "</svg>";
     }
+
     let legend: String = parts.iter().enumerate().map(|(at, part)| key(&format!("p{at}"), part)).collect();
     format!("<figure><div class=\"bars\">{html}</div><p>{legend}</p></figure>\n")
 }
@@ -122,7 +133,8 @@ fn key(class: &str, label: &str) -> String {
 
 /// The ends and the step of an axis with round numbers. It always includes 0.
 fn scale((low, high): (i64, i64)) -> (i64, i64, i64) {
-    let (low, high) = (low.min(0), high.max(0));
+    let low = low.min(0);
+    let high = high.max(0);
     let mut steps = (0..18).flat_map(|power| [1, 2, 5].map(|factor| factor * 10_i64.pow(power)));
     let step = steps.find(|step| step * 5 >= high - low).unwrap_or(high - low);
     let low = low.div_euclid(step) * step;

@@ -102,6 +102,7 @@ impl Report {
         let fault = score.last_fault.as_ref().map(|(round, _, fault)| {
             json!({ "round": self.round(*round), "kind": fault.kind.name(), "message": fault.message })
         });
+
         json!({
             "rounds": score.rounds, "suspect_rounds": score.suspect_rounds, "held_rounds": score.held_rounds,
             "deferred_rounds": score.deferred_rounds, "faults": score.faults, "fault": fault,
@@ -126,12 +127,14 @@ impl Report {
                 "reason": first.map(|(_, reason)| reason),
             })
         };
+
         let nodes = comparison.members.iter().take(limit).map(|member| {
             json!({
                 "node": self.node(&member.node), "name": Some(member.name()).filter(|name| !name.is_empty()),
                 "change": member.change.name(), "baseline": side(&member.baseline), "candidate": side(&member.candidate),
             })
         });
+
         json!({
             "newly_excluded": comparison.newly_excluded, "spared": comparison.spared,
             "paid_more": comparison.paid_more, "paid_less": comparison.paid_less,
@@ -161,13 +164,16 @@ impl Results for Report {
                 source.into()
             }
         };
+
         let mut results = self.entries.iter().map(|entry| {
             json!({
                 "label": entry.label, "policy": entry.policy.as_ref().map(Candidate::json),
                 "with_guard": self.score_json(entry, true, limit), "without_guard": self.score_json(entry, false, limit),
             })
         });
-        let ((first_round, last_round), (first_ms, last_ms)) = (self.rounds(), self.times().unzip());
+
+        let (first_round, last_round) = self.rounds();
+        let (first_ms, last_ms) = self.times().unzip();
         json!({
             "source": source, "first_round": first_round, "last_round": last_round, "first_ms": first_ms,
             "last_ms": last_ms, "nodes": self.longest().map(|score| score.members().count()),

@@ -58,6 +58,7 @@ impl Plan {
             runs.into_iter().map(|guarded| RunPair { guarded, unguarded: None, cost: Duration::ZERO }).collect();
         let mut bar = ProgressBar::new(self.rounds);
         let is_running = |run: &Run| run.score().rollback_round.is_none();
+
         while pairs.iter().any(|pair| pair.unguarded.iter().chain([&pair.guarded]).any(is_running)) {
             let batch = next_batch(steps)?;
             if batch.is_empty() {
@@ -66,6 +67,7 @@ impl Plan {
             in_parallel(self.jobs(&mut pairs), self.threads, |job| job.run(&batch, library))?;
             bar.show(pairs.iter().map(|pair| pair.guarded.score().rounds).max().unwrap_or_default());
         }
+
         match pairs.iter().find(|pair| is_running(&pair.guarded) && pair.guarded.score().rounds != self.rounds) {
             None => Ok(pairs),
             Some(pair) => Err(Failure::new(
@@ -79,6 +81,7 @@ impl Plan {
     fn jobs<'a>(&self, pairs: &'a mut [RunPair]) -> Vec<Job<'a>> {
         let mut pairs: Vec<&mut RunPair> = pairs.iter_mut().collect();
         pairs.sort_by_key(|pair| Reverse(pair.cost));
+
         let mut jobs = Vec::new();
         for RunPair { guarded, unguarded, cost } in pairs {
             let mut fork = None;
@@ -102,6 +105,7 @@ impl Job<'_> {
             }
             advance(self.run, step, library)?;
         }
+
         if let Some(cost) = self.cost {
             *cost = started.elapsed();
         }
@@ -110,7 +114,8 @@ impl Job<'_> {
 }
 
 fn next_batch(steps: &mut dyn Iterator<Item = Result<Step, Failure>>) -> Result<Vec<Step>, Failure> {
-    let (mut batch, mut rounds) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut rounds = 0;
     while rounds < BATCH_ROUNDS && batch.len() < BATCH_STEPS {
         let Some(step) = steps.next().transpose()? else { break };
         rounds += usize::from(step.is_round());
@@ -124,6 +129,7 @@ fn advance(run: &mut Run, step: &Step, library: &Library) -> Result<(), Failure>
         |slot| if step.is_round() && run.runs_policies() { library.active(run.state(), slot) } else { Ok(None) };
     let policies = [active(Slot::Ban)?, active(Slot::Reward)?];
     let [ban, reward] = policies.each_ref().map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
+
     let mut failure = None;
     run.advance(step, &mut |inputs| {
         let (settle, _log) = inputs.run(ban, reward, policy::engine_name());
@@ -149,6 +155,7 @@ pub fn in_parallel<J: Send>(
     let queue = Mutex::new(jobs.into_iter());
     let next = || queue.lock().next();
     let worker = || std::iter::from_fn(next).try_for_each(&work);
+
     thread::scope(|scope| {
         // If a thread cannot start, the others do its share.
         let others: Vec<_> =

@@ -41,7 +41,9 @@ pub fn run(
         rounds: (first, first + history.rounds() - 1),
         policies: policies.into_iter().map(|policy| (policy, SigningScore::default())).collect(),
     };
-    let (mut bar, mut batches) = (ProgressBar::new(history.rounds()), Vec::new());
+
+    let mut bar = ProgressBar::new(history.rounds());
+    let mut batches = Vec::new();
     while let Some((index, command)) = history.next_entry()? {
         batches.extend(PastBatch::replay(&mut state, index, &command));
         if batches.len() == BATCHES {
@@ -49,6 +51,7 @@ pub fn run(
         }
         bar.show(state.meta.settled.0.saturating_sub(first));
     }
+
     report.add(&batches, threads)?;
     Ok(report)
 }
@@ -67,6 +70,7 @@ impl SigningReport {
             }
             Ok(())
         })?;
+
         for (batch, result) in batches.iter().zip(&results) {
             for ((_, score), (verdicts, fault)) in self.policies.iter_mut().zip(result) {
                 score.add(batch, verdicts, result.first().map_or(verdicts, |(baseline, _)| baseline));
@@ -121,6 +125,7 @@ impl Results for SigningReport {
                 "newly_signed": counts.newly_signed, "newly_refused": counts.newly_refused,
             })
         };
+
         let mut results = self.policies.iter().map(|(policy, score)| {
             let authors = changed_authors(score, limit)
                 .map(|(author, row)| json!({ "author": author.to_string(), "verdicts": counts(row) }));
@@ -131,12 +136,14 @@ impl Results for SigningReport {
                     "reason": reason(&record.verdict),
                 })
             });
+
             json!({
                 "label": label(policy.as_ref()), "policy": policy.as_ref().map(Candidate::json),
                 "verdicts": counts(&score.total), "reasons": score.reasons,
                 "authors": authors.collect::<Value>(), "records": records.collect::<Value>(),
             })
         });
+
         json!({
             "notes": self.notes(),
             "source": { "cluster": self.cluster }, "first_round": self.rounds.0, "last_round": self.rounds.1,
@@ -150,6 +157,7 @@ impl Results for SigningReport {
             headings: headings.into(),
             ..Section::default()
         };
+
         let mut totals = section("Verdicts", &["policy", "signed", "refused", "newly signed", "newly refused"]);
         let mut reasons = section("Reasons of refusals", &["policy", "records", "reason"]);
         let mut authors = section(
@@ -158,24 +166,30 @@ impl Results for SigningReport {
         );
         let mut records =
             section("First changed records", &["policy", "sequence", "digest", "author", "verdict", "reason"]);
+
         let cells = |row: &VerdictCounts| {
             [row.signed, row.refused, row.newly_signed, row.newly_refused].map(|count| count.to_string())
         };
         let short = |id: String| id.trim_start_matches("sha256:").chars().take(8).collect::<String>();
+
         let mut facts = vec![
             ("history", self.cluster.clone()),
             ("records", format!("{} in the rounds {} to {}", self.records(), self.rounds.0, self.rounds.1)),
         ];
         let mut bars = Vec::new();
+
         for (at, (policy, score)) in self.policies.iter().enumerate() {
             let summary =
                 policy.as_ref().map_or_else(|| format!("{ACTIVE}: what the validators sealed"), Candidate::summary);
             facts.push((if at == 0 { "baseline" } else { "candidate" }, summary));
-            let (label, total) = (label(policy.as_ref()), score.total);
+
+            let label = label(policy.as_ref());
+            let total = score.total;
             totals.rows.push([label.clone()].into_iter().chain(cells(&total)).collect());
             reasons.rows.extend(
                 score.reasons.iter().map(|(reason, count)| vec![label.clone(), count.to_string(), reason.clone()]),
             );
+
             for (author, row) in changed_authors(score, limit) {
                 authors.rows.push([label.clone(), short(author.to_string())].into_iter().chain(cells(row)).collect());
             }
@@ -189,9 +203,12 @@ impl Results for SigningReport {
                     reason(&record.verdict).unwrap_or(NONE).into(),
                 ]);
             }
-            let (refused, signed) = (total.refused - total.newly_refused, total.signed - total.newly_signed);
+
+            let refused = total.refused - total.newly_refused;
+            let signed = total.signed - total.newly_signed;
             bars.push((label, [total.newly_refused, refused, total.newly_signed, signed]));
         }
+
         totals
             .plots
             .push(Plot::Bars { parts: ["newly refused", "still refused", "newly signed", "still signed"], bars });

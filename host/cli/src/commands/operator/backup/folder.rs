@@ -30,6 +30,7 @@ impl BackupFolder {
             )
             .at(path.display().to_string())
         };
+
         fs::create_dir_all(path).map_err(failed)?;
         let lock = File::open(path).map_err(failed)?;
         // Some network file systems cannot lock a folder. At worst, one of two simultaneous runs then fails.
@@ -37,6 +38,7 @@ impl BackupFolder {
             let failure = Failure::new("another backup is being written to this folder", "wait until it has ended");
             return Err(failure.at(path.display().to_string()));
         }
+
         let mut earlier = Vec::new();
         for entry in fs::read_dir(path).map_err(failed)? {
             let entry = entry.map_err(failed)?;
@@ -48,6 +50,7 @@ impl BackupFolder {
             }
         }
         earlier.sort();
+
         Ok(Self { path: path.into(), keep, earlier, _lock: lock })
     }
 
@@ -99,10 +102,12 @@ mod tests {
             fs::write(dir.path().join(name), "").unwrap();
         }
         net::files::create_draft(&dir.path().join("000003-20270102T000000Z.backup")).unwrap();
+
         let open = || BackupFolder::open(dir.path(), NonZeroUsize::new(2).unwrap());
         let folder = open().unwrap();
         assert!(open().is_err_and(|failure| failure.message.starts_with("another backup")));
         assert!(dir.path().join(names[0]).exists(), "the download can still fail");
+
         fs::write(folder.next_file(Timestamp::UNIX_EPOCH), "").unwrap();
         folder.delete_oldest().unwrap();
         let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();

@@ -37,9 +37,11 @@ pub fn read(file: &Path) -> Result<Vec<Line>, Failure> {
     let location = file.display().to_string();
     let hint = "see `pingward compensate --help` for the format";
     let failed = |message: String| Failure::new(message, hint).at(location.clone());
+
     let text = read_text(file, "the file", FILE_BYTES, hint)?;
     let is_toml = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
     let parsed = if is_toml { from_toml(&text) } else { from_csv(&text) };
+
     match parsed {
         Ok(lines) if lines.is_empty() => Err(failed("the file has no lines".into())),
         Ok(lines) if lines.len() > COMPENSATIONS => {
@@ -70,6 +72,7 @@ fn collect(results: impl Iterator<Item = Result<Line, (usize, String)>>) -> Resu
             Err(problem) => problems.push(problem),
         }
     }
+
     if problems.is_empty() { Ok(lines) } else { Err(problems) }
 }
 
@@ -99,6 +102,7 @@ fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
         syntax_errors.dedup();
         return Err(syntax_errors);
     }
+
     let mut problems = Problems::new();
     let mut tables = Vec::new();
     for (key, value) in table.get_ref() {
@@ -110,6 +114,7 @@ fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
             )),
         }
     }
+
     let read = collect(tables.into_iter().map(|item| {
         let number = line_of(item.span().start);
         let table =
@@ -120,6 +125,7 @@ fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
                 format!("unknown key `{}`; a line has {}", key.get_ref(), COLUMNS.join(", ")),
             ));
         }
+
         let get = |name: &str| {
             let found = table.iter().find(|(key, _)| key.get_ref() == name).map(|(_, value)| value);
             found.ok_or_else(|| (number, format!("`{name}` is missing")))
@@ -138,6 +144,7 @@ fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
             let number = integer.and_then(|integer| i128::from_str_radix(integer.as_str(), integer.radix()).ok());
             number.ok_or_else(|| (line_of(value.span().start), format!("`{name}` must be a whole number")))
         };
+
         validate_line(
             number,
             text_field("node")?,
@@ -146,6 +153,7 @@ fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
             text_field("reason")?,
         )
     }));
+
     match read {
         Ok(lines) if problems.is_empty() => Ok(lines),
         Ok(_) => Err(problems),
@@ -169,6 +177,7 @@ fn validate_line(
     let (Some(points), Ok(round)) = (points, u64::try_from(round)) else {
         return wrong(format!("points must be 1 to {COMPENSATION_POINTS}, and the round 0 or more"));
     };
+
     if node.is_empty() {
         return wrong("the node is missing".into());
     }
@@ -178,6 +187,7 @@ fn validate_line(
     if let Err(error) = plain::check_chars(&reason, REASON_CHARS) {
         return wrong(format!("the reason: {error}"));
     }
+
     Ok(Line { number, node, points, round, reason })
 }
 
@@ -207,17 +217,21 @@ mod tests {
         let file = dir.path().join("lines.csv");
         std::fs::write(&file, "\u{feff}Reason;Node;Points;Round\r\n=1+1, \"sic\";a;1 250;7,0\r\n;;;\r\n").unwrap();
         assert_eq!(read(&file).unwrap(), [line(2, "a", 1_250, 7, "=1+1, \"sic\"")]);
+
         std::fs::write(&file, "a;1.250;7;x\n").unwrap();
         let failure = read(&file).unwrap_err();
         assert!(
             failure.message.ends_with("lines.csv:1: points `1.250` can be 1250 or a fraction: write it without `.`")
         );
+
         std::fs::write(&file, "a,\"12,500\",7,x\n#N/A,30,120,x\n").unwrap();
         let failure = read(&file).unwrap_err();
         assert!(failure.message.contains("lines.csv:1: points `12,500` can be 12500 or a fraction"), "{failure}");
         assert!(failure.message.contains("lines.csv:2: this line begins with `#`"), "{failure}");
+
         std::fs::write(&file, b"PK\x03\x04").unwrap();
         assert!(read(&file).unwrap_err().hint.unwrap().contains("CSV"));
+
         let curly = from_toml("[[line]]\nnode = “a”\n").unwrap_err();
         let expected = "a curly quote “ (U+201C) is only allowed within quotes: replace it with the straight quote \"";
         assert_eq!(curly, [(2, expected.to_string())]);
@@ -241,6 +255,7 @@ mod tests {
                 "8 a quote is not closed on this line",
             ]
         );
+
         let toml =
             "x = 1\n[[line]]\nnode = \"a\"\npoint = 5\n[[line]]\nnode = 1\npoints = 5\nround = 1\nreason = \"x\"\n";
         let problems = from_toml(toml).unwrap_err();
@@ -262,11 +277,14 @@ mod tests {
         std::fs::write(&file, "a,1,1,x\nb,one,1,x\n").unwrap();
         let failure = read(&file).unwrap_err();
         assert!(failure.message.contains("lines.csv:2: points `one`"), "{failure}");
+
         std::fs::write(&file, "node,points,round,reason\n").unwrap();
         assert_eq!(read(&file).unwrap_err().message, "the file has no lines");
+
         // With a declared separator, the long file is split only once.
         std::fs::write(&file, format!("sep=,\n{}", "a,1,1,x\n".repeat(COMPENSATIONS + 1))).unwrap();
         assert!(read(&file).unwrap_err().message.contains("split it"));
+
         assert!(read(&dir.path().join("none")).unwrap_err().message.starts_with("the file cannot be read"));
     }
 }

@@ -79,6 +79,7 @@ impl Close {
                 answer => break answer?,
             }
         };
+
         self.connection.output.show(&answer, |answer| answer_text(answer, self.limit()))
     }
 
@@ -109,15 +110,22 @@ impl Close {
         };
         let answer = api.send(Method::POST, ROUTE, &body).await?;
         let preview = decode::<PayoutAnswer>(&answer)?.preview;
-        if let (Some(_), Some(zone), None) = (&preview, &body.tz, &self.tz) {
+
+        if preview.is_some()
+            && self.tz.is_none()
+            && let Some(zone) = &body.tz
+        {
             let text = format!("the period ends at midnight in {zone}, this machine's time zone; --tz names another");
             self.confirm.preview(self.connection.output, &sentence(&text, 0))?;
         }
-        let Some(preview) = preview.filter(|_| !self.dry_run) else {
-            return Ok(answer);
+        let preview = match preview {
+            Some(preview) if !self.dry_run => preview,
+            Some(_) | None => return Ok(answer),
         };
+
         self.confirm.preview(self.connection.output, &format!("{}\n", preview_text(&preview, self.limit())))?;
         self.confirm.ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
+
         let body = ClosePayoutBody { dry_run: false, all_rows: false, preview_digest: preview.preview_digest, ..body };
         api.send(Method::POST, ROUTE, &body).await.map_err(|failure| {
             let hint = Some("repeat this command, and check its new preview".into());
@@ -140,6 +148,7 @@ pub fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
             columns.row([group.into(), field(&members), field(&points)]);
         }
     }
+
     let parts = [
         first_rows_text(&preview.largest_rows, preview.paid.members, limit, ALL_ROWS),
         changes_text(preview, limit),
@@ -163,6 +172,7 @@ fn changes_text(preview: &PayoutPreview, limit: usize) -> String {
     if preview.changed_addresses == 0 {
         return String::new();
     }
+
     let change = |row: &PayoutRowView| {
         let name = format!("{}, {}", row_name(row), pluralize(&row.points, "point", "points"));
         let Some(previous) = row.address_change.as_ref().and_then(|change| change.previous.clone()) else {
@@ -170,6 +180,7 @@ fn changes_text(preview: &PayoutPreview, limit: usize) -> String {
         };
         sentence(&format!("{name}:"), 2) + &pairs(&[("  was", previous), ("  now", row.address.clone())])
     };
+
     let shown: Vec<String> = preview.changed_rows.iter().take(limit).map(change).collect();
     let more = preview.changed_addresses.saturating_sub(shown.len() as u64);
     let more = if more > 0 { format!("and {more} more{ALL_ROWS}\n") } else { String::new() };
@@ -182,7 +193,9 @@ fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
         let preview = answer.preview.as_ref().map(|preview| preview_text(preview, limit));
         return format!("{}\nnothing was changed\n", preview.unwrap_or_default());
     };
-    let (name, paid) = (field(&payout.name), points_to_nodes(payout.points, payout.rows));
+
+    let name = field(&payout.name);
+    let paid = points_to_nodes(payout.points, payout.rows);
     let result = if answer.repeated {
         let returned =
             (payout.returned.members > 0).then(|| points_to_nodes(payout.returned.points, payout.returned.members));
@@ -200,6 +213,7 @@ fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
             format!("; {} changed since the request, and not paid", pluralize(&members, "row was", "rows were"));
         sentence(&format!("closed the payout {name}: {paid}{}", if members > 0 { &waiting } else { "" }), 0)
     };
+
     result + &sentence(&format!("next: pingward payout export {name}"), 0)
 }
 
@@ -233,6 +247,7 @@ not paid: no address           3      90
 not paid: less than 15 points  1      10
 ",
         );
+
         let long = preview_text(&preview(500), PREVIEW_ROWS);
         assert!(long.contains("and 490 more") && long.lines().count() < 22, "{long}");
         assert!(!preview_text(&preview(20), usize::MAX).contains("more"));
@@ -255,6 +270,7 @@ not paid: less than 15 points  1      10
             warnings: decode(&json!([{ "code": "similar_name", "text": "The name looks like another." }])).unwrap(),
             ..preview(3)
         };
+
         check(
             &preview_text(&preview, PREVIEW_ROWS),
             "

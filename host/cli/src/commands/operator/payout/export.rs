@@ -140,11 +140,13 @@ struct Report {
 impl Export {
     pub async fn run(self) -> Result<(), Failure> {
         self.check_options()?;
+
         let api = self.source.api()?;
         let (payout, last_rows) = rows::read(&api, &self.name).await?;
         let mut payouts = if self.cumulative { rows::earlier(&api, &payout).await? } else { Vec::new() };
         payouts.push(payout.clone());
         let prices = self.prices(&payouts)?;
+
         let mut sheet = Sheet::new(prices.decimals);
         let mut add = |rows: &rows::Rows, price: Option<&Price>| {
             sheet.add(&rows.all, price, |position| rows.returned.contains(&position)).map_err(too_large)
@@ -160,6 +162,7 @@ impl Export {
         let has_price = prices.each.iter().any(Option::is_some);
         let Contents { files, root, left_out } = self.contents(&sheet, has_price)?;
         let Written { files, removed } = self.write(&files)?;
+
         let tokens = |units| sheet.decimals.format(units);
         let budget = price.filter(|price| price.budget().is_some());
         let budget = budget.map(|price| sheet.decimals.parse(&price.value)).transpose().map_err(too_large)?;
@@ -179,6 +182,7 @@ impl Export {
             files,
             removed_files: removed,
         };
+
         if report.files.is_empty() {
             write_note(&self.report_text(&report, has_price));
         } else {
@@ -191,16 +195,21 @@ impl Export {
     /// The defaults that are rarely meant. They are no errors, because scripts may rely on them.
     fn warnings(&self, prices: &Prices) -> impl Iterator<Item = &'static str> {
         let has_price = prices.each.iter().any(Option::is_some);
-        let warnings = [
-            (!has_price && self.format.is_for_ethereum())
-                .then_some("the payout has no price, so a point is one token; --budget gives it one"),
-            (prices.lacks_decimals && (has_price || self.format == FileFormat::Merkle))
-                .then_some("without --decimals, a token is the smallest unit; euros have 2 decimals, and ether has 18"),
-            prices.each.iter().flatten().any(|price| price.decimals != prices.decimals).then_some(
+        let mut warnings = Vec::new();
+
+        if !has_price && self.format.is_for_ethereum() {
+            warnings.push("the payout has no price, so a point is one token; --budget gives it one");
+        }
+        if prices.lacks_decimals && (has_price || self.format == FileFormat::Merkle) {
+            warnings.push("without --decimals, a token is the smallest unit; euros have 2 decimals, and ether has 18");
+        }
+        if prices.each.iter().flatten().any(|price| price.decimals != prices.decimals) {
+            warnings.push(
                 "the payouts have different decimals, so amounts were converted; check that all paid in the same token",
-            ),
-        ];
-        warnings.into_iter().flatten()
+            );
+        }
+
+        warnings.into_iter()
     }
 
     fn check_options(&self) -> Result<(), Failure> {
@@ -208,12 +217,14 @@ impl Export {
             let hint = "leave out --cumulative, or use --format merkle with a contract that pays only the difference";
             return Err(Failure::usage("cumulative transfers would pay the earlier payouts again", hint));
         }
+
         if self.erc20.is_some() && self.format != FileFormat::Safe {
             return Err(Failure::usage(
                 "only a file for Safe names a token",
                 "add --format safe, or leave out --erc20",
             ));
         }
+
         if self.ethereum_only && !self.format.is_for_ethereum() {
             return Err(Failure::usage("this format has all addresses", "leave out --ethereum-only"));
         }
@@ -234,12 +245,14 @@ impl Export {
                 (files, tree.map(|tree| tree.root().to_owned()))
             }
         };
+
         let others = lines_of(sheet, false).map(|(address, line)| LeftOut {
             address: address.to_string(),
             points: line.last.points,
             amount: sheet.decimals.format(line.last.amount),
         });
         let left_out: Vec<_> = others.collect();
+
         if !left_out.is_empty() && !self.ethereum_only {
             let count = pluralize(&left_out.len(), "address is", "addresses are");
             return Err(Failure::new(
@@ -251,6 +264,7 @@ impl Export {
             let message = format!("the payout {} pays nothing to an address of Ethereum", self.name);
             return Err(Failure::new(message, "--format csv shows what each address gets"));
         }
+
         Ok(Contents { files: files.into_iter().map(String::into_bytes).collect(), root, left_out })
     }
 
@@ -263,6 +277,7 @@ impl Export {
         };
         let unpaid = pluralize(&report.rounded_to_zero, "address", "addresses");
         let has_amounts = has_price || self.format.is_for_ethereum();
+
         let rows = [
             ("payout", Some(field(&report.name))),
             ("addresses", Some(field(&report.addresses))),
@@ -278,9 +293,11 @@ impl Export {
             ("cumulative", report.cumulative_amount.clone()),
             ("root", report.root.clone()),
         ];
+
         let files = report.files.iter().map(|file| ("wrote", Some(file.clone())));
         let removed = report.removed_files.iter().map(|file| ("removed", Some(file.clone())));
         let facts = known_pairs(rows.into_iter().chain(files).chain(removed));
+
         if report.left_out.is_empty() {
             return facts;
         }

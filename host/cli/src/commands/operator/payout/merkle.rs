@@ -35,16 +35,21 @@ impl MerkleFile {
         };
         let mut leaves = amounts.iter().enumerate().map(leaf).collect::<Option<Vec<_>>>()?;
         leaves.sort_unstable();
+
         let inner_nodes = leaves.len().checked_sub(1)?;
-        let (mut tree, mut indexes) = (vec![[0; 32]; inner_nodes], vec![0; leaves.len()]);
+        let mut tree = vec![[0; 32]; inner_nodes];
+        let mut indexes = vec![0; leaves.len()];
         for (hash, at) in leaves.into_iter().rev() {
             *indexes.get_mut(at)? = tree.len();
             tree.push(hash);
         }
+
         for at in (0..inner_nodes).rev() {
-            let (left, right) = (*tree.get(2 * at + 1)?, *tree.get(2 * at + 2)?);
+            let left = *tree.get(2 * at + 1)?;
+            let right = *tree.get(2 * at + 2)?;
             *tree.get_mut(at)? = keccak([left.min(right), left.max(right)].as_flattened());
         }
+
         let values = amounts.iter().zip(indexes).map(|((address, amount), tree_index)| Leaf {
             value: [address.to_string(), amount.to_string()],
             tree_index,

@@ -40,10 +40,12 @@ pub struct Return {
 
 impl Return {
     pub async fn run(self) -> Result<(), Failure> {
-        let (api, output) = (self.connection.operator_api()?, self.connection.output);
+        let api = self.connection.operator_api()?;
+        let output = self.connection.output;
         let route = format!("{ROUTE}/{}/returns", self.name);
         let body = ReturnPayoutBody { address: self.address, dry_run: true, reason: self.reason.unwrap_or_default() };
         let mut answer = api.send(Method::POST, &route, &body).await?;
+
         if !self.dry_run {
             let preview: ReturnAnswer = decode(&answer)?;
             if preview.returned.members > 0 {
@@ -52,9 +54,11 @@ impl Return {
                 self.confirm
                     .ask(&format!("Return {points}? If you have sent the money, a later payout pays it again."))?;
             }
+
             let body = ReturnPayoutBody { dry_run: false, ..body };
             answer = api.send(Method::POST, &route, &body).await.map_err(repeatable)?;
         }
+
         output.show(&answer, answer_text)
     }
 }
@@ -65,7 +69,9 @@ fn preview_text(answer: &ReturnAnswer) -> String {
 }
 
 fn answer_text(answer: &ReturnAnswer) -> String {
-    let (name, points) = (field(&answer.payout.name), points_to_nodes(answer.returned.points, answer.returned.members));
+    let name = field(&answer.payout.name);
+    let points = points_to_nodes(answer.returned.points, answer.returned.members);
+
     if answer.returned.members == 0 {
         return sentence(&format!("nothing was changed: the payout {name} has no such rows left to return"), 0);
     }

@@ -27,6 +27,7 @@ pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Fai
         page.links.next.take()
     };
     let payout = api.read_pages(&format!("{ROUTE}/{name}/rows?limit=1000"), None, take).await?.payout;
+
     let is_partial = (rows.len() as u64) < payout.rows || rows.iter().any(|row| row.address == PayoutAddress::HIDDEN);
     let rows = checked(&payout, rows).ok_or_else(|| {
         if is_partial {
@@ -54,6 +55,7 @@ pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutVie
         page.links.next.take()
     };
     api.read_pages(&format!("{ROUTE}?limit=1000"), Some("0"), take).await?;
+
     if payouts.iter().map(|payout| payout.number).eq(1..last.number) {
         return Ok(payouts);
     }
@@ -63,9 +65,13 @@ pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutVie
 fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Rows> {
     let returned: BTreeSet<usize> = rows.iter().enumerate().filter(|(_, row)| row.returned).map(|(at, _)| at).collect();
     let rows = rows.into_iter().map(stored_row).collect::<Option<Vec<_>>>()?;
+
     let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
     let is_whole = rows_digest(&rows).to_string() == payout.digest && points == i128::from(payout.points);
-    (is_whole && returned.len() as u64 == payout.returned.members).then_some(Rows { all: rows, returned })
+    if !is_whole || returned.len() as u64 != payout.returned.members {
+        return None;
+    }
+    Some(Rows { all: rows, returned })
 }
 
 /// The digest of all rows in a preview; `None` if one is invalid.
@@ -77,13 +83,17 @@ pub fn preview_digest(preview: &PayoutPreview) -> Option<Digest> {
 }
 
 fn stored_row(row: PayoutRowView) -> Option<PayoutRow> {
+    if row.points <= 0 {
+        return None;
+    }
+
     Some(PayoutRow {
         points_before: None,
         node: NodeId::parse(&row.node).ok()?,
         name: row.name.unwrap_or_default(),
         owner: row.owner.as_deref().map(NodeId::parse).transpose().ok()?,
         address: PayoutAddress::parse(&row.address).ok()?,
-        points: (row.points > 0).then_some(Points(row.points))?,
+        points: Points(row.points),
     })
 }
 
@@ -103,9 +113,11 @@ mod tests {
         let payout = PayoutView { points: 12, digest: rows_digest(&stored).to_string(), ..payout() };
         let row = |address, points| json!({ "node": KEY, "address": address, "points": points });
         let read = |rows: Value| checked(&payout, decode(&rows).unwrap());
+
         assert_eq!(read(json!([row(FIRST, 7), row(SECOND, 5)])), Some(Rows { all: stored, returned: BTreeSet::new() }));
         let returned = json!({ "node": KEY, "address": SECOND, "points": 5, "returned": true });
         assert_eq!(read(json!([row(FIRST, 7), returned])), None, "it was returned while the pages were read");
+
         for rows in
             [json!([row(FIRST, 7)]), json!([row(FIRST, 7), row(FIRST, 5)]), json!([row(FIRST, 6), row(SECOND, 6)])]
         {

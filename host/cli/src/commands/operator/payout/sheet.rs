@@ -33,7 +33,8 @@ impl Table<'_> {
     /// Amounts are strings, because many readers of JSON round numbers.
     fn cells(self, address: &str, Line { nodes, last, cumulative }: &Line) -> Vec<Value> {
         let tokens = |units| json!(self.sheet.decimals.format(units));
-        let (points, all_points) = (json!(last.points), json!(cumulative.points));
+        let points = json!(last.points);
+        let all_points = json!(cumulative.points);
         self.shown([json!(address), points, json!(nodes), tokens(last.amount), all_points, tokens(cumulative.amount)])
             .collect()
     }

@@ -6,7 +6,8 @@ use super::*;
 
 async fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
     let output = OutputOptions { output: Format::Json };
-    let (file, config) = (Some(file.into()), config.into());
+    let file = Some(file.into());
+    let config = config.into();
     Restore {
         file,
         replace: false,
@@ -32,6 +33,7 @@ async fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
     let follower = write("f.toml", "[node]\nrole = \"follower\"\n[cluster]\nsupers = [\"127.0.0.1:1\"]\n");
     let memory = write("m.toml", "[node]\nrole = \"super\"\nstorage = \"memory\"\n");
     let config = write("s.toml", "[node]\nrole = \"super\"\ndata_dir = \"data\"\n");
+
     for (file, config, message, usage) in [
         (&backup, &follower, "the config is not for a super", true),
         (&backup, &memory, "the config has node.storage = \"memory\"", true),

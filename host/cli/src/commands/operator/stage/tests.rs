@@ -22,7 +22,8 @@ fn policy(digest: &str, state: &'static str) -> PolicyView {
         node("8a88e3dd00", Some("super-1"), "ready", None),
         node("9b99e3dd00", None, "failed", Some("compile: no memory")),
     ];
-    let (name, version) = (Some("strict".into()), Some("0.2.0".into()));
+    let name = Some("strict".into());
+    let version = Some("0.2.0".into());
     PolicyView { digest: digest.into(), name, version, state: state.into(), replicas, ..PolicyView::default() }
 }
 
@@ -107,13 +108,17 @@ fn the_option_config_is_a_supers_file_unless_it_is_json() {
         std::fs::write(folder.path().join(name), text).unwrap();
         folder.path().join(name).display().to_string()
     };
-    let (json, toml) = (file("policy.json", "{ \"ban\": 5 }"), file("super.conf", "[node]\nrole = \"super\"\n"));
+    let json = file("policy.json", "{ \"ban\": 5 }");
+    let toml = file("super.conf", "[node]\nrole = \"super\"\n");
+
     let take = |options: &[&str]| {
         let mut stage = <Line as clap::Parser>::parse_from([&["stage", "ban"][..], options].concat()).stage;
         let config = stage.take_config().unwrap();
         (config, stage.connection.config_file().map(|file| file.display().to_string()))
     };
-    let (config, node) = (Some(r#"{"ban":5}"#.to_owned()), Some("a.toml".to_owned()));
+
+    let config = Some(r#"{"ban":5}"#.to_owned());
+    let node = Some("a.toml".to_owned());
     assert_eq!(take(&["--policy-config", &json, "--config", "a.toml"]), (config.clone(), node.clone()));
     assert_eq!(take(&["--config", &json, "--node-config", "a.toml"]), (config.clone(), node.clone()));
     assert_eq!(take(&["--config", r#"{"ban":5}"#]), (config, None));

@@ -47,6 +47,7 @@ async fn show_progress(api: &ApiClient, component: Digest) -> Infallible {
             _ if shown_percent.is_none() => "still sending or compiling".to_owned(),
             _ => "still waiting for the supers".to_owned(),
         };
+
         note(&format!("{step}, after {}", format_duration(began.elapsed().as_secs() * 1_000)));
         last_line = Instant::now();
     }

@@ -49,7 +49,9 @@ fn haproxy_reaches_each_member_at_its_address_with_its_own_scheme_and_name() {
     assert_eq!(lines(&haproxy, &mixed()), expected);
 
     let named = Layout { name: Some("b.org".into()), ca_file: Some("/ca.pem".into()), ..haproxy };
-    let (second, third, tls) = (key(2), key(3), tls.replace("@system-ca", "/ca.pem"));
+    let second = key(2);
+    let third = key(3);
+    let tls = tls.replace("@system-ca", "/ca.pem");
     assert_eq!(
         lines(&named, &mixed()),
         format!(
@@ -74,10 +76,12 @@ fn sites_can_share_an_address_in_haproxy_but_a_follower_cannot_take_a_listed_nam
         listed(2, "http", "a.org", "192.0.2.1"),
         listed(3, "http", "b.org", "192.0.2.1"),
     ];
+
     let haproxy = layout(FileFormat::Haproxy);
     assert_eq!(lines(&haproxy, &entries).matches(" 192.0.2.1:80 ").count(), 2);
     assert_eq!(omitted(&haproxy, &entries, Omission::OwnName), "m-1");
     assert_eq!(lines(&haproxy, &entries[..1]), "backend pool\n");
+
     let twins = [listed(1, "http", "a.org", "192.0.2.1"), listed(2, "https", "a.org", "192.0.2.1")];
     assert_eq!(omitted(&haproxy, &twins, Omission::SharedName), "a.org");
 }
@@ -90,11 +94,13 @@ fn an_upstream_of_nginx_has_one_scheme_and_one_name() {
         [Omission::Scheme, Omission::OwnName].map(|why| omitted(&nginx, &mixed(), why)),
         ["b.org", "a.org d.org"]
     );
+
     let any_name = Layout { any_name: true, ..nginx.clone() };
     assert_eq!(
         lines(&any_name, &mixed()),
         "server 192.0.2.1:80; # a.org\nserver 192.0.2.1:8080; # d.org\nserver 192.0.2.3:80; # m-3\n"
     );
+
     let secure =
         Layout { scheme: Some(kernel::checks::exchange::Transport::Https), name: Some("b.org".into()), ..nginx };
     assert_eq!(lines(&secure, &mixed()), "server [2001:db8::2]:443; # b.org\n");
@@ -130,6 +136,7 @@ fn large_weights_are_scaled_down_in_proportion() {
         let options = text.lines().filter_map(|line| Some(line.split_once(":80")?.1.split_once('#')?.0.trim()));
         options.collect::<Vec<_>>().join("|")
     };
+
     assert_eq!(weights(FileFormat::Nginx, &["100000", "10000", "5"]), "weight=256;|weight=26;|weight=1;");
     assert_eq!(weights(FileFormat::Haproxy, &["256", "3"]), "weight 256|weight 3");
     assert_eq!(weights(FileFormat::Haproxy, &["10000", "2500", "100", "1"]), "weight 256|weight 64|weight 3|weight 1");
@@ -162,11 +169,13 @@ fn the_order_of_a_mirror_list_lasts_a_day_and_follows_the_weights() {
         let text = layout(FileFormat::Urls).render(&pool, &answers(), "", &Order::new(machine, now_ms)).text;
         text.lines().skip(1).map(String::from).collect::<Vec<_>>()
     };
+
     let many: Vec<_> = (1..=20).map(|n| entry(n, &format!("192.0.2.{n}"))).collect();
     let mut today = list(&many, "a", DAY_MS);
     assert_eq!(list(&many, "a", 2 * DAY_MS - 1), today);
     assert_ne!(list(&many, "a", 2 * DAY_MS), today);
     assert_ne!(list(&many, "b", DAY_MS), today);
+
     today.retain(|url| url != "http://192.0.2.1/");
     assert_eq!(list(&many[1..], "a", DAY_MS), today);
 

@@ -60,6 +60,7 @@ fn below_the_minimum_removed_nodes_leave_and_failing_ones_stay() {
         assert_eq!(cron.run(pool(&[1], &[3, 6])), (vec![1, 3, 6], too_few));
         assert_eq!(cron.run(pool(&[], &[3])), (vec![3], too_few));
         assert_eq!(cron.run(pool(&[], &[])), (vec![], None));
+
         // The minimum must not keep a file empty, and protects the node that has returned.
         assert_eq!(cron.run(pool(&[2], &[])), (vec![2], None));
         assert_eq!(cron.run(pool(&[], &[2])), (vec![2], too_few));
@@ -71,6 +72,7 @@ async fn a_removal_while_checks_are_off_leaves_a_valid_file_and_causes_one_reloa
     for format in FORMATS {
         let cron = Cron::new(format, pool(&[1, 2], &[]));
         assert_eq!(cron.publisher().reload().await, Ok(true));
+
         for (left, reloads) in [(vec![1, 2], false), (vec![2], true), (vec![2], false), (vec![], true), (vec![], false)]
         {
             let expected = lines(&layout(format), &pool(&left, &[]).entries);

@@ -54,13 +54,15 @@ impl Report {
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
         let (first, last) = self.rounds();
         let (suspect, nodes) = self.longest().map_or((0, 0), |score| (score.suspect_rounds, score.members().count()));
+
         let (mut facts, active) = match &self.source {
             Source::History { cluster, .. } => {
                 let rounds = format!("{first} to {last}; {suspect} suspect");
                 (vec![("history", cluster.clone()), ("rounds", rounds)], "what the cluster decided")
             }
             Source::Trace { file, settings } => {
-                let (interval, unknown) = (time(file.trace.interval_ms), file.rounds.unknown());
+                let interval = time(file.trace.interval_ms);
+                let unknown = file.rounds.unknown();
                 let mut facts = file.summary.facts();
                 facts.push((
                     "rounds",
@@ -70,14 +72,20 @@ impl Report {
                 (facts, "the policies of a new cluster")
             }
         };
-        facts.extend(
-            self.times().map(|(first, last)| ("period", format!("{} to {}", format_utc(first), format_utc(last)))),
-        );
+
+        if let Some((first, last)) = self.times() {
+            facts.push(("period", format!("{} to {}", format_utc(first), format_utc(last))));
+        }
         facts.push(("nodes", nodes.to_string()));
-        facts.extend(self.accepts.then(|| ("operator", "accepts at once".into())));
+        if self.accepts {
+            facts.push(("operator", "accepts at once".into()));
+        }
+
         for (at, entry) in self.entries.iter().enumerate() {
-            let summary =
-                entry.policy.as_ref().map_or_else(|| format!("{}: {active}", entry.label), |policy| policy.summary());
+            let summary = match &entry.policy {
+                Some(policy) => policy.summary(),
+                None => format!("{}: {active}", entry.label),
+            };
             facts.push((if at == 0 { "baseline" } else { "candidate" }, summary));
         }
         facts
@@ -86,21 +94,23 @@ impl Report {
     pub(super) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (entry, has_guard) in self.runs() {
-            let (label, score) = (run_label(entry, has_guard), entry.score(has_guard));
+            let label = run_label(entry, has_guard);
+            let score = entry.score(has_guard);
             let is_new = has_guard || score.last_fault != entry.guarded.last_fault;
-            if let Some((round, slot, fault)) = score.last_fault.as_ref().filter(|_| is_new) {
+            if is_new && let Some((round, slot, fault)) = &score.last_fault {
                 notes.push(format!(
                     "with {label}, a policy failed in {}, last the {slot} policy in round {}: {fault}",
                     rounds(score.faults),
                     self.round(*round)
                 ));
             }
-            if let Some(round) = score.rollback_round.filter(|_| is_new) {
+            if is_new && let Some(round) = score.rollback_round {
                 notes.push(format!(
                     "the cluster would have rolled {label} back; its figures end with round {}",
                     self.round(round)
                 ));
             }
+
             let MemberScore { unseen_ms, unseen_suspended_ms, .. } = score.total();
             if has_guard && unseen_ms > 0 {
                 notes.push(format!(
@@ -115,16 +125,20 @@ impl Report {
                 ));
             }
         }
+
         let any = |test: fn(&Score) -> bool| self.runs().any(|(entry, has_guard)| test(entry.score(has_guard)));
         if !self.accepts && any(|score| score.held_rounds > 0) {
             notes.push("in held rounds, the guardrails stopped further exclusions; --accept simulates an operator who allows them".into());
         }
+
         if let Source::Trace { file, .. } = &self.source {
             notes.splice(..0, file.summary.notes.iter().cloned());
             if !self.accepts && any(|score| score.longest_suspect_run > LASTING_LOSS_ROUNDS) {
                 notes.push("nobody was judged during a lasting loss of many nodes; --accept simulates an operator who confirms it".into());
             }
-            let (all, joined) = (file.trace.names.len(), self.longest().map_or(0, |score| score.members().count()));
+
+            let all = file.trace.names.len();
+            let joined = self.longest().map_or(0, |score| score.members().count());
             if joined < all {
                 notes.push(format!(
                     "{} of the trace's {all} nodes never joined; a node joins when it is first up",
@@ -132,6 +146,7 @@ impl Report {
                 ));
             }
         }
+
         notes
     }
 
@@ -154,6 +169,7 @@ impl Report {
             let rest = [excluded(&total), time(total.excluded_up_ms), score.held_rounds.to_string()];
             row(entry, has_guard, [points(&total)].into_iter().chain(counts.map(|count| count.to_string())).chain(rest))
         });
+
         Section {
             title: "Totals".into(),
             explanation: "Excluded means suspended or banned. Times are sums over all nodes.".into(),
@@ -177,7 +193,8 @@ impl Report {
 
     fn returns(&self, title: &str, select: fn(&MemberScore) -> Exclusions) -> Section {
         let soon = time(self.longest().map_or(0, |score| score.soon_ms));
-        let (mut rows, mut bars) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut bars = Vec::new();
         for (entry, has_guard) in self.runs() {
             let exclusions = select(&entry.score(has_guard).total());
             let parts = [exclusions.back_soon, exclusions.back_later, exclusions.never_back, exclusions.unknown()];
@@ -187,6 +204,7 @@ impl Report {
                 bars.push((run_label(entry, has_guard), parts));
             }
         }
+
         Section {
             title: title.into(),
             explanation: format!("Back soon: up within {soon}, so probably hit wrongly. Never back: dead anyway."),
@@ -202,6 +220,7 @@ impl Report {
             let changes = self.comparison(entry, has_guard)?;
             Some(row(entry, has_guard, [changes.newly_excluded, changes.spared, changes.paid_more, changes.paid_less]))
         });
+
         Section {
             title: "Nodes that change side".into(),
             explanation: "Newly excluded: only the candidate ever excludes them. Spared: only the baseline does."
@@ -228,11 +247,13 @@ impl Report {
                 first.map_or_else(|| NONE.into(), |(round, reason)| format!("round {}: {reason}", self.round(*round))),
             ]
         };
+
         let more = if members.len() > limit {
             format!(" The first {limit} of {}; --limit shows more.", members.len())
         } else {
             String::new()
         };
+
         Some(Section {
             title: format!("Changed nodes under {}", entry.label),
             explanation: format!("Baseline -> candidate, with the guard.{more}"),
@@ -253,29 +274,35 @@ impl Report {
             }
             Some(_) | None => format!("round {}", self.round(sample.round)),
         };
+
         let plot = |title: String, lines: Vec<Line>, scale: &[Line]| {
             let values = || scale.iter().flat_map(|line| line.values.iter().flatten().copied());
             let range = (values().min().unwrap_or_default(), values().max().unwrap_or_default());
             let columns = samples.iter().map(|sample| (tick(sample), sample.suspect)).collect();
             Plot::Lines(LinePlot { title, lines, range, columns })
         };
+
         let lines = |has_guard: bool, value: fn(&Sample) -> Option<i64>| -> Vec<Line> {
             let values = |entry: &Entry| entry.score(has_guard).samples.iter().map(value).collect();
             self.entries.iter().map(|entry| Line { label: entry.label.clone(), values: values(entry) }).collect()
         };
+
         let up = vec![Line {
             label: "up; gaps are unknown".into(),
             values: samples.iter().map(|sample| sample.up.map(i64::from)).collect(),
         }];
+
         let mut points = lines(true, |sample| Some(sample.points.0));
         let baseline = points.first().map(|line| line.values.clone()).unwrap_or_default();
         for line in &mut points {
             line.values = line.values.iter().zip(&baseline).map(|(own, base)| Some((*own)? - (*base)?)).collect();
         }
+
         let mut plots = vec![
             plot("Nodes that were up".into(), up.clone(), &up),
             plot("Points paid so far, minus those of the baseline".into(), points.clone(), &points),
         ];
+
         let mut add_pair = |title: &str, value: fn(&Sample) -> Option<i64>| {
             let scale = [lines(true, value), lines(false, value)].concat();
             plots.push(plot(format!("{title}, with the guard"), lines(true, value), &scale));
@@ -283,8 +310,9 @@ impl Report {
         };
         add_pair("Nodes excluded", |sample| Some(sample.excluded.into()));
         add_pair("Nodes excluded while up", |sample| {
-            sample.up.filter(|_| !sample.suspect).map(|_| sample.excluded_up.into())
+            if sample.up.is_some() && !sample.suspect { Some(sample.excluded_up.into()) } else { None }
         });
+
         plots
     }
 }

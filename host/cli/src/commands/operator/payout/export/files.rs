@@ -28,11 +28,13 @@ impl Export {
             let message = format!("Safe reads {SAFE_ROWS} transfers from a file, so this needs {} files", files.len());
             return Err(Failure::usage(message, "add --out-file safe.csv, which writes safe-1.csv and so on"));
         };
+
         let paths = match files.len() {
             1 => vec![path.to_owned()],
             count => (1..=count).map(|number| numbered(path, number)).collect(),
         };
         let old = if self.format == FileFormat::Safe { safe_files(path).map_err(failed(path))? } else { Vec::new() };
+
         // An export numbers its files without a gap, so `2027-10.csv` beside `2027.csv` may be that of another payout.
         let series: Vec<_> = (1..).map(|number| numbered(path, number)).take_while(|file| old.contains(file)).collect();
         if let Some(other) = old.iter().find(|file| *file != path && !series.contains(file)) {
@@ -44,6 +46,7 @@ impl Export {
         if let Some(path) = paths.iter().chain(&old).find(|path| !self.force && path.exists()) {
             return Err(already_exists(path));
         }
+
         // All old files go first, so that a failure leaves no mixture of two exports.
         old.iter().try_for_each(|path| std::fs::remove_file(path).map_err(failed(path)))?;
         for (path, file) in paths.iter().zip(files) {
@@ -51,6 +54,7 @@ impl Export {
                 if self.force { net::files::replace_file(path, file) } else { net::files::write_new(path, file) };
             written.map_err(failed(path))?;
         }
+
         let text = |path: &PathBuf| path.display().to_string();
         let removed = old.iter().filter(|path| !paths.contains(path)).map(text).collect();
         Ok(Written { files: paths.iter().map(text).collect(), removed })
@@ -68,6 +72,7 @@ fn safe_files(path: &Path) -> io::Result<Vec<PathBuf>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
     };
+
     let mut found = Vec::new();
     for entry in entries {
         let sibling = path.with_file_name(entry?.file_name());
@@ -78,6 +83,7 @@ fn safe_files(path: &Path) -> io::Result<Vec<PathBuf>> {
             found.push(sibling);
         }
     }
+
     found.sort();
     Ok(found)
 }

@@ -28,6 +28,7 @@ impl Export {
         let named = self.decimals.or_else(|| paying.chain(payouts.last()).find_map(|payout| payout.terms.decimals));
         let decimals = Decimals::new(named.unwrap_or(0));
         let stored: Vec<u8> = payouts.iter().filter(|it| has_points(it)).filter_map(|it| it.terms.decimals).collect();
+
         // Only the operator knows whether the token has the larger number of decimals, and a guess would move money.
         if let Some(most) = stored.iter().max().filter(|most| self.decimals.is_none() && **most > decimals.get()) {
             return Err(Failure::usage(
@@ -35,12 +36,15 @@ impl Export {
                 format!("name those of the token: add --decimals {most} or --decimals {}", decimals.get()),
             ));
         }
+
         let is_stored = stored.contains(&decimals.get());
-        let (mut each, mut lacking) = (Vec::new(), Vec::new());
+        let mut each = Vec::new();
+        let mut lacking = Vec::new();
         for (payout, budget) in payouts.iter().zip(self.budgets(payouts)?) {
             let is_last = each.len() + 1 == payouts.len();
             let option = if is_last { "--budget ".into() } else { format!("--earlier-budget {}=", payout.name) };
             let given = budget.map(|tokens| parse_budget(&option, tokens, decimals)).transpose()?;
+
             // The exported payout must not lose digits.
             let is_convertible =
                 |own: Decimals| is_stored && has_points(payout) && (!is_last || own.get() < decimals.get());
@@ -53,11 +57,13 @@ impl Export {
                 Some(stored) if has_points(payout) => return Err(conflict(payout, &stored, decimals)),
                 Some(_) | None => given,
             };
+
             if price.is_none() && has_points(payout) {
                 lacking.push(format!("{option}TOKENS"));
             }
             each.push(price);
         }
+
         // A guessed budget would move money.
         if !lacking.is_empty() && each.iter().any(Option::is_some) {
             let message = "cumulative amounts need the budget of each payout that was closed without a price";
@@ -80,6 +86,7 @@ impl Export {
                 return Err(Failure::usage(message, "give each payout one budget"));
             }
         }
+
         budgets.push(self.budget.as_deref());
         Ok(budgets)
     }
@@ -101,9 +108,12 @@ fn parse_budget(option: &str, tokens: &str, decimals: Decimals) -> Result<Price,
 /// Owners see the amounts of the stored price, so a file must not have other ones.
 fn conflict(payout: &PayoutView, stored: &Price, decimals: Decimals) -> Failure {
     let option = if stored.basis == Basis::Rate { "--rate" } else { "--budget" };
-    let (name, value, own) = (&payout.name, &stored.value, stored.decimals.get());
+    let name = &payout.name;
+    let value = &stored.value;
+    let own = stored.decimals.get();
     let other =
         if stored.decimals == decimals { "another budget".into() } else { format!("{} decimals", decimals.get()) };
+
     Failure::usage(
         format!("the payout {name} was closed with {option} {value} --decimals {own}, and this export has {other}"),
         format!(

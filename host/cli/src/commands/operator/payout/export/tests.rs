@@ -59,9 +59,11 @@ fn a_cumulative_tree_has_the_addresses_of_earlier_payouts() {
 #[test]
 fn a_payout_with_other_decimals_is_rounded_as_it_was_paid_and_then_converted() {
     let address = PayoutAddress::parse(FIRST).unwrap();
-    let (node, name) = (NodeId([1; 32]), String::new());
+    let node = NodeId([1; 32]);
+    let name = String::new();
     let rows =
         [PayoutRow { node, name, owner: None, address: address.clone(), points: Points(3), points_before: None }];
+
     let mut sheet = Sheet::new(Decimals::new(2));
     for (rate, decimals, last, cumulative) in [("0.5", 0, 100, 100), ("0.5", 2, 150, 250), ("0.111", 6, 33, 283)] {
         let price = Price::new(Basis::Rate, rate, Decimals::new(decimals)).unwrap();
@@ -86,9 +88,11 @@ fn each_payout_with_points_and_no_price_needs_exactly_one_budget() {
         ..payout()
     });
     let budgets = |options: &str| prices(&format!("--decimals 1 {options}"), &payouts);
+
     assert_eq!(budgets("").unwrap(), "- - -");
     assert_eq!(budgets("--budget 9 --earlier-budget January=0.5").unwrap(), "0.5 - 9");
     assert_eq!(budgets("--budget 9 --earlier-budget january=0").unwrap(), "0 - 9");
+
     assert_eq!(budgets("--budget 9").unwrap_err().hint.unwrap(), "add --earlier-budget january=TOKENS");
     assert_eq!(budgets("--earlier-budget january=1").unwrap_err().hint.unwrap(), "add --budget TOKENS");
     for wrong in ["march=1", "january=1,000", "january=1 --earlier-budget january=1"] {
@@ -99,22 +103,27 @@ fn each_payout_with_points_and_no_price_needs_exactly_one_budget() {
 #[test]
 fn a_stored_price_needs_no_option_and_yields_to_none() {
     let mut first = PayoutView { name: "january".into(), ..priced_payout() };
-    (first.terms.rate, first.terms.budget) = (None, Some("100".into()));
+    first.terms.rate = None;
+    first.terms.budget = Some("100".into());
     let mut payouts = [first, priced_payout()];
+
     for options in ["", "--decimals 2 --earlier-budget january=100.00"] {
         assert_eq!(prices(options, &payouts).unwrap(), "100 0.25");
     }
     for options in ["--budget 5", "--decimals 18", "--earlier-budget january=1000"] {
         assert!(prices(options, &payouts).unwrap_err().message.contains("was closed with"), "{options}");
     }
+
     payouts[0].terms.decimals = Some(0);
     assert_eq!(prices("", &payouts).unwrap(), "100 0.25");
     assert!(prices("--decimals 0", &payouts).unwrap_err().message.contains("--decimals 2, and this export has 0"));
+
     payouts[0].terms.decimals = Some(6);
     assert!(prices("", &payouts).unwrap_err().hint.unwrap().ends_with("--decimals 6 or --decimals 2"));
     for options in ["--decimals 6", "--decimals 2"] {
         assert_eq!(prices(options, &payouts).unwrap(), "100 0.25");
     }
+
     payouts[0].returned = MembersAndPoints { members: 2, points: 30 };
     assert_eq!(prices("", &payouts).unwrap(), "- 0.25", "a mistake that was returned is no obstacle");
 }
@@ -143,13 +152,15 @@ fn options_that_would_pay_wrongly_are_refused() {
 #[test]
 fn several_files_are_numbered_and_replace_none() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, files) = (|name: &str| folder.path().join(name), [b"a".to_vec(), b"b".to_vec()]);
+    let path = |name: &str| folder.path().join(name);
+    let files = [b"a".to_vec(), b"b".to_vec()];
     assert!(export("").write(&files).unwrap_err().hint.unwrap().contains("--out-file"));
 
     std::fs::write(path("2027.01-2.csv"), "old").unwrap();
     let command = Export { out_file: Some(path("2027.01.csv")), ..export("") };
     assert_eq!(command.write(&files).unwrap_err().message, "the file exists already");
     assert!(!path("2027.01-1.csv").exists());
+
     let written = Export { force: true, ..command }.write(&files).unwrap().files;
     assert_eq!(written.iter().map(|path| std::fs::read(path).unwrap()).collect::<Vec<_>>(), files);
     assert!(written[1].ends_with("/2027.01-2.csv"), "{written:?}");
@@ -164,10 +175,12 @@ fn no_file_of_an_earlier_export_for_safe_stays() {
     };
     let others = [("pay-01.csv", SAFE_HEADER), ("pay-9.csv", "address,points,nodes\n"), ("payout-1.csv", SAFE_HEADER)];
     others.iter().for_each(|(name, text)| std::fs::write(folder.path().join(name), text).unwrap());
+
     assert_eq!(write(3, false), Ok(0));
     assert!(write(1, false).is_err());
     assert_eq!([2, 1, 2].map(|count| write(count, true).unwrap()), [1, 2, 1]);
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), others.len() + 2);
+
     let october = folder.path().join("pay-10.csv");
     std::fs::write(&october, SAFE_HEADER).unwrap();
     assert!(write(1, true).is_err() && october.exists());
