@@ -106,6 +106,7 @@ impl ApiClient {
     pub fn url(url: &str) -> Result<Self, Failure> {
         let shown = without_password(url);
         let wrong = |why: &str| Failure::usage(format!("--api {shown}: {why}"), format!("write it as {DEFAULT_URL}"));
+
         let full = if url.contains("://") { url.to_string() } else { format!("http://{url}") };
         let uri: Uri = full.parse().map_err(|_| wrong("this is not a URL"))?;
         let (is_tls, default_port) = match uri.scheme_str() {
@@ -113,11 +114,13 @@ impl ApiClient {
             Some("https") => (true, HTTPS_PORT),
             Some(_) | None => return Err(wrong("only http:// and https:// are supported")),
         };
+
         let proxy_password = basic_authorization(&uri);
         let has_invalid_port = uri.port().is_none() && uri.authority().map(Authority::as_str) != uri.host();
         if url.contains('@') && proxy_password.is_none() && has_invalid_port {
             return Err(wrong("in a password, write / as %2F, ? as %3F and # as %23"));
         }
+
         let host = uri.host().filter(|host| !host.is_empty()).ok_or_else(|| wrong("the host is missing"))?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_string();
         let prefix = uri.path().trim_end_matches('/').to_string();
@@ -229,6 +232,7 @@ impl ApiClient {
             let Some(next) = take(&mut page) else { return Ok(page) };
             position = format!("&after={next}");
         }
+
         let message = format!("the list does not end after {MAX_PAGES} pages");
         let failure = Failure::new(message, "check that a proxy passes on the query, or ask another super");
         Err(failure.at(self.location(&Method::GET, route)))
@@ -261,6 +265,7 @@ impl ApiClient {
             let route = self.with_level(route);
             let mut headers = vec![(ACCEPT, "application/json")];
             headers.extend(etag.map(|etag| (IF_NONE_MATCH, etag)));
+
             let exchange = async {
                 let response = self.send_with_headers(Method::GET, &route, None, &headers).await?;
                 let status = response.status();
@@ -270,6 +275,7 @@ impl ApiClient {
                 let etag = response.headers().get(ETAG).and_then(|etag| etag.to_str().ok()).map(Into::into);
                 Ok(Some((parse_response(status.as_u16(), &collect(response).await?)?, etag)))
             };
+
             within(RESPONSE_TIMEOUT, exchange).await.map_err(|failure| failure.at(self.location(&Method::GET, &route)))
         })
     }
@@ -376,12 +382,14 @@ impl ApiClient {
         Box::pin(async move {
             let location = self.location(&Method::GET, route);
             let stalled = |_| Failure::new("the download stalled", "the node is overloaded or stopped: check its log");
+
             let download = async {
                 let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "application/octet-stream"));
                 let response = opened.await.map_err(stalled)??;
                 for text in response.headers().get_all(NOTE_HEADER).iter().filter_map(|text| text.to_str().ok()) {
                     note(&format!("note: {}", printable(text)));
                 }
+
                 let mut body = Download::new(response);
                 let mut bytes = 0;
                 while let Some(chunk) = timeout(RESPONSE_TIMEOUT, body.next_chunk()).await.map_err(stalled)?? {
@@ -390,6 +398,7 @@ impl ApiClient {
                 }
                 Ok(bytes)
             };
+
             download
                 .await
                 .map_err(|failure: Failure| if failure.location.is_some() { failure } else { failure.at(location) })

@@ -27,6 +27,7 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
         rest::metrics::COMMIT.get_or_init(|| commit);
     }
     fit_terminal();
+
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let done = |()| ExitCode::SUCCESS;
     let (outcome, format) = match parse(definition(program, C::command()), &arguments) {
@@ -46,6 +47,12 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
         // clap also returns the text of `--help` and `--version` as an error.
         Err(text) => (print_coloured(&help::fit_usage(&text.render().ansi().to_string())).map(done), Format::Table),
     };
+
+    exit_code(outcome, format)
+}
+
+/// Reports the outcome of a command, and chooses the exit code for it.
+fn exit_code(outcome: Result<ExitCode, Failure>, format: Format) -> ExitCode {
     match outcome {
         Ok(code) => {
             crate::options::confirm::warn_if_skipped();
@@ -87,9 +94,13 @@ fn expand_json(program: &Command, mut arguments: Vec<OsString>) -> Vec<OsString>
         arguments.retain(|word| word != "--json");
         let (command, ..) = suggest::innermost(program, &arguments);
         let has = |option: &&str| command.get_arguments().any(|argument| argument.get_long() == Some(*option));
-        let option = ["output", "log-format"].into_iter().find(has).filter(|_| !asks_for_json(&arguments));
-        arguments.extend(option.map(|option| OsString::from(format!("--{option}=json"))));
+        if let Some(option) = ["output", "log-format"].into_iter().find(has)
+            && !asks_for_json(&arguments)
+        {
+            arguments.push(OsString::from(format!("--{option}=json")));
+        }
     }
+
     [arguments, rest].concat()
 }
 
@@ -120,9 +131,11 @@ pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
+
     // As a trait object, all commands share one copy of the runtime's code.
     let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
     let result = runtime.block_on(work);
+
     // A pending DNS lookup must not delay the end of the process.
     runtime.shutdown_background();
     result
@@ -152,10 +165,12 @@ mod tests {
             let parsed = parse::<Cli>(Cli::command(), &arguments);
             parsed.map(|(_, format)| format).map_err(|error| (error.kind(), asks_for_json(&arguments)))
         };
+
         assert_eq!(format("pingward status --output json").unwrap(), Format::Json);
         assert_eq!(format("pingward nodes set a --class 5 -o json").unwrap(), Format::Json);
         assert_eq!(format("pingward nodes").unwrap(), Format::Table);
         assert_eq!(format("pingward run").unwrap(), Format::Table);
+
         assert_eq!(format("pingward --version --output json").unwrap_err(), (ErrorKind::DisplayVersion, true));
         assert_eq!(format("pingward nodes -ojson --lmit 5").unwrap_err(), (ErrorKind::UnknownArgument, true));
         assert_eq!(format("pingward nodes --lmit 5").unwrap_err(), (ErrorKind::UnknownArgument, false));

@@ -22,6 +22,7 @@ pub fn run<'a>(
             let _unread = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
             child.wait()
         });
+
         let status = waiting.await?;
         group.release();
         status

@@ -168,6 +168,7 @@ impl fmt::Display for Failure {
             write!(f, " [{}]", plain::line(code))?;
         }
         writeln!(f)?;
+
         if let Some(location) = &self.location {
             writeln!(f, "  where: {}", plain::line(location))?;
         }
@@ -183,6 +184,7 @@ impl From<config::ConfigError> for Failure {
         let count = error.problems.len();
         let summary =
             if count == 1 { "the config has a problem".into() } else { format!("the config has {count} problems") };
+
         let problems: Vec<Value> = error
             .problems
             .iter()
@@ -225,6 +227,7 @@ mod tests {
         let text = "[node]\nrole = \"super\"\nnmae = \"a\"\n[round]\ninterval_ms = \"x\"\n";
         let error = config::parse(std::path::Path::new("node.toml"), text, &[]).unwrap_err();
         let json = Failure::from(error).to_json();
+
         let places: Vec<&str> =
             json["problems"].as_array().unwrap().iter().map(|problem| problem["where"].as_str().unwrap()).collect();
         assert!(

@@ -91,10 +91,12 @@ pub async fn download<T>(
     if file.exists() && !force {
         return Err(already_exists(file));
     }
+
     let failed = |error: io::Error| {
         if error.kind() == io::ErrorKind::AlreadyExists { already_exists(file) } else { write_failure(file, &error) }
     };
     let (draft, mut draft_file) = create_draft(file).map_err(failed)?;
+
     let downloaded = async {
         let bytes = api.download(route, &mut |piece| draft_file.write_all(piece).map_err(failed)).await?;
         draft_file.sync_all().map_err(failed)?;
@@ -103,6 +105,7 @@ pub async fn download<T>(
         moved.map_err(failed)?;
         Ok::<_, Failure>((bytes, verified))
     };
+
     let downloaded = downloaded.await;
     if downloaded.is_err() {
         // The original error matters more than a draft that cannot be deleted.
@@ -120,17 +123,21 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("f");
         let read = || read_text(&file, "the list", 10, "name a list");
+
         let missing = read().unwrap_err();
         assert!(missing.message.starts_with("the list cannot be read"), "{missing}");
         assert_eq!(missing.hint.as_deref(), Some("name a list"));
+
         for bytes in [b"a\n".as_slice(), b"\xef\xbb\xbfa\n", b"\xff\xfea\0\n\0"] {
             std::fs::write(&file, bytes).unwrap();
             assert_eq!(read().unwrap(), "a\n");
         }
+
         std::fs::write(&file, b"a\nM\xfcller").unwrap();
         let latin = read().unwrap_err();
         assert_eq!(latin.message, "the list cannot be read: line 2 is not UTF-8");
         assert_eq!(latin.hint.as_deref(), Some("save it as UTF-8"));
+
         std::fs::write(&file, "12345678901").unwrap();
         assert_eq!(read().unwrap_err().message, "the file has more than 10 bytes");
     }

@@ -92,9 +92,11 @@ fn group(command: Command, groups: &[Group]) -> Command {
 
 /// Leaves the present texts to `--help` and `help`, and gives `-h` and the bare program the common commands.
 fn shorten(program: Command) -> Command {
-    let (all, notes) = (program.get_before_help().cloned(), program.get_after_help().cloned());
+    let all = program.get_before_help().cloned();
+    let notes = program.get_after_help().cloned();
     let common = list_commands(&program, &[COMMON]);
     let more = format!("`{} --help` lists all commands. Each command has a --help too.", program.get_name());
+
     program
         .before_long_help(Resettable::from(all))
         .after_long_help(Resettable::from(notes))
@@ -107,12 +109,15 @@ fn list_commands(command: &Command, groups: &[(&str, &[&str])]) -> String {
     let find = |name: &&str| command.find_subcommand(name).filter(|inner| !inner.is_hide_set());
     let listed = groups.iter().flat_map(|(_, names)| names.iter().filter_map(find));
     let name_width = listed.map(|inner| inner.get_name().len()).max().unwrap_or_default();
+
     let line = |inner: &Command| {
-        let (name, about) = (inner.get_name(), inner.get_about().map(ToString::to_string).unwrap_or_default());
+        let name = inner.get_name();
+        let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
         let indent = name_width + 4;
         let about = wrap_with_indent(&about, WIDTH - indent, 0).join(&format!("\n{:indent$}", ""));
         format!("\n  {LITERAL}{name:name_width$}{LITERAL:#}  {about}")
     };
+
     let mut blocks = Vec::new();
     for (title, names) in groups {
         let lines: String = names.iter().filter_map(find).map(line).collect();
@@ -138,6 +143,7 @@ fn fit_example(line: &str) -> String {
     let Some(example) = line.strip_prefix("  ").filter(|_| text_width(line) > WIDTH) else { return line.into() };
     let (command, remark) = example.split_once("  ").unwrap_or((example, ""));
     let remark = remark.trim_start_matches([' ', '#']);
+
     let mut lines: Vec<String> = Vec::new();
     for part in unbreakable_parts(command) {
         match lines.last_mut() {
@@ -146,6 +152,7 @@ fn fit_example(line: &str) -> String {
             None => lines.push(format!("  {part}")),
         }
     }
+
     let remark = if remark.is_empty() { String::new() } else { format!("  # {remark}\n") };
     remark + &lines.join(" \\\n")
 }
@@ -153,7 +160,8 @@ fn fit_example(line: &str) -> String {
 /// The words of a command. A quoted text stays together, and so does an option with its value.
 fn unbreakable_parts(command: &str) -> Vec<String> {
     let mut parts: Vec<String> = Vec::new();
-    let (mut open_quote, mut follows_option) = (None, false);
+    let mut open_quote: Option<char> = None;
+    let mut follows_option = false;
     for word in command.split(' ') {
         match parts.last_mut() {
             Some(last) if open_quote.is_some() || (follows_option && !word.starts_with('-')) => {
@@ -161,9 +169,14 @@ fn unbreakable_parts(command: &str) -> Vec<String> {
             }
             Some(_) | None => parts.push(word.into()),
         }
+
         follows_option = word.starts_with("--");
         for c in word.chars().filter(|c| ['"', '\''].contains(c)) {
-            open_quote = open_quote.map_or(Some(c), |open| Some(open).filter(|open| *open != c));
+            open_quote = match open_quote {
+                None => Some(c),
+                Some(open) if open == c => None,
+                Some(open) => Some(open),
+            };
         }
     }
     parts
@@ -173,6 +186,7 @@ fn unbreakable_parts(command: &str) -> Vec<String> {
 pub fn fit_usage(help: &str) -> String {
     const INDENT: &str = "           ";
     let width = |text: &str| text_width(&strip_str(text).to_string());
+
     let mut is_usage = false;
     let mut fitted = String::new();
     for line in help.lines() {

@@ -23,6 +23,7 @@ pub(crate) fn reap_during(program: &(dyn Fn() -> ExitCode + Sync)) -> ExitCode {
     if std::process::id() != 1 {
         return program();
     }
+
     thread::scope(|scope| {
         let (running, ended) = channel::<()>();
         let started =
@@ -32,6 +33,7 @@ pub(crate) fn reap_during(program: &(dyn Fn() -> ExitCode + Sync)) -> ExitCode {
             });
         // Without threads, the program fails with its own error, or starts no process.
         let Ok(started) = started else { return program() };
+
         while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
             reap();
         }

@@ -48,6 +48,7 @@ impl Renaming {
         if !self.roles.contains(&Role::Super) {
             text = text.replace("`pingward init --role super`", "`pingward init`");
         }
+
         let mut parts = text.split("pingward ");
         let mut result = parts.next().unwrap_or_default().to_owned();
         for part in parts {
@@ -77,14 +78,17 @@ impl Renaming {
 
     fn help(&self, command: Command) -> Command {
         let text = |text: Option<&StyledStr>| text.map(|text| StyledStr::from(self.text(&text.to_string())));
-        let (about, long_about) = (text(command.get_about()), text(command.get_long_about()));
+        let about = text(command.get_about());
+        let long_about = text(command.get_long_about());
         let examples = command.get_after_help().map(|text| self.examples(command.get_name(), &text.to_string()));
+
         command
             .about(Resettable::from(about))
             .long_about(Resettable::from(long_about))
             .after_help(Resettable::from(examples.filter(|text| !text.is_empty()).map(StyledStr::from)))
             .mut_args(|arg| {
-                let (help, long_help) = (text(arg.get_help()), text(arg.get_long_help()));
+                let help = text(arg.get_help());
+                let long_help = text(arg.get_long_help());
                 arg.help(Resettable::from(help)).long_help(Resettable::from(long_help))
             })
             .mut_subcommands(|inner| self.help(inner))

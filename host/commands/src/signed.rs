@@ -145,6 +145,7 @@ impl SignOptions {
         if !self.is_sign_only() {
             return Ok(signing.expires_ms());
         }
+
         let is_approval = [APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE].contains(&kind.payload_type);
         let max_ms = if is_approval { APPROVAL_MS } else { SIGNED_EXPIRY_MS };
         match self.valid.unwrap_or(max_ms - CLOCK_MARGIN_MS) {

@@ -32,12 +32,14 @@ impl SkippedLines {
             let mut distinct = lines.clone();
             // A JSON file may have all rows on one line.
             distinct.dedup();
+
             let shown: Vec<String> = distinct.iter().take(SHOWN_LINES).map(usize::to_string).collect();
             let word = if distinct.len() == 1 { "line" } else { "lines" };
             let more = if distinct.len() > SHOWN_LINES { ", …" } else { "" };
             let rows = pluralize(&lines.len(), "row", "rows");
             sentence(&format!("skipped {rows} ({word} {}{more}): {text}", shown.join(", ")), 2)
         };
+
         self.0.iter().map(line).collect()
     }
 

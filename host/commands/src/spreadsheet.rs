@@ -77,11 +77,16 @@ impl<const N: usize> Table<N> {
         let text = unify_line_ends(text);
         let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line));
         let lines: Vec<(usize, &str)> = lines.filter(|(_, line)| !line.trim().is_empty()).collect();
+
         // The first line may declare the separator, as Excel understands it: `sep=;`.
         let first = lines.iter().find(|(_, line)| !line.trim_start().starts_with('#'));
         let declared = first
             .and_then(|(number, line)| Some((*number, line.trim_matches('"').strip_prefix("sep=")?.chars().next()?)));
-        let separators = declared.map_or_else(|| SEPARATORS.to_vec(), |(_, separator)| vec![separator]);
+        let separators = match declared {
+            Some((_, separator)) => vec![separator],
+            None => SEPARATORS.to_vec(),
+        };
+
         let is_comment = |line: &str| {
             let is_row_with =
                 |separator: &char| is_row(line.split(*separator).map(|cell| cell.trim().trim_matches('"')), N);
@@ -91,6 +96,7 @@ impl<const N: usize> Table<N> {
             declared.is_none_or(|(declaration, _)| declaration != *number) && !is_comment(line)
         };
         let lines: Vec<(usize, &str)> = lines.into_iter().filter(is_content).collect();
+
         let first_line = lines.first().map_or("", |(_, line)| *line);
         // A text cell can contain other separators, but rarely in the first column.
         let best =
@@ -123,10 +129,12 @@ impl<const N: usize> SplitLines<N> {
             !is_comment && cells.iter().any(|cell| !cell.is_empty())
         };
         let rows: Vec<(usize, Cells)> = rows.filter(|(_, cells)| cells.as_ref().map_or(true, has_content)).collect();
+
         let header = rows.iter().enumerate().find_map(|(at, (_, cells))| {
             let order = header_order(cells.as_ref().ok()?, columns)?;
             Some((at, order))
         });
+
         let is_complete = |cells: &Vec<String>| cells.len() >= N && cells.iter().skip(N).all(String::is_empty);
         let complete_rows = rows.iter().filter(|(_, cells)| cells.as_ref().is_ok_and(is_complete)).count();
         Self { separator, rows, header, complete_rows }
@@ -143,6 +151,7 @@ impl<const N: usize> SplitLines<N> {
             }
             None => (None, std::array::from_fn(|at| at)),
         };
+
         let header = header_at.and_then(|at| rows.get(at)).map(|(_, cells)| cells.clone());
         let mut arranged = Vec::with_capacity(rows.len());
         for (at, (line, cells)) in rows.into_iter().enumerate() {
@@ -158,6 +167,7 @@ impl<const N: usize> SplitLines<N> {
             }
             arranged.push((line, cells.and_then(|cells| pick(cells, order, columns, separator))));
         }
+
         Table { rows: arranged }
     }
 }
@@ -170,6 +180,7 @@ fn header_order<const N: usize>(cells: &[String], columns: &[&str; N]) -> Option
     if known < N && (known < 2 || names.iter().any(|name| begins_with_digit(name))) {
         return None;
     }
+
     let expected = columns.join(", ");
     if let Some((column, _)) = columns.iter().zip(&positions).find(|(_, position)| position.is_none()) {
         return Some(Err(LineError::MissingColumn { name: (*column).into(), columns: expected }));
@@ -180,6 +191,7 @@ fn header_order<const N: usize>(cells: &[String], columns: &[&str; N]) -> Option
     if names.iter().filter(|name| !name.is_empty()).count() > N {
         return Some(Err(LineError::RepeatedColumn { columns: expected }));
     }
+
     Some(Ok(positions.map(Option::unwrap_or_default)))
 }
 
@@ -215,6 +227,7 @@ fn pick<const N: usize>(
     if begins_with_hash(&cells) {
         return Err(LineError::CommentOrRow);
     }
+
     let is_complete = order.iter().all(|at| *at < cells.len());
     let has_others = cells.iter().enumerate().any(|(at, cell)| !cell.is_empty() && !order.contains(&at));
     if is_complete && !has_others {
@@ -230,6 +243,7 @@ pub fn split(line: &str, separator: char) -> Cells {
     if !line.is_empty() && !line.contains(['"', '\r', '\n', '\u{feff}']) {
         return Ok(line.split(separator).map(|cell| cell.trim().into()).collect());
     }
+
     let line = format!("{}\n", trim_before_quotes(line, separator));
     let mut cells = StringRecord::new();
     let mut reader = ReaderBuilder::new().has_headers(false).delimiter(delimiter).from_reader(line.as_bytes());
@@ -253,7 +267,8 @@ fn trim_before_quotes(line: &str, separator: char) -> String {
 
 /// A column's name as the key of a label: `Country Code` and `countryCode` give `country_code`.
 pub fn key(name: &str) -> String {
-    let (mut spaced, mut follows_lower_case) = (String::new(), false);
+    let mut spaced = String::new();
+    let mut follows_lower_case = false;
     for c in name.chars() {
         if c.is_uppercase() && follows_lower_case {
             spaced.push(' ');
@@ -261,6 +276,7 @@ pub fn key(name: &str) -> String {
         spaced.push(if c.is_alphanumeric() { c } else { ' ' });
         follows_lower_case = c.is_lowercase();
     }
+
     spaced.to_lowercase().split_whitespace().collect::<Vec<_>>().join("_")
 }
 
@@ -321,6 +337,7 @@ mod tests {
         ] {
             assert_eq!(read(text), ["2 a|1|x", "3 b|2|y, z"], "{text:?}");
         }
+
         assert_eq!(read("a;1;one, two, three\n"), ["1 a|1|one, two, three"], "the first separator is the one");
         assert_eq!(read("sep=|\na|1|x;y,z\n"), ["2 a|1|x;y,z"]);
     }
@@ -358,6 +375,7 @@ mod tests {
         ] {
             assert_eq!(read(text), [problem], "{text}");
         }
+
         assert_eq!(read("node,points,reason\na,1\nb,2,x,y\nc,3,z").len(), 3);
     }
 

@@ -38,7 +38,8 @@ pub(crate) fn innermost<'a>(
     program: &'a Command,
     arguments: &'a [OsString],
 ) -> (&'a Command, Vec<&'a str>, Option<&'a str>) {
-    let (mut command, mut path) = (program, Vec::new());
+    let mut command = program;
+    let mut path = Vec::new();
     for word in arguments.iter().skip(1).map_while(|word| word.to_str()).filter(|word| *word != "help") {
         let Some(inner) = command.find_subcommand(word) else { return (command, path, Some(word)) };
         command = inner;
@@ -55,6 +56,7 @@ pub(crate) fn add_tip(program: &Command, arguments: &[OsString], mut error: clap
         Some(_) | None => Vec::new(),
     };
     tips.retain(|tip| !tip.to_string().contains("'-- --"));
+
     let tip = if error.get(ContextKind::InvalidSubcommand).is_some() {
         error.remove(ContextKind::SuggestedSubcommand);
         next.and_then(|word| usual_word(&path, word).or_else(|| similar_command(command, &path, word)))
@@ -62,6 +64,7 @@ pub(crate) fn add_tip(program: &Command, arguments: &[OsString], mut error: clap
         error.get(ContextKind::InvalidArg).and_then(|option| usual_word(&path, &option.to_string()))
     };
     tips.extend(tip.map(|tip| StyledStr::from(renaming::hint(&tip))));
+
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     }
@@ -77,6 +80,7 @@ fn similar_command(command: &Command, path: &[&str], word: &str) -> Option<Strin
     if path.is_empty() && help::is_command(word) {
         return Some(format!("only the program `pingward` has the command `{word}`"));
     }
+
     let visible = || command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "help");
     let line = |words: &[&str]| format!("`pingward {}`", [path, words].concat().join(" "));
     let groups = visible().filter(|group| group.find_subcommand(word).is_some());
@@ -84,5 +88,9 @@ fn similar_command(command: &Command, path: &[&str], word: &str) -> Option<Strin
     if lines.is_empty() {
         lines.extend(nearest(word, visible().map(Command::get_name)).map(|name| line(&[name])));
     }
-    (!lines.is_empty()).then(|| format!("did you mean {}?", lines.join(" or ")))
+
+    if lines.is_empty() {
+        return None;
+    }
+    Some(format!("did you mean {}?", lines.join(" or ")))
 }

@@ -24,6 +24,7 @@ pub fn find(config: &Config) -> Result<String, Failure> {
         if let Some(url) = first_ready(&stored).await {
             return Ok(url);
         }
+
         // The node knows only the URLs of supers that it was connected to, and those may have changed since.
         let announced = ask_supers(config).await?;
         let ready = first_ready(&announced).await;
@@ -68,12 +69,14 @@ async fn first_ready(urls: &[String]) -> Option<String> {
 async fn ask_supers(config: &Config) -> Result<Vec<String>, Failure> {
     let known = KnownPeers::read_only(&config.data_dir);
     known.set_configured(&config.supers);
+
     // Any key may ask, and this user may have no right to read the node's own.
     let key = NodeKey::generate().map_err(anyhow::Error::new)?;
     let ask = async |to| {
         let description = SetupClient::connect(&key, &known, to, 0).await.ok()?.describe(None).await.ok()?;
         description.public_url.filter(|_| description.cluster.is_some_and(|cluster| cluster.id == config.cluster_id))
     };
+
     let supers = known.supers();
     let answers = join_all(supers.iter().map(|to| timeout(ANSWER_TIMEOUT, ask(to)))).await;
     Ok(answers.into_iter().flatten().flatten().collect())

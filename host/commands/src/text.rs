@@ -55,13 +55,16 @@ pub fn sentence(line: &str, indent: usize) -> String {
 fn sentence_within(line: &str, indent: usize, width: Option<usize>) -> String {
     /// Stands for a space within backticks.
     const GLUE: &str = "\u{e000}";
+
     let line = plain::line(line);
     let Some(width) = width.filter(|_| !line.contains(GLUE)) else { return format!("{line}\n") };
+
     let glue = |(at, part): (usize, &str)| if at % 2 == 1 { part.replace(' ', GLUE) } else { part.into() };
     let glued = line.split('`').enumerate().map(glue).collect::<Vec<_>>().join("`");
     if glued.split(' ').any(|word| indent + wrap::text_width(word) > width) {
         return format!("{line}\n");
     }
+
     wrap::wrap_with_indent(&glued, width, indent).join("\n").replace(GLUE, " ") + "\n"
 }
 
@@ -241,6 +244,7 @@ mod tests {
                 Err(self.0.into())
             }
         }
+
         let failure = write(&mut Full(ErrorKind::StorageFull), b"end").unwrap_err();
         assert!(!failure.output_closed && failure.message.starts_with("cannot write to standard output"), "{failure}");
         assert!(write(&mut Full(ErrorKind::BrokenPipe), b"end").unwrap_err().output_closed);
@@ -261,7 +265,8 @@ mod tests {
 
     #[test]
     fn a_text_cannot_imitate_a_further_row() {
-        let (text, shown) = ("a\nb\u{1b}[2J\u{202e}".to_owned(), "a b\\u001b[2J\\u202e");
+        let text = "a\nb\u{1b}[2J\u{202e}".to_owned();
+        let shown = "a b\\u001b[2J\\u202e";
         let mut columns = Columns::new(&["reason"]);
         columns.row([text.clone()]);
         assert_eq!(columns.text(""), format!("reason\n{shown}\n"));

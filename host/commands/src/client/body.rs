@@ -27,6 +27,7 @@ pub(super) fn form(parts: &[(&str, &[u8])]) -> RequestBody {
     while parts.iter().any(|(_, bytes)| bytes.windows(boundary.len()).any(|window| window == boundary.as_bytes())) {
         boundary.push('-');
     }
+
     let mut bytes = Vec::new();
     for (name, part) in parts {
         let head = format!(
@@ -38,5 +39,6 @@ pub(super) fn form(parts: &[(&str, &[u8])]) -> RequestBody {
         bytes.extend_from_slice(b"\r\n");
     }
     bytes.extend_from_slice(format!("--{boundary}--\r\n").as_bytes());
+
     RequestBody::new(format!("multipart/form-data; boundary={boundary}"), bytes)
 }

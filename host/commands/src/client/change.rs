@@ -45,12 +45,15 @@ impl ApiClient {
         body: RequestBody,
         time_limit: Duration,
     ) -> Result<Value, Failure> {
-        let (mut may_be_new, notice) = (true, Once::new());
+        let mut may_be_new = true;
+        let notice = Once::new();
+
         loop {
             match self.change_once(method.clone(), route, body.clone(), time_limit).await {
                 Err(failure) if may_be_new && failure.has_code(Code::Unsupported) => {}
                 answer => return answer,
             }
+
             // The first round may have ended since the refusal, so one more attempt follows in any case.
             may_be_new = self.read::<Status>("/v1/status").await.is_ok_and(|status| status.round < Some(2));
             if may_be_new {
@@ -74,6 +77,7 @@ impl ApiClient {
                 .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
             body.idempotency_key = Some(key);
         }
+
         let first = self.request_json(method.clone(), route, Some(body.clone()), time_limit).await;
         let lost = match first {
             // The supers are being upgraded, or the cluster is new. The request had no effect.
@@ -84,6 +88,7 @@ impl ApiClient {
             Err(failure) if is_outcome_unknown(&failure) => failure,
             answer => return answer,
         };
+
         let repeating = Box::pin(async {
             for _ in 0..REPETITIONS {
                 sleep(PAUSE).await;
@@ -101,6 +106,7 @@ impl ApiClient {
         if let Ok(Some(answer)) = timeout(time_limit, repeating).await {
             return answer;
         }
+
         let hint =
             "the request may have been carried out: look at `pingward events --kinds change` before you repeat it";
         Err(Failure { hint: Some(hint.into()), ..lost })

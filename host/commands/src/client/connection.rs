@@ -66,6 +66,7 @@ impl ApiClient {
             Some(Token::UnlessRefused(_)) => (text.as_deref(), Some(None)),
             Some(Token::OnRequest(_)) => (None, Some(text.as_deref())),
         };
+
         let mut refused = None;
         for token in std::iter::once(first).chain(second) {
             let response = self.send_once(method.clone(), route, body.cloned(), headers, token).await?;
@@ -77,22 +78,24 @@ impl ApiClient {
                 refused = Some(response);
             }
         }
+
         refused.ok_or_else(|| Failure::plain("no request was sent"))
     }
 
-    pub(super) async fn send_once(
+    fn build_request(
         &self,
         method: Method,
         route: &str,
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
         token: Option<&str>,
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Request<Full<Bytes>>, Failure> {
         let path = match &self.target {
             Target::Tcp { prefix, .. } => format!("{prefix}{route}"),
             Target::Unix(_) => route.to_string(),
         };
         let host = self.target.authority();
+
         let mut request = Request::builder().method(method).uri(path).header(HOST, host);
         for (name, value) in headers {
             request = request.header(name, *value);
@@ -102,6 +105,7 @@ impl ApiClient {
         } else if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
+
         let bytes = match body {
             Some(body) => {
                 request = request.header(CONTENT_TYPE, body.kind);
@@ -112,9 +116,22 @@ impl ApiClient {
             }
             None => Bytes::new(),
         };
-        let request = request
+
+        request
             .body(Full::new(bytes))
-            .map_err(|error| Failure::usage(format!("invalid request: {error}"), "check the name and the token"))?;
+            .map_err(|error| Failure::usage(format!("invalid request: {error}"), "check the name and the token"))
+    }
+
+    pub(super) async fn send_once(
+        &self,
+        method: Method,
+        route: &str,
+        body: Option<RequestBody>,
+        headers: &[(HeaderName, &str)],
+        token: Option<&str>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let request = self.build_request(method, route, body, headers, token)?;
+
         let response = match &self.target {
             Target::Tcp { is_tls, host, port, .. } => {
                 let connected = connect(host, *port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
@@ -135,10 +152,13 @@ impl ApiClient {
                 exchange(stream, request).await?
             }
         };
-        match response.headers().get(LOCATION).filter(|_| response.status().is_redirection()) {
-            Some(target) => Err(redirected(&String::from_utf8_lossy(target.as_bytes()), route)),
-            None => Ok(response),
+
+        if response.status().is_redirection()
+            && let Some(target) = response.headers().get(LOCATION)
+        {
+            return Err(redirected(&String::from_utf8_lossy(target.as_bytes()), route));
         }
+        Ok(response)
     }
 
     async fn exchange_over_tls(
@@ -229,6 +249,7 @@ where
             "check the address: the API is the node's `listen.rest`; if the server uses TLS, write https://",
         )
     };
+
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // The connection's task ends after the last byte of the answer, or with this process.
     drop(tokio::spawn(connection));

@@ -62,6 +62,7 @@ impl ApiClient {
         if let Some((_, token)) = known.filter(|(asked, _)| asked.elapsed() < RENEW_AFTER) {
             return Ok(token);
         }
+
         let response = self.send_once(Method::GET, "/v1/whoami", None, &[], None).await?;
         let answer = parse_response(response.status().as_u16(), &collect(response).await?);
         let wanted = match answer {
@@ -73,6 +74,7 @@ impl ApiClient {
                 return Ok(None);
             }
         };
+
         let token = wanted
             .map(|wanted| key_token(key, &wanted.cluster, *scope, wanted.time_ms.saturating_add(SIGNED_VALIDITY_MS)));
         *latest.lock() = Some((Instant::now(), token.clone()));

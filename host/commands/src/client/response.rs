@@ -46,6 +46,7 @@ pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failu
 fn own_hint(problem: &Value) -> Option<String> {
     let is_unknown_field =
         problem.get("detail").and_then(Value::as_str).is_some_and(|detail| detail.contains("unknown field `"));
+
     match Code::parse(problem.get("code")?.as_str()?)? {
         code if code == Code::UnknownRoute || is_unknown_field => {
             Some("the node may run an older release that lacks this; upgrade it, or check the URL of its API".into())
@@ -79,6 +80,7 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
     let has_no_body = bytes.is_empty() && status != 200;
     let body: Result<Value, _> = if has_no_body { Ok(Value::Null) } else { serde_json::from_slice(bytes) };
     let text = |value: &Value, name: &str| value.get(name).and_then(Value::as_str).map(printable);
+
     match body {
         Ok(body) if success => Ok(body),
         Err(error) if success && error.is_eof() => Err(no_answer(

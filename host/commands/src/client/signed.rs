@@ -38,6 +38,7 @@ impl SigningContext {
             cluster: Option<String>,
             time_ms: Option<u64>,
         }
+
         Box::pin(async move {
             let status = match unless_private(api.read("/v1/status").await)? {
                 Some(status) => status,
@@ -60,6 +61,7 @@ impl SigningContext {
                 "wait until it is connected, or ask a super with --api URL",
             )
         })?;
+
         let settled_ms = status.group.as_ref().and_then(|group| group.settled_ms);
         Ok(Self { cluster, now_ms: status.time_ms.or(settled_ms).unwrap_or(machine_ms) })
     }
@@ -107,6 +109,7 @@ pub fn claim<'a>(
             Some(sequence) => sequence,
             None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_sequence)),
         };
+
         let payload = |expires_ms| claim_payload(&signing.cluster, sequence, expires_ms, amount, to);
         let answer = sign_and_submit(api, &signing, &[key.clone().into()], payload).await;
         answer.map_err(|failure| with_sequence(failure, sequence))
@@ -134,6 +137,8 @@ pub(crate) fn claim_payload(
         Amount::All => ClaimAmount::All(All::All),
         Amount::Exactly(points) => ClaimAmount::Exactly(points),
     };
-    let (cluster, to) = (cluster.to_string(), to.map(|to| to.to_string()));
+
+    let cluster = cluster.to_string();
+    let to = to.map(|to| to.to_string());
     ClaimPayload { cluster, sequence, expires_ms, node: None, amount, to }
 }

@@ -12,7 +12,8 @@ use super::*;
 
 #[test]
 fn a_query_escapes_its_values_and_leaves_out_missing_ones() {
-    let (from, name) = (Some("12:00+01".into()), Some("a&b=ü".into()));
+    let from = Some("12:00+01".into());
+    let name = Some("a&b=ü".into());
     let query = query_parameters(&[("from", &from), ("to", &None), ("name", &name)]);
     assert_eq!(query, "&from=12%3A00%2B01&name=a%26b%3D%C3%BC");
 }
@@ -30,6 +31,7 @@ fn a_url_may_omit_scheme_port_and_path() {
     ] {
         assert_eq!(ApiClient::url(url).unwrap().address(), shown);
     }
+
     for url in ["https://", "ftp://a", "http://", "::", ""] {
         assert!(ApiClient::url(url).unwrap_err().is_usage_error, "{url}");
     }
@@ -43,6 +45,7 @@ fn a_problem_is_shown_with_detail_hint_and_code() {
         anstream::adapter::strip_str(&failure.to_string()).to_string(),
         "error: asked 50, earned 10 [overclaim]\n  where: POST /v1/claims\n  hint: ask for less\n"
     );
+
     let failure = parse_response(502, b"<html>").unwrap_err();
     assert_eq!(failure.message, "the answer is not JSON (status 502)");
     assert_eq!(parse_response(202, b"").unwrap(), Value::Null);
@@ -52,10 +55,12 @@ fn a_problem_is_shown_with_detail_hint_and_code() {
 fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
     let cluster = ClusterId { id: "lab".into(), genesis: kernel::Genesis([5; 16]) };
     let to = NodeKey::from_seed(&[1; 32]).id();
+
     let with = claim_payload(&cluster, 7, 9, Amount::Exactly(3), Some(to));
     let expected =
         json!({ "cluster": cluster.to_string(), "sequence": 7, "expires_ms": 9, "amount": 3, "to": to.to_string() });
     assert_eq!(to_json(&with), expected);
+
     let without = claim_payload(&cluster, 7, 9, Amount::All, None);
     assert_eq!(
         to_json(&without),
@@ -64,7 +69,8 @@ fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
 }
 
 fn super_status(time_ms: Option<u64>, settled_ms: Option<u64>) -> Status {
-    let (cluster, group) = (format!("lab#{}", "05".repeat(16)), GroupStatus { settled_ms, ..GroupStatus::default() });
+    let cluster = format!("lab#{}", "05".repeat(16));
+    let group = GroupStatus { settled_ms, ..GroupStatus::default() };
     Status { cluster: Some(cluster), time_ms, group: Some(group), ..Status::default() }
 }
 
@@ -74,14 +80,17 @@ fn signed_payloads_use_the_clusters_clock() {
     const HOUR_MS: u64 = 3_600_000;
     let now_ms = 1_797_559_054_205;
     let status = super_status(Some(now_ms), Some(now_ms - 9_000));
+
     for machine_ms in [0, now_ms - 3 * HOUR_MS, now_ms, now_ms + 20 * HOUR_MS] {
         let signing = SigningContext::of(&status, machine_ms).unwrap();
         assert_eq!((signing.now_ms, signing.expires_ms()), (now_ms, now_ms + SIGNED_VALIDITY_MS), "{machine_ms}");
         assert_eq!((signing.sequence(None), signing.sequence(Some(5))), (now_ms, now_ms));
+
         // An earlier claim was signed by a clock 20 hours ahead. The next claim works without waiting for that time.
         let ahead = now_ms + 20 * HOUR_MS + 1;
         assert_eq!(signing.sequence(Some(ahead)), ahead);
     }
+
     let older = super_status(None, Some(7));
     assert_eq!(SigningContext::of(&older, now_ms).unwrap().now_ms, 7, "a super of the first release");
     assert_eq!(SigningContext::of(&super_status(None, None), now_ms).unwrap().now_ms, now_ms);
@@ -109,6 +118,7 @@ async fn get_from_server(answer: &'static [u8]) -> Result<Value, Failure> {
         drop(stream);
         String::from_utf8_lossy(&request[..length]).into_owned()
     };
+
     let api = ApiClient::url(&url).unwrap().authorized(Some(Token::Always("secret".into())));
     let (request, answer) = tokio::join!(server, api.get("/v1/status?x=1"));
     assert!(
@@ -179,6 +189,7 @@ async fn serve(listener: TcpListener, answers: &[&str]) -> Vec<String> {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut request = vec![0; 4_096];
         let length = stream.read(&mut request).await.unwrap();
+
         if !answer.is_empty() {
             let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", answer.len());
             let head = if answer.starts_with("HTTP/") { String::new() } else { head };
@@ -198,6 +209,7 @@ async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
     let page_of_proxy = "HTTP/1.1 502 Bad Gateway\r\ncontent-length: 6\r\n\r\n<html>";
     let problem = r#"{"type":"x","title":"x","status":503,"detail":"x","code":"stopping","hint":"x"}"#;
     let stopping = format!("HTTP/1.1 503 Service Unavailable\r\ncontent-length: {}\r\n\r\n{problem}", problem.len());
+
     for lost in ["", page_of_proxy, stopping.as_str()] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
@@ -206,6 +218,7 @@ async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
         let send = api.send(Method::POST, "/v1/rounds/accept", &body);
         let answers = [lost, known, r#"{"round":7}"#];
         let (requests, answer) = tokio::join!(serve(listener, &answers), send);
+
         assert_eq!(answer.unwrap(), json!({ "round": 7 }));
         assert!(requests[1].starts_with("GET /v1/problems "), "{}", requests[1]);
         assert_eq!(idempotency_key(&requests[0]), idempotency_key(&requests[2]));
@@ -232,17 +245,22 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
         #[command(flatten)]
         transfer: crate::owner::transfer::Transfer,
     }
-    let (key, folder) = (NodeKey::from_seed(&[1; 32]), tempfile::tempdir().unwrap());
+
+    let key = NodeKey::from_seed(&[1; 32]);
+    let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("wallet.key");
     key.save(&file).unwrap();
+
     let status = to_json(&super_status(Some(5), None)).to_string();
     let account = r#"{"key":"a","next_sequence":8,"next_transfer_sequence":9}"#;
     let old = r#"{"problems":[]}"#;
     // The command first asks whether its key should sign the reads.
     let answers = ["{}", status.as_str(), account, "", old, old, old];
+
     for (is_claim, answers, sequence) in [(true, &answers[1..], 8), (false, &answers[..], 9)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (url, to) = (format!("http://{}", listener.local_addr().unwrap()), key.id().to_string());
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let to = key.id().to_string();
         let pay = async {
             if is_claim {
                 claim(&ApiClient::url(&url).unwrap(), &key, Amount::All, None, None).await.map(drop)
@@ -251,6 +269,7 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
                 <Line as clap::Parser>::parse_from(line).transfer.execute().await
             }
         };
+
         let (_, answer) = tokio::join!(serve(listener, answers), pay);
         let expected = format!("repeat it with `--sequence {sequence}`: it is carried out once");
         assert_eq!(answer.unwrap_err().hint, Some(expected));
@@ -264,12 +283,14 @@ async fn serve_privately(listener: TcpListener, requests: &mut Vec<String>) {
         let mut request = vec![0; 4_096];
         let length = stream.read(&mut request).await.unwrap();
         let request = String::from_utf8_lossy(&request[..length]).into_owned();
+
         let (status, body) = if request.contains("/v1/whoami") || request.contains("Bearer secret") {
             (200, to_json(&super_status(Some(5), None)).to_string())
         } else {
             (401, r#"{"code":"no_token"}"#.into())
         };
         requests.push(request);
+
         let answer = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
         stream.write_all(answer.as_bytes()).await.unwrap();
     }
@@ -280,6 +301,7 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
     let mut requests = Vec::new();
+
     let ask = async {
         assert!(api.get("/v1/status").await.unwrap_err().hint.unwrap().contains("--token-file"));
         assert_eq!(SigningContext::fetch(&api).await.unwrap().now_ms, 5);
@@ -288,6 +310,7 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
         with_token.get("/v1/whoami").await.unwrap();
         with_token.get("/v1/status").await.unwrap();
     };
+
     tokio::select! {
         () = serve_privately(listener, &mut requests) => {}
         () = ask => {}
@@ -297,21 +320,25 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
 
 #[tokio::test]
 async fn a_refused_token_is_read_again_from_its_file() {
-    let (listener, folder) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("token");
     std::fs::write(&file, "first").unwrap();
     let without_token = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
     let api = without_token.clone().authorized(Some(Token::Always(Secret::from_file(&file).unwrap())));
+
     let refusal = "HTTP/1.1 401 -\r\ncontent-length: 20\r\n\r\n{\"code\":\"bad_token\"}";
     let answers = [refusal, refusal, "{}", "{}"];
     let read = async {
         std::fs::write(&file, "").unwrap();
         let failure = api.get("/v1/pool").await.unwrap_err();
         assert!(!api.needs_new_token(&failure) && without_token.needs_new_token(&failure));
+
         std::fs::write(&file, "renewed").unwrap();
         api.clone().get("/v1/pool").await.unwrap();
         api.get("/v1/pool").await.unwrap();
     };
+
     let (requests, ()) = tokio::join!(serve(listener, &answers), read);
     let has_new_token: Vec<_> = requests.iter().map(|request| request.contains("renewed")).collect();
     assert_eq!(has_new_token, [false, false, true, true]);
@@ -322,10 +349,13 @@ async fn a_public_read_succeeds_with_the_token_of_another_cluster() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
     let api = api.authorized(Some(Token::UnlessRefused("secret".into())));
+
     let refusal =
         |code: &str| format!("HTTP/1.1 401 -\r\ncontent-length: {}\r\n\r\n{{\"code\":\"{code}\"}}", code.len() + 11);
-    let (bad_token, no_token) = (refusal("bad_token"), refusal("no_token"));
+    let bad_token = refusal("bad_token");
+    let no_token = refusal("no_token");
     let answers = [bad_token.as_str(), "{}", bad_token.as_str(), no_token.as_str()];
+
     let read_twice = async { (api.get("/v1/nodes").await, api.get("/v1/nodes").await) };
     let (requests, (public, private)) = tokio::join!(serve(listener, &answers), read_twice);
     assert_eq!(
@@ -374,6 +404,7 @@ async fn a_node_that_ignores_keys_gets_no_repetition() {
     let old = r#"{"problems":[]}"#;
     let answers = ["", old, old, old];
     let (requests, answer) = tokio::join!(serve(listener, &answers), send);
+
     let failure = answer.unwrap_err();
     assert!(failure.hint.as_ref().unwrap().contains("pingward events --kinds change"), "{failure}");
     assert_eq!(requests.iter().filter(|request| request.starts_with("POST")).count(), 1);

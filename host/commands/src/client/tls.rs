@@ -51,10 +51,14 @@ impl Tls {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
             Failure::usage(format!("{host} is not a host name"), "write the name or IP address of the server")
         })?;
+
         let known = self.config.lock().clone();
-        let config = known
-            .map_or_else(|| client_config(authorities::read().map_err(|error| authorities_failure(&error))?), Ok)?;
+        let config = match known {
+            Some(config) => config,
+            None => client_config(authorities::read().map_err(|error| authorities_failure(&error))?)?,
+        };
         *self.config.lock() = Some(Arc::clone(&config));
+
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
             if error.get_ref().and_then(|error| error.downcast_ref::<Error>()).is_some_and(is_untrusted) {
                 *self.config.lock() = None;
@@ -88,6 +92,7 @@ fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure>
             format!("install the package `ca-certificates`; {AUTHORITY_HINT}"),
         ));
     }
+
     Ok(with_http1(config_builder()?.with_root_certificates(roots).with_no_client_auth()))
 }
 
@@ -107,6 +112,7 @@ fn with_http1(mut config: ClientConfig) -> Arc<ClientConfig> {
 fn handshake_failure(host: &str, error: &io::Error) -> Failure {
     const USE_HTTP: &str = "if the server has no TLS, write http:// instead of https://";
     const RENEW: &str = "renew the server's certificate, or set this machine's clock";
+
     match error.get_ref().and_then(|error| error.downcast_ref::<Error>()) {
         Some(error) if is_untrusted(error) => Failure::new(
             format!("the certificate of {host} comes from an authority that this machine does not trust"),

@@ -17,7 +17,9 @@ impl CommandHook {
     }
 
     pub(super) async fn run(&self, message: &Message) -> Result<(), DeliveryError> {
-        let (text, input) = (message.text(MAIL_BYTES), format!("{}\n", message.to_json()));
+        let text = message.text(MAIL_BYTES);
+        let input = format!("{}\n", message.to_json());
+
         match external::run(&self.0, &[("PINGWARD_TEXT", &text)], input).await {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(FailureKind::Temporary.error(format!("the program ended with {status}"))),

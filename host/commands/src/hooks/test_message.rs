@@ -23,9 +23,11 @@ pub(crate) async fn send(hooks: &NotifyConfig, node: Option<&Config>) -> HookRep
     let test = Notification::new(Kind::Test, system_time_ms(), "this is a test; notifications arrive here");
     let url = node.and_then(|node| super_url::stored(node).into_iter().next().or_else(|| node.public_url.clone()));
     let message = Message { notifications: vec![test.linked_to(url.as_deref())], ..Message::default() };
+
     let hooks = Hook::all(hooks);
     let attempts: Vec<_> = hooks.iter().map(|hook| hook.deliver(&message)).collect();
     let results = join_all(attempts).await;
+
     let mut report = HookReport::default();
     for (hook, result) in hooks.iter().zip(results) {
         match result {
@@ -67,6 +69,7 @@ pub(crate) async fn ask_node(config: &Config) -> Result<Option<HookReport>, Fail
         }
         Err(failure) => return Err(failure),
     };
+
     note(&format!("note: {cause}; this test runs without the node's user, variables and sandbox"));
     Ok(None)
 }

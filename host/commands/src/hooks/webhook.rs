@@ -38,6 +38,7 @@ impl Webhook {
         } else {
             message.to_json()
         };
+
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         Request::post(format!("{}{query}", url.path()))
             .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
@@ -49,12 +50,14 @@ impl Webhook {
     pub(super) async fn post(&self, message: &Message) -> Result<(), DeliveryError> {
         let request = self.request(message);
         let request = request.map_err(|error| FailureKind::Refused.error(error.to_string()))?;
+
         let url = self.url.expose();
-        let (host, is_tls) =
-            (url.host().unwrap_or_default().trim_matches(['[', ']']), url.scheme_str() == Some("https"));
+        let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+        let is_tls = url.scheme_str() == Some("https");
         let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         let stream = connect(host, port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
         let stream = stream.map_err(|error| FailureKind::Unreachable.error(format!("cannot connect: {error}")))?;
+
         let response = if is_tls {
             let stream = self.tls.connect(host, stream).await.map_err(|failure| {
                 let hint = failure.hint.map(|hint| format!("; {hint}")).unwrap_or_default();

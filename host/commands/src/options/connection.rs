@@ -112,12 +112,14 @@ impl ConnectionOptions {
         if !self.api.is_empty() {
             return self.api.iter().map(choose).collect();
         }
+
         let config = self.selected_config()?;
         let Some(config) = config.filter(|config| config.role == Role::Follower) else { return Ok(vec![self.api()?]) };
         let Ok(urls) = super_url::find_all(&config) else {
             // A watcher's config may be there only for its hooks.
             return Ok(vec![env.default_client(self.token(Rights::Optional, &env)?)?]);
         };
+
         let token = self.token(Rights::Optional, &env)?.map(Token::only_on_request);
         urls.iter().map(|url| Ok(env.client(url)?.authorized(token.clone()))).collect()
     }
@@ -181,6 +183,7 @@ impl ConnectionOptions {
                 let node = resolve::node(&api, node).await?;
                 return Ok((api, node));
             }
+
             let options = self.with_default_config();
             let node = options.require_own_node()?;
             Ok((options.api()?, node))
@@ -190,12 +193,14 @@ impl ConnectionOptions {
     /// The options as they were typed, each after a space, for a command that an output suggests as the next step.
     pub fn as_typed(&self) -> String {
         let path = |file: Option<&Path>| file.map(|file| file.display().to_string());
-        let (config, token_file) = (path(self.config_file()), path(self.token_file.as_deref()));
+        let config = path(self.config_file());
+        let token_file = path(self.token_file.as_deref());
         let options = [
             ("config", config),
             ("api", self.api.first().map(|url| without_password(url))),
             ("token-file", token_file),
         ];
+
         options
             .into_iter()
             .filter_map(|(name, value)| Some(format!(" --{name} {}", api::text::shell_word(&value?))))

@@ -57,12 +57,15 @@ pub(super) fn expand(filter: &str) -> String {
     named.retain(|(target, _)| !target.is_empty());
     // The longest target applies, and of two directives with the same target the last one.
     named.sort_by_key(|(target, _)| target.len());
+
     let mut expanded = filter.to_owned();
     for (target, level) in named {
         for (alias, module) in ALIASES {
             // A target matches every name that begins with it.
-            if let Some(rest) = target.strip_prefix(alias).or_else(|| alias.starts_with(target).then_some("")) {
+            if let Some(rest) = target.strip_prefix(alias) {
                 expanded.extend([",", module, rest, level]);
+            } else if alias.starts_with(target) {
+                expanded.extend([",", module, level]);
             }
         }
     }
@@ -106,6 +109,7 @@ mod tests {
             }
             assert!(logs(filter, "validator::statements", Level::DEBUG), "{filter}");
         }
+
         let filter = "error,node::roles::follower::link=debug";
         assert!(logs(filter, "follower::role::link", Level::DEBUG));
         assert!(!logs(filter, "follower::role::discovery", Level::WARN));

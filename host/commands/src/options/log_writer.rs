@@ -119,6 +119,7 @@ fn write(mut log: impl Write, queue: &Receiver<Entry>, dropped: &AtomicU64) {
                 let _ = written.try_send(());
             }
         }
+
         let lines = dropped.swap(0, Ordering::Relaxed);
         if lines > 0 {
             tracing::warn!(lines, "log lines dropped: the log was not read fast enough");
@@ -153,6 +154,7 @@ mod tests {
         let (allow_line, permits) = std::sync::mpsc::channel();
         let (written_lines, lines) = std::sync::mpsc::channel();
         let writer = LogWriter::start(Slow(permits, written_lines)).unwrap();
+
         for _ in 0..MAX_QUEUED_LINES + 10 {
             writer.clone().write_all(b"line\n").unwrap();
         }
@@ -161,8 +163,10 @@ mod tests {
             (9..=10).contains(&dropped),
             "the queue holds {MAX_QUEUED_LINES} lines and the thread at most one: {dropped}"
         );
+
         allow_line.send(()).unwrap();
         assert_eq!(lines.recv().unwrap(), b"line\n");
+
         drop(allow_line);
         let (written, flushed) = sync_channel(1);
         writer.entries.send(Entry::Flush(written)).unwrap();
@@ -178,6 +182,7 @@ mod tests {
             let (written_lines, lines) = std::sync::mpsc::channel();
             let writer = LogWriter::start(Slow(permits, written_lines)).unwrap().with_priorities(is_journal);
             let subscriber = tracing_subscriber::fmt().without_time().with_ansi(false).with_writer(writer).finish();
+
             tracing::subscriber::with_default(subscriber, || tracing::warn!("late"));
             let line = String::from_utf8(lines.recv().unwrap()).unwrap();
             assert!(line.starts_with(start), "{line}");

@@ -42,17 +42,20 @@ impl Logs {
                 "write a level (error, warn, info, debug, trace) or `module=level`",
             )
         })?;
+
         let colours = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let writer = LogWriter::start(io::stderr()).map_err(|error| {
             Failure::new(format!("cannot start the log thread: {error}"), "check this process's limits")
         })?;
         let flush_guard = LogFlushGuard(writer.clone());
+
         let builder = tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_writer(writer.with_priorities(is_journal()))
             .with_ansi(colours)
             // By default, a line that cannot be written is reported with `eprintln!`, which can panic.
             .log_internal_errors(false);
+
         // Only tests start logging twice; the first start wins.
         let _first = match self.log_format {
             LogFormat::Text => builder.try_init(),

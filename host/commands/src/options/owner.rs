@@ -75,22 +75,18 @@ impl OwnerOptions {
     /// A super, the key that signs, and the node if the options name one.
     pub(crate) async fn load(&self) -> Result<(ApiClient, Signer, Option<NodeId>), Failure> {
         let sign = &self.request.sign;
-        let (api, signer, node) = match &self.owner_key {
-            None => {
-                let (api, signer) = self.request.signer(self.key.as_deref())?;
-                let node = signer.id();
-                (api, signer, Some(node))
-            }
-            Some(owner_key) => {
-                let signer = sign.signer(owner_key)?;
-                let api = self.request.api(self.key.as_ref().unwrap_or(owner_key))?.reading_as(&signer);
-                let node = match (&self.node, &self.key) {
-                    (Some(node), _) => Some(sign.resolve(&api, node).await?),
-                    (None, Some(key)) => Some(Signer::load(key)?.id()),
-                    (None, None) => self.request.source.own_node()?,
-                };
-                (api, signer, node)
-            }
+        let Some(owner_key) = &self.owner_key else {
+            let (api, signer) = self.request.signer(self.key.as_deref())?;
+            let node = signer.id();
+            return Ok((api, signer, Some(node)));
+        };
+
+        let signer = sign.signer(owner_key)?;
+        let api = self.request.api(self.key.as_ref().unwrap_or(owner_key))?.reading_as(&signer);
+        let node = match (&self.node, &self.key) {
+            (Some(node), _) => Some(sign.resolve(&api, node).await?),
+            (None, Some(key)) => Some(Signer::load(key)?.id()),
+            (None, None) => self.request.source.own_node()?,
         };
         Ok((api, signer, node))
     }
@@ -123,12 +119,14 @@ impl RequestOptions {
             let signer = self.sign.signer(file)?;
             return Ok((self.api(file)?.reading_as(&signer), signer));
         }
+
         let source = self.source.with_default_config();
         let file = source.own_key_file()?.ok_or_else(|| {
             let hint = "add your follower's config with --config FILE, or a key with --key FILE; for a node from a list, \
                         add --owner-key FILE";
             Failure::usage("no key is named", hint)
         })?;
+
         let signer = self.sign.signer(&file)?;
         Ok((self.unless_offline(|| source.api())?, signer))
     }
@@ -157,6 +155,7 @@ impl RequestOptions {
             let why = if self.sign.is_offline() { "with --cluster" } else { "without a token" };
             Failure::usage(format!("the nodes of an owner cannot be looked up {why}"), "name one with --node KEY")
         })?;
+
         nodes.retain(is_wanted);
         if nodes.is_empty() {
             return Err(Failure::new(
@@ -210,6 +209,7 @@ pub(crate) fn check_signer(node: NodeId, owner: Option<&str>, signer: NodeId) ->
         ),
         Some(_) | None => return Ok(()),
     };
+
     let signer = owner.map_or_else(|| node.to_string(), Into::into);
     Err(Failure::new(message, hint).with("signer", signer).with_code(Code::WrongSigner))
 }

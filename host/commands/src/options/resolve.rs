@@ -60,9 +60,11 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         if let Some(key) = complete_key(text, "nodes")? {
             return Ok(key);
         }
+
         let wanted = NodeName::new(text);
         let locator = Locator::parse(wanted.name);
-        let (mut matches, mut located) = (Vec::new(), Vec::new());
+        let mut matches = Vec::new();
+        let mut located = Vec::new();
         read_nodes(api, |node| {
             if wanted.is_name_of(&node.node, node.name.as_deref()) {
                 matches.push(node);
@@ -71,20 +73,25 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
             }
         })
         .await?;
+
         if matches.is_empty() {
             matches = located;
         }
         if matches.is_empty() {
             // In a private network, the list of a key has only its own nodes.
-            let answer = api.get(&format!("/v1/nodes/{}", query_text(wanted.name))).await;
-            let refusal = answer.err().filter(|failure| failure.has_code(Code::NoToken));
-            return Err(suggest_name(api, &[text], refusal.unwrap_or_else(|| unknown_name(text, "nodes"))).await);
+            let failure = match api.get(&format!("/v1/nodes/{}", query_text(wanted.name))).await {
+                Err(refusal) if refusal.has_code(Code::NoToken) => refusal,
+                Ok(_) | Err(_) => unknown_name(text, "nodes"),
+            };
+            return Err(suggest_name(api, &[text], failure).await);
         }
+
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
         let has_standard_role = |node: &NodeView| matches!(Role::parse(&node.role), Some(Role::Follower | Role::Super));
         if matches.iter().any(has_standard_role) {
             matches.retain(has_standard_role);
         }
+
         // Listed nodes on one host can have the same name.
         let candidate = |node: NodeView| (node.node, node.list.and(node.endpoint).or(node.name));
         single_match(text, &matches.into_iter().map(candidate).collect::<Vec<_>>())
@@ -107,6 +114,7 @@ pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failu
         if texts.is_empty() || !is_about_name || read_nodes(api, |node| names.extend(node.name)).await.is_err() {
             return failure;
         }
+
         let mut wanted = texts.iter().map(|text| NodeName::new(text)).filter(|wanted| wanted.prefix.is_none());
         let unknown = wanted.find(|wanted| !names.contains(wanted.name));
         failure.suggesting(unknown.and_then(|wanted| nearest(wanted.name, names.iter().map(String::as_str))))
@@ -137,6 +145,7 @@ pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<Nod
         if let Some(key) = complete_key(text, "cluster members")? {
             return Ok(key);
         }
+
         // A local read is enough to find a name, and works without a leader.
         let answer: Members = api.read("/v1/cluster/members?read=local").await?;
         let members = answer.members.into_iter().map(|member| (member.node, member.name));
@@ -169,6 +178,7 @@ fn find_among(text: &str, mut candidates: Vec<Candidate>, list: &str) -> Result<
         let names = candidates.iter().filter_map(|(_, name)| name.as_deref());
         return Err(unknown_name(text, list).suggesting(nearest(wanted.name, names)));
     }
+
     candidates.retain(is_wanted);
     // Two replicas with the same key are one super.
     candidates.dedup_by_key(|(key, _)| key.clone());
@@ -224,6 +234,7 @@ mod tests {
         for copied in ["Follower-1 ", "\"follower-1\",", "8a88e3dd7…", "0x8a88e3dd7...", &format!("sha256:{A}")] {
             assert_eq!(find(copied).unwrap().to_string(), A, "{copied}");
         }
+
         let two = find("8a88e3dd").unwrap_err();
         assert!(two.message.contains(A) && two.message.contains(B) && two.message.contains("follower-1"), "{two}");
         assert!(find("twin").unwrap_err().message.starts_with("`twin` matches 2 nodes:"));

@@ -134,6 +134,7 @@ impl ReadOptions {
             let sort = sort.map(|sort| format!("&sort={sort}")).unwrap_or_default();
             return self.show_from(&api, &format!("{route}{sort}"), table).await;
         }
+
         let (answer, option) = read_by_name(&api, route).await?;
         self.output().show(&answer, table)?;
         if let Some(next) = decode::<HistoryLinks>(&answer)?.next {

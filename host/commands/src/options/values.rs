@@ -61,12 +61,14 @@ pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Fa
     if kernel::policies::decide::Slot::OF_ROUNDS.contains(&slot) {
         return Ok(());
     }
+
     if slot == kernel::policies::decide::Slot::Check {
         return Err(Failure::usage(
             "a check judges the replies of services, which are not stored, so it has no rounds to replay",
             "try it on one service with `pingward check URL`, or on all nodes while checks.mode is `observe`",
         ));
     }
+
     Err(Failure::usage(
         format!(
             "a {slot} policy decides no rounds: it runs on validators when records arrive, and has no rounds to replay"

@@ -54,17 +54,20 @@ impl Accounts {
             Some("treasury") => (self.source.api()?, "treasury".to_owned()),
             node => self.source.locate(node).await.map(|(api, node)| (api, node.to_string()))?,
         };
+
         let entries = format!("/v1/accounts/{key}/entries");
         if let Some(file) = &self.csv {
             let route = format!("{entries}?format=csv{period}{}", self.source.parameter());
             return export::download(&api, &route, file, self.force, self.source.output()).await;
         }
+
         let account = match api.get(&format!("/v1/accounts/{key}")).await {
             // A removed member has no balances, but it may still have entries.
             Err(failure) if failure.has_code(Code::UnknownAccount) => serde_json::json!({ "key": key }),
             account => account?,
         };
         let entries = api.get(&format!("{}{period}", self.page.route(&entries)?)).await?;
+
         match self.source.output().output {
             Format::Json => {
                 let of = |name: &str| entries.get(name).cloned().unwrap_or_default();
@@ -98,6 +101,7 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
     } else {
         rows.push(("balance", field(&account.balance)));
     }
+
     let mut columns = Columns::new(&["round", "time", "kind", "points", "from", "to", "reason"]);
     for entry in &entries.entries {
         columns.row([
@@ -110,6 +114,7 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
             field(&entry.reason),
         ]);
     }
+
     let total = entries.total.as_ref().map(total_text).unwrap_or_default();
     format!("{}\n{}{total}", pairs(&rows), columns.text("no ledger entries"))
 }

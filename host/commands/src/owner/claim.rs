@@ -68,15 +68,18 @@ impl Claim {
             Some(to) => Some(options.sign.resolve(&api, to).await?),
             None => None,
         };
+
         let nodes = if node.is_none() { options.active_nodes(&api, signer.id()).await? } else { Vec::new() };
         let node = match (node, self.amount) {
             (None, Amount::Exactly(_)) => Some(only_node(&nodes)?),
             _ => node,
         };
+
         // `sign` asks about a request that goes to a file.
         if !options.sign.is_sign_only() && expects_payout(&api, node, &nodes).await {
             self.confirm.ask("Claim these points? They go to a wallet, and no payout will pay for them.")?;
         }
+
         let signing = options.sign.context(&api).await?;
         let claims = Claims { options, api, signing, signers: [signer], amount: self.amount, to };
         match node {
@@ -143,12 +146,14 @@ impl Claims<'_> {
     }
 
     async fn write(&self, nodes: &[NodeId]) -> Result<(), Failure> {
-        let (sign, mut requests) = (&self.options.sign, Vec::new());
+        let sign = &self.options.sign;
+        let mut requests = Vec::new();
         for node in nodes {
             let sequence = self.check(*node).await?;
             let payload = |expires_ms| self.payload(*node, sequence, expires_ms);
             requests.push(sign.prepare(&self.signing, &self.signers, payload)?);
         }
+
         sign.write(&requests, self.options.source.output).map(drop)
     }
 
@@ -165,14 +170,20 @@ impl Claims<'_> {
         if self.options.sign.is_sign_only() {
             return self.write(&keys).await;
         }
+
         let output = self.options.source.output;
-        let (mut columns, mut results) = (Columns::new(&["name", "key", "claimed"]), Vec::new());
-        let (mut paid, mut wallet, mut failed) = (0_i64, None, 0);
+        let mut columns = Columns::new(&["name", "key", "claimed"]);
+        let mut results = Vec::new();
+        let mut paid = 0_i64;
+        let mut wallet = None;
+        let mut failed = 0;
+
         for (node, key) in nodes.iter().zip(keys) {
             let (cell, result) = match self.submit(key).await {
                 Ok(answer) => {
                     let claim: Paid = decode(&answer)?;
-                    (paid, wallet) = (paid.saturating_add(claim.paid), Some(claim.wallet));
+                    paid = paid.saturating_add(claim.paid);
+                    wallet = Some(claim.wallet);
                     (field(&claim.paid), json!({ "node": node.node, "answer": answer }))
                 }
                 Err(failure) if failure.has_code(Code::NothingToPay) => {
@@ -186,9 +197,11 @@ impl Claims<'_> {
             columns.row([field(&node.name), short(&node.node), cell]);
             results.push(result);
         }
+
         output.print(&json!({ "paid": paid, "wallet": wallet, "results": results }), |_| {
             format!("{}\n{}", columns.text("no nodes"), pairs(&[("claimed", field(&paid)), ("wallet", field(&wallet))]))
         })?;
+
         if failed == 0 {
             return Ok(());
         }
@@ -238,6 +251,7 @@ mod tests {
             refused.message.starts_with("only 810 points earned") && refused.hint.unwrap().contains("--amount all")
         );
         assert!(check_earned(Some(&account), 811, Some(8)).is_err());
+
         assert_eq!(check_earned(Some(&account), 810, None), Ok(()));
         assert_eq!(check_earned(Some(&account), 8_100, Some(7)), Ok(()), "the cluster repeats its first answer");
         assert_eq!(check_earned(None, 5, None), Ok(()), "the cluster reports what is wrong with the key");

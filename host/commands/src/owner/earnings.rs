@@ -97,6 +97,7 @@ impl Earnings {
         if self.nodes.is_empty() {
             return self.source.locate(None).await.map(|(api, node)| (api, format!("keys={node}")));
         }
+
         let names: Vec<_> = self.nodes.iter().map(|name| query_text(trim_copied(name))).collect();
         Ok((self.source.api()?, format!("keys={}", names.join(","))))
     }
@@ -117,6 +118,7 @@ fn zone_name(zone: Option<&TimeZone>, variable: Option<&str>, now: Timestamp) ->
     if let Some(name) = zone.iana_name() {
         return Ok(name.into());
     }
+
     // A zone without a name, such as a copied `/etc/localtime`, can be sent only as an offset.
     let recently = Timestamp::from_second(now.as_second() - STEADY_SECONDS).unwrap_or(now);
     let offset = zone.to_offset(now);
@@ -126,6 +128,7 @@ fn zone_name(zone: Option<&TimeZone>, variable: Option<&str>, now: Timestamp) ->
             "name the zone with --tz, such as --tz Europe/Berlin or --tz UTC",
         ));
     }
+
     Ok(match offset.seconds() / 60 {
         0 => "UTC".into(),
         minutes => {

@@ -72,23 +72,27 @@ pub struct SetOwner {
 
 impl SetOwner {
     async fn execute(self) -> Result<(), Failure> {
-        let (sign, (api, signer)) = (&self.request.sign, self.request.signer(self.key.as_deref())?);
+        let sign = &self.request.sign;
+        let (api, signer) = self.request.signer(self.key.as_deref())?;
         let new_owner = sign.signer(&self.owner_key)?;
         let node = match &self.node {
             Some(node) => sign.resolve(&api, node).await?,
             None => self.request.source.own_node()?.unwrap_or_else(|| signer.id()),
         };
+
         let new_key = new_owner.id();
         if [signer.id(), node].contains(&new_key) {
             let hint = "name another key in --owner-key; `pingward key new owner.key` creates one";
             return Err(Failure::usage("the new owner is the node's own key, or the key in --key", hint));
         }
+
         let owner = self.request.connect(api, signer, node).await?;
         // A repeated command succeeds, although its first signer has lost the node.
         if let Some(detail) = owner.detail.as_ref().filter(|detail| detail.node.owner == Some(new_key.to_string())) {
             let answer = api::view::to_json(&ownership(&detail.node));
             return owner.output().show(&answer, |_: &Ownership| format!("{new_key} owns {} already\n", owner.name()));
         }
+
         let payload = |Validity { cluster, sequence, expires_ms, .. }| OwnerPayload {
             cluster,
             sequence,
@@ -100,12 +104,14 @@ impl SetOwner {
             let hint = format!("name that key with --key FILE --node {}; --owner-key is the new owner", node.short());
             if failure.has_code(Code::WrongSigner) { Failure { hint: Some(hint), ..failure } } else { failure }
         };
+
         owner.require_owner().map_err(with_hint)?;
         if !sign.is_sign_only() {
             let points = unpaid_text(owner.detail.as_ref().and_then(|detail| detail.earned));
             self.confirm
                 .ask(&format!("Give {} to {new_key}? Only that key can give it back.{points}", owner.name()))?;
         }
+
         let Some(answer) = owner.send(Some(new_owner), payload).await.map_err(with_hint)? else { return Ok(()) };
         owner.output().show(&answer, owner_text)?;
         if let Some(wallet) = owner.detail.as_ref().map(|detail| detail.wallet).filter(|wallet| *wallet > 0) {
@@ -173,8 +179,11 @@ pub struct ReplaceKey {
 
 impl ReplaceKey {
     async fn execute(self) -> Result<(), Failure> {
-        let (sign, (api, signer)) = (&self.request.sign, self.request.signer(Some(&self.owner_key))?);
-        let (owner_key, node) = (signer.id(), sign.resolve(&api, &self.node).await?);
+        let sign = &self.request.sign;
+        let (api, signer) = self.request.signer(Some(&self.owner_key))?;
+        let owner_key = signer.id();
+        let node = sign.resolve(&api, &self.node).await?;
+
         let owner = self.request.connect(api, signer, node).await?;
         if owner.detail.as_ref().is_some_and(|detail| detail.node.owner.is_none() && detail.node.list.is_none()) {
             let message = format!("only an owner key can replace a node's key, and {} has none", owner.name());
@@ -182,9 +191,11 @@ impl ReplaceKey {
             return Err(Failure::new(message, hint).with_code(Code::NoOwner));
         }
         owner.require_owner()?;
+
         if !sign.is_sign_only() {
             self.confirm.ask(&format!("Replace the key of {}? The old key is refused permanently.", owner.name()))?;
         }
+
         // The key is on disk before the cluster knows it, so that no interruption can lose the node.
         create_missing_key(&self.new_key)?;
         let new_signer = sign.signer(&self.new_key)?;
@@ -193,6 +204,7 @@ impl ReplaceKey {
             let hint = "name a file that does not exist yet in --new-key";
             return Err(Failure::usage("the new key is the node's current key, or that of its owner", hint));
         }
+
         let payload = |Validity { cluster, sequence, expires_ms, .. }| KeyReplacementPayload {
             cluster,
             sequence,
@@ -267,6 +279,7 @@ fn takeover_text(answer: &Ownership, file: &Path) -> String {
 pub(crate) fn replacement_text(answer: &Ownership, file: Option<&Path>) -> String {
     let state = new_key_text(answer);
     let file = file.map_or_else(|| "the new key file".into(), |file| file.display().to_string());
+
     format!(
         "{} {state}\nthe supers then refuse the old key; on the node, at once:\n  1. stop the node\n  2. move {file} over \
          its node.key (`node.key_file` in its config), with the same owner and mode 600\n  3. start it with the same data \

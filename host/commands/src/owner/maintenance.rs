@@ -85,11 +85,14 @@ impl Maintenance {
                     end_ms,
                     duration_ms,
                 };
+
                 let owner = owner.connect().await?;
                 if let Some(warning) = clock_warning(system_time_ms(), owner.signing.now_ms) {
                     note(&warning);
                 }
-                owner.send(None, payload).await?.map_or(Ok(()), |answer| owner.output().show(&answer, node_text))
+
+                let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
+                owner.output().show(&answer, node_text)
             }
             (Some(Change::End { start: start_ms, owner }), _) => {
                 let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenanceEndPayload {
@@ -99,8 +102,10 @@ impl Maintenance {
                     node,
                     start_ms,
                 };
+
                 let owner = owner.connect().await?;
-                owner.send(None, payload).await?.map_or(Ok(()), |answer| owner.output().show(&answer, node_text))
+                let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
+                owner.output().show(&answer, node_text)
             }
             (None, Some(node)) => {
                 let node = resolve::node(&self.source.api()?, &node).await?;
@@ -116,8 +121,13 @@ impl Maintenance {
 
 /// Warns if this machine's clock is not the cluster's, because the owner plans the work by the former.
 fn clock_warning(machine_ms: u64, cluster_ms: u64) -> Option<String> {
-    let off_ms = Some(machine_ms.abs_diff(cluster_ms)).filter(|off_ms| *off_ms > CLOCK_OFF_MS)?;
-    let (off, side) = (duration_text(off_ms), if machine_ms < cluster_ms { "behind" } else { "ahead of" });
+    let off_ms = machine_ms.abs_diff(cluster_ms);
+    if off_ms <= CLOCK_OFF_MS {
+        return None;
+    }
+
+    let off = duration_text(off_ms);
+    let side = if machine_ms < cluster_ms { "behind" } else { "ahead of" };
     Some(format!(
         "warning: this machine's clock is {off} {side} the cluster's time, which is {}; a window counts by that time \
          and by the supers' clocks. If this clock is right, tell the operator before you begin",
@@ -136,7 +146,8 @@ fn windows_text(windows: &[NextMaintenance]) -> String {
 pub(crate) fn node_text(answer: &MaintenanceView) -> String {
     let row = |window| NextMaintenance { node: answer.node.clone(), name: answer.name.clone(), window };
     let windows: Vec<_> = answer.windows.iter().cloned().map(row).collect();
-    let (available, quota) = (duration_text(answer.available_ms), duration_text(answer.quota_ms));
+    let available = duration_text(answer.available_ms);
+    let quota = duration_text(answer.quota_ms);
     format!("{}quota: {available} left of {quota} in 30 days\n", windows_text(&windows))
 }
 
@@ -157,6 +168,7 @@ mod tests {
             assert_eq!(duration_ms(text), Ok(5_400_000), "{text}");
         }
         assert!(["30", "-5m", "0s"].iter().all(|text| duration_ms(text).is_err()));
+
         for text in
             ["1970-01-01 01:00:00Z", "1970-01-01T02:00+01:00", "1970-01-01 01:00 UTC", "1970-01-01 02:00 +01:00"]
         {

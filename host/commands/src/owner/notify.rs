@@ -53,6 +53,7 @@ impl HookOptions {
             Some(file) => config::load(file, &config::environment())?.notify,
             None => NotifyConfig::default(),
         };
+
         // clap does not parse the URL, because its error would repeat the secret.
         if let Some(url) = self.webhook.as_ref().filter(|url| !url.is_empty()) {
             hooks.webhook = Some(
@@ -60,8 +61,10 @@ impl HookOptions {
                     .map_err(|hint| Failure::usage("invalid URL of the webhook", hint.to_string()))?,
             );
         }
+
         if !self.command.is_empty() {
-            (hooks.command, hooks.folder) = (self.command.clone(), PathBuf::new());
+            hooks.command = self.command.clone();
+            hooks.folder = PathBuf::new();
         }
         Ok(hooks)
     }
@@ -97,6 +100,7 @@ impl Test {
         let file = self.config_file();
         let hooks = self.hooks.load(file)?;
         let config = file.map(|file| config::load(file, &config::environment())).transpose()?;
+
         let of_node = match &config {
             // A node runs only its own hooks, never those of the options.
             Some(config) if config.notify == hooks => test_message::ask_node(config).await?,
@@ -107,6 +111,7 @@ impl Test {
             Some(report) => report,
             None => test_message::send(&hooks, config.as_ref()).await,
         };
+
         if needs_restart {
             let message = "[notify] in the config file has changed since the node started";
             return Err(Failure::new(message, "restart the node, and test again"));
@@ -119,9 +124,11 @@ impl Test {
             };
             return Err(Failure::usage("there is no hook to test", hint));
         }
+
         let sender = if by_node { " by the running node" } else { "" };
         let lines: String = delivered.iter().map(|hook| format!("delivered to the {hook}{sender}\n")).collect();
         self.output.print(&json!({ "delivered": delivered, "by_node": by_node }), |_| lines)?;
+
         if errors.is_empty() {
             return Ok(());
         }

@@ -37,6 +37,7 @@ impl Object {
             node,
             reason: self.reason.clone(),
         };
+
         let owner = self.owner.connect().await?;
         let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
         let options = self.owner.connection().as_typed();

@@ -73,6 +73,7 @@ impl Objections {
     async fn execute(mut self) -> Result<(), Failure> {
         self.source.use_own_folder();
         let node = if self.decision.is_some() || self.open { None } else { self.source.named_or_own(self.node)? };
+
         match (self.decision, node) {
             (Some(Decision::Accept(answer)), _) => answer.send(true).await,
             (Some(Decision::Reject(answer)), _) => answer.send(false).await,
@@ -80,6 +81,7 @@ impl Objections {
                 let api = self.source.api()?;
                 let node = resolve::node(&api, &node).await?;
                 let detail = api.get(&format!("/v1/nodes/{node}")).await?;
+
                 let NodeDetail { earlier_objections, objection, .. } = decode(&detail)?;
                 let texts: Vec<_> = earlier_objections.iter().chain(&objection).map(objection_text).collect();
                 let text = if texts.is_empty() { "the node has no objection\n".into() } else { texts.join("\n") };
@@ -110,11 +112,13 @@ impl Answer {
 fn answer_text(node: &str, answered: &ObjectionView, detail: Option<&NodeDetail>) -> String {
     let status = field(&answered.status);
     let Some(detail) = detail else { return format!("{status} the objection\n") };
+
     let effect = match detail.node.standing.as_deref() {
         _ if answered.status != ObjectionStatus::Accepted.name() => "keeps its standing".into(),
         Some(standing) if standing == Standing::Good.name() => "is in good standing".into(),
         standing => format!("keeps the standing `{}`, which comes from a later decision", standing.unwrap_or("-")),
     };
+
     let mut text = format!("{status} the objection: {node} {effect}\n");
     for open in detail
         .earlier_objections
@@ -136,7 +140,9 @@ fn table(page: &view::Objections) -> Columns {
         .hiding_first(&["number", "time"]);
     for row in &page.objections {
         let reason = field(&row.reason);
-        let (name, key, status) = (field(&row.name), short(&row.node), field(&row.status));
+        let name = field(&row.name);
+        let key = short(&row.node);
+        let status = field(&row.status);
         columns.row([name, key, field(&row.number), time(row.time_ms), status, contested_text(row), reason]);
     }
     columns
@@ -153,6 +159,7 @@ fn contested_text(objection: &ObjectionView) -> String {
         (None, Some(_)) => format!("the past ban or suspension{of_round}"),
         (None, None) => "a ban or suspension".into(),
     };
+
     if objection.in_force == Some(false) { format!("{decision} (not in force)") } else { decision }
 }
 

@@ -48,6 +48,7 @@ impl SetPayoutAddress {
         if self.address.as_ref().is_some_and(|address| address.ethereum().is_none()) {
             note("note: this is not an Ethereum address, so pingward cannot detect a typing error");
         }
+
         let nodes = match node {
             Some(node) if !options.sign.is_sign_only() => {
                 return options.source.output.show(&self.submit(&api, &signer, node).await?, payout_address_text);
@@ -56,6 +57,7 @@ impl SetPayoutAddress {
             // Retired nodes count too: their points wait for the next payout, and must not go to an old address.
             None => options.nodes_where(&api, signer.id(), |_| true).await?,
         };
+
         if options.sign.is_sign_only() {
             return self.write(&api, &signer, &nodes.iter().map(node_key).collect::<Result<Vec<_>, _>>()?).await;
         }
@@ -68,7 +70,8 @@ impl SetPayoutAddress {
     }
 
     async fn write(&self, api: &ApiClient, signer: &Signer, nodes: &[NodeId]) -> Result<(), Failure> {
-        let (options, mut requests) = (&self.owner.request, Vec::new());
+        let options = &self.owner.request;
+        let mut requests = Vec::new();
         for node in nodes {
             let owner = options.connect(api.clone(), signer.clone(), *node).await?;
             owner.require_owner()?;
@@ -85,7 +88,10 @@ impl SetPayoutAddress {
 
     /// Continues after a refusal, so that one node does not keep the others at an old address.
     async fn submit_all(&self, api: &ApiClient, signer: &Signer, nodes: Vec<NodeView>) -> Result<(), Failure> {
-        let (mut columns, mut results, mut failed) = (Columns::new(&["name", "key", "payout address"]), Vec::new(), 0);
+        let mut columns = Columns::new(&["name", "key", "payout address"]);
+        let mut results = Vec::new();
+        let mut failed = 0;
+
         for node in &nodes {
             let (cell, result) = match self.submit(api, signer, node_key(node)?).await {
                 Ok(answer) => {
@@ -100,6 +106,7 @@ impl SetPayoutAddress {
             columns.row([field(&node.name), short(&node.node), cell]);
             results.push(result);
         }
+
         self.owner.request.source.output.print(&json!({ "results": results }), |_| columns.text("no nodes"))?;
         if failed == 0 {
             return Ok(());

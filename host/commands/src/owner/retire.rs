@@ -44,6 +44,7 @@ impl Retire {
     async fn execute(self) -> Result<(), Failure> {
         let owner = self.owner.connect().await?;
         owner.require_owner()?;
+
         let name = owner.name();
         if !self.owner.request.sign.is_sign_only() {
             let account = owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref()));
@@ -55,6 +56,7 @@ impl Retire {
             }
             self.confirm.ask(&format!("Retire {name}? This cannot be undone. {points}"))?;
         }
+
         let reason = self.reason.unwrap_or_default();
         let payload = |Validity { cluster, sequence, expires_ms, node }| RetirementPayload {
             cluster,
@@ -63,6 +65,7 @@ impl Retire {
             node,
             reason: reason.clone(),
         };
+
         let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
         owner.output().show(&answer, |answer| retirement_text(&name, answer))
     }
@@ -85,6 +88,7 @@ fn points_text(account: Option<(Option<i64>, Option<&str>)>, keeps_points: Optio
         Some(false) => "go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.",
         None => "may go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.",
     };
+
     match account {
         Some((_, Some(address))) => format!("Its earned points wait for the next payout to {}.", plain::line(address)),
         Some((Some(earned), None)) => format!("It has no payout address, so its earned points ({earned}) {fate}"),

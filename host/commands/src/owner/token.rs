@@ -34,19 +34,27 @@ pub struct PrintToken {
 
 fn validity_ms(text: &str) -> Result<u64, &'static str> {
     let ms = duration_ms(text)?;
-    (1_000..=SIGNED_EXPIRY_MS).contains(&ms).then_some(ms).ok_or("a token is valid for 1s to 24h")
+    if !(1_000..=SIGNED_EXPIRY_MS).contains(&ms) {
+        return Err("a token is valid for 1s to 24h");
+    }
+    Ok(ms)
 }
 
 impl PrintToken {
     pub(super) async fn execute(self) -> Result<(), Failure> {
         let source = self.source.or_own_folder();
-        let file = self.key.map_or_else(|| source.own_key_file(), |file| Ok(Some(file)))?.ok_or_else(|| {
-            Failure::usage("no key is named", "name a key file, or add your follower's config with --config FILE")
-        })?;
+        let file = match self.key {
+            Some(file) => file,
+            None => source.own_key_file()?.ok_or_else(|| {
+                Failure::usage("no key is named", "name a key file, or add your follower's config with --config FILE")
+            })?,
+        };
         let key = load_key(&file)?;
+
         let SigningContext { cluster, now_ms } = SigningContext::fetch(&source.api_for_key(&file)?).await?;
         let expires_ms = now_ms.saturating_add(self.valid_for);
         let token = key_token(&key, &cluster.to_string(), Scope::Everything, expires_ms);
+
         let facts = json!({ "token": token, "key": key.id().to_string(), "expires_ms": expires_ms });
         source.output.print(&facts, |_| format!("{token}\n"))
     }

@@ -50,19 +50,24 @@ impl Transfer {
             let points = pluralize(&self.amount, "point", "points");
             self.confirm.ask(&format!("Move {points} to the wallet of {to}? This cannot be undone."))?;
         }
+
         let signing = sign.context(&api).await?;
         let sequence = match sequence {
             Some(sequence) => sequence,
             None if sign.is_offline() => signing.sequence(None),
             None => signing.sequence(account(&api, signer.id()).await?.and_then(|it| it.next_transfer_sequence)),
         };
+
         let payload = |expires_ms| {
-            let (cluster, to) = (signing.cluster.to_string(), to.to_string());
+            let cluster = signing.cluster.to_string();
+            let to = to.to_string();
             TransferPayload { cluster, sequence, expires_ms, to, amount: self.amount }
         };
         let answer = sign.send(&api, &signing, &[signer], source.output, payload).await;
-        let answer = answer.map_err(|failure| with_sequence(failure, sequence))?;
-        answer.map_or(Ok(()), |answer| source.output.show(&answer, transfer_text))
+        match answer.map_err(|failure| with_sequence(failure, sequence))? {
+            Some(answer) => source.output.show(&answer, transfer_text),
+            None => Ok(()),
+        }
     }
 }
 

@@ -21,6 +21,7 @@ pub(super) fn node_rows(detail: &NodeDetail) -> Rows {
         rows.push(("endpoint", format!("{endpoint}, {origin}")));
     }
     rows.extend(detail.server_name.clone().map(|name| ("server name", name)));
+
     if node.endpoint.is_some() || detail.checks.is_some() {
         rows.push(("in the pool", field(&node.in_pool)));
     }
@@ -38,6 +39,7 @@ pub(super) fn result_rows(checks: &MemberChecks, is_listed: bool) -> Rows {
         Some(ms) => format!("in a spot check at {}", crate::text::time(ms)),
         None => format!("in round {}, {effect}", checks.round),
     };
+
     let mut rows = vec![("checks", format!("{} {when}", checks.outcome))];
     rows.extend(checks.supers.iter().map(|check| ("", format!("{} {}", check.observer, check.summary()))));
     rows
@@ -80,6 +82,7 @@ mod tests {
     #[test]
     fn a_node_shows_its_endpoint_and_the_result_of_each_super() {
         assert_eq!(node_rows(&NodeDetail::default()), []);
+
         let result = |observer: &str, text: &str| CheckView {
             observer: observer.into(),
             outcome: "failed".into(),
@@ -99,6 +102,7 @@ mod tests {
             }),
             ..NodeDetail::default()
         };
+
         check(
             &pairs(&node_rows(&detail)),
             "

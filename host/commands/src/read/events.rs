@@ -59,6 +59,7 @@ impl Watch {
             route.push_str("&kinds=");
             route.push_str(&self.kinds.join(","));
         }
+
         let mut reader = EventReader::new(api.stream(&route).await?);
         let mut is_empty = true;
         while let Some(event) = reader.next_event().await? {
@@ -69,6 +70,7 @@ impl Watch {
             };
             print(&text)?;
         }
+
         if self.follow {
             return Err(Failure::new(
                 "the node closed the stream",
@@ -116,6 +118,7 @@ impl EventReader {
             if let Some(event) = self.parser.event()? {
                 return Ok(Some(event));
             }
+
             let chunk = tokio::time::timeout(STREAM_TIMEOUT, self.body.next_chunk()).await.map_err(|_| {
                 Failure::new(
                     format!("no data for {} s", STREAM_TIMEOUT.as_secs()),
@@ -162,10 +165,12 @@ impl Parser {
                     _ => {}
                 }
             }
+
             if !event.kind.is_empty() {
                 return Ok(Some(event));
             }
         }
+
         if self.bytes.len() > EVENT_BYTES {
             return Err(Failure::new("an event is too long", "check the address: the API is the node's `listen.rest`"));
         }
@@ -189,6 +194,7 @@ mod tests {
                     events.push(event);
                 }
             }
+
             assert_eq!(events.len(), 2);
             assert_eq!(events[0], Event { id: "7-1".into(), kind: "round".into(), data: json!({ "round": 1 }) });
             assert_eq!(events[1].data, json!("no json"));

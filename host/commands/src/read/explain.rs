@@ -67,6 +67,7 @@ impl Question {
             let (api, node) = source.locate(self.node.as_deref()).await?;
             let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
             let explanation = api.get(&format!("/v1/nodes/{node}/explain{query}")).await?;
+
             let is_own = source.connection.own_node().is_ok_and(|own| own == Some(node));
             let typed = source.connection.as_typed();
             let options = (if is_own { FOLLOWER_OPTIONS } else { LISTED_OPTIONS }, typed.as_str());
@@ -90,6 +91,7 @@ fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence:
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))
     };
+
     let join = |paragraphs: &[Paragraph]| paragraphs.iter().map(paragraph).collect::<Vec<_>>().join("\n");
     if !folds_evidence {
         return join(&explanation.text);
@@ -98,9 +100,12 @@ fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence:
     let mut shown: Vec<Paragraph> = explanation.text.iter().filter(|part| !part.evidence).cloned().collect();
     let has_evidence = shown.len() < explanation.text.len();
     let mut left_out = has_evidence.then_some("the evidence");
+
     loop {
         let mut text = join(&shown);
-        text.extend(left_out.map(|what| format!("\nFor {what} of round {}, add --evidence.\n", explanation.round)));
+        if let Some(what) = left_out {
+            text.push_str(&format!("\nFor {what} of round {}, add --evidence.\n", explanation.round));
+        }
         if fits_screen(&text) || !shorten(&mut shown, &explanation.advice) {
             return text;
         }

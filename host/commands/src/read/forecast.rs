@@ -6,7 +6,7 @@ use kernel::members::reliability::NoForecast;
 use serde_json::Value;
 
 use crate::block_on;
-use crate::client::decode;
+use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::whole_units;
@@ -67,8 +67,8 @@ impl Forecast {
         if let Some(ForecastCommand::Learn(connection)) = self.command {
             return connection.output.show(&connection.operator_api()?.get("/v1/forecast/fit").await?, fit_text);
         }
+
         let is_ranking = self.hours.is_some() || self.limit.is_some();
-        let (hours, limit) = (self.hours.as_deref().unwrap_or("6"), self.limit.unwrap_or(20));
         self.source.use_own_folder();
         let node = if is_ranking { None } else { self.source.named_or_own(self.node.clone())? };
         let api = self.source.api()?;
@@ -76,15 +76,26 @@ impl Forecast {
             let node = resolve::node(&api, node).await?;
             return self.source.show_from(&api, &format!("/v1/nodes/{node}/forecast"), owner_text).await;
         }
+
+        self.show_ranking(&api).await
+    }
+
+    /// Shows the forecast for the network, and the nodes that are most likely to go down.
+    async fn show_ranking(&self, api: &ApiClient) -> Result<(), Failure> {
+        let hours = self.hours.as_deref().unwrap_or("6");
+        let limit = self.limit.unwrap_or(20);
+
         let mut answer = api.get("/v1/forecast").await?;
         let network: NetworkForecast = decode(&answer)?;
         let is_first_week = network.horizons.is_empty();
+
         let sort = if is_first_week { "failures_7d".into() } else { format!("down_{hours}h_percent") };
         let page = api.get(&format!("/v1/nodes?sort=-{sort}&limit={limit}")).await?;
         let sent = page.get("nodes").and_then(Value::as_array).into_iter().flatten().cloned();
         let is_ranked = |node: &NodeView| !known_figures(std::slice::from_ref(node), |name| name == sort).is_empty();
         let (nodes, sent): (Vec<_>, Vec<_>) =
             decode::<Nodes>(&page)?.nodes.into_iter().zip(sent).filter(|(node, _)| is_ranked(node)).unzip();
+
         if let Some(answer) = answer.as_object_mut() {
             answer.insert("nodes".into(), sent.into());
         }
@@ -125,6 +136,7 @@ fn ranking_text(network: &NetworkForecast, nodes: &[NodeView], hours: &str) -> S
     if nodes.is_empty() {
         return format!("{summary}\n");
     }
+
     let figures = known_figures(nodes, |_| true);
     let headings: Vec<_> = ["name", "key"].into_iter().chain(figures.iter().map(|figure| figure.heading)).collect();
     let mut columns = Columns::new(&headings);
@@ -132,6 +144,7 @@ fn ranking_text(network: &NetworkForecast, nodes: &[NodeView], hours: &str) -> S
         let figures = figures.iter().map(|figure| field(&figure.text(node)));
         columns.row([field(&node.name), short(&node.node)].into_iter().chain(figures));
     }
+
     format!("{summary}\n\n{}", columns.text("no nodes"))
 }
 
@@ -141,6 +154,7 @@ fn fit_text(fit: &ForecastFit) -> String {
         [scored.prior_failures_milli, scored.prior_hours_milli].map(|value| value.to_string())
     };
     let percent = |percent: Option<f64>, digits: usize| field(&percent.map(|percent| format!("{percent:.digits$} %")));
+
     let mut constants = Columns::new(&["constants", KEYS[0], KEYS[1], "log loss"]);
     let mut scores =
         Columns::new(&["constants", "within", "forecast", "observed", "skill", "top 1 % right", "top 1 % caught"]);
@@ -159,6 +173,7 @@ fn fit_text(fit: &ForecastFit) -> String {
             ]);
         }
     }
+
     let advice = if fit.recommended {
         let command = |(key, value)| format!("\n  pingward cluster set forecast.{key} {value}");
         let commands: String = KEYS.into_iter().zip(values(&fit.learned)).map(command).collect();
@@ -166,6 +181,7 @@ fn fit_text(fit: &ForecastFit) -> String {
     } else {
         "Keep the current constants: the learned ones do not lower the log loss by 1 % or more.".into()
     };
+
     format!(
         "Learned from {} hours of {}, and scored on {} later hours.\n\n{}\n{}\n\
          forecast, observed: the expected and the real failures, as a share of all forecasts\n\
@@ -203,11 +219,13 @@ mod tests {
             ScoredConstants { prior_failures_milli: 20, prior_hours_milli: 900, ..ScoredConstants::default() };
         let fit = ForecastFit { learned, recommended: true, ..ForecastFit::default() };
         let text = fit_text(&fit);
+
         let mut settings = kernel::Settings::default();
         for (key, value) in text.lines().filter_map(|line| line.split_once("cluster set ")?.1.split_once(' ')) {
             settings.set(key, value).unwrap();
         }
         assert_eq!((settings.prior_failures_milli, settings.prior_hours_milli), (20, 900));
+
         assert!(!fit_text(&ForecastFit { recommended: false, ..fit }).contains("cluster set"));
     }
 }

@@ -161,6 +161,7 @@ impl Nodes {
             let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
             let (nodes, more) = connected_first(&api, &filters, limit).await?;
             let related = self.related_nodes(&api).await?;
+
             if !nodes.is_empty() || related.is_empty() {
                 print(&sorted_nodes_text(&nodes, uptimes, None))?;
             }
@@ -208,6 +209,7 @@ async fn connected_first(
 ) -> Result<(Vec<NodeView>, Option<String>), Failure> {
     let mut nodes: Vec<NodeView> = Vec::new();
     let mut more = None;
+
     for (open, option) in [(true, "--open"), (false, "--open=false")] {
         let mut after = None;
         while more.is_none() {
@@ -217,11 +219,13 @@ async fn connected_first(
             let route = format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1));
             let (answer, sort) = read_by_name(api, &route).await?;
             let page: view::Nodes = decode(&answer)?;
+
             if remaining == 0 && !page.nodes.is_empty() {
                 let from = after.as_ref().map(|after| format!(" --after {after}")).unwrap_or_default();
                 more = Some(format!("{option}{sort}{from}"));
                 break;
             }
+
             nodes.extend(page.nodes);
             match page.links.next {
                 Some(next) => after = Some(next),

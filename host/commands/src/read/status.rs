@@ -94,21 +94,27 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
         ("leader", leader_text(status)),
         ("round", field(&status.round)),
     ];
-    rows.extend((status.suspect == Some(true)).then(|| ("suspect", field(&status.suspect))));
+    if status.suspect == Some(true) {
+        rows.push(("suspect", field(&status.suspect)));
+    }
     rows.push(("up for", duration_text(status.uptime_ms)));
     rows.extend_from_slice(pay);
     rows.extend(status.record_fee.and_then(view::RecordFeeView::text).map(|fee| ("record fee", fee)));
+
     rows.extend(status.own.iter().flat_map(|own| follower_rows(own, status.round)));
     if let Some(validator) = &status.validator {
         rows.push(("attached to", field(&validator.connected_to)));
         rows.extend(validator.refused.clone().map(|why| ("refused", why)));
     }
     rows.extend(status.group.iter().flat_map(super_rows));
+
     let clock_off_ms = status.group.as_ref().and_then(|group| group.clock_off_ms);
     if let Some(ms) = clock_off_ms.or_else(|| status.own.as_ref()?.clock_off_ms) {
-        let (sign, off) = (if ms < 0 { "-" } else { "" }, duration_text(ms.unsigned_abs()));
+        let sign = if ms < 0 { "-" } else { "" };
+        let off = duration_text(ms.unsigned_abs());
         rows.push(("clock off", format!("{sign}{off}: `pingward doctor` shows which clock is wrong")));
     }
+
     if let Some(records) = &status.kept {
         let bytes = pluralize(&field(&records.records_bytes), "byte", "bytes");
         rows.extend(records.records_kept.map(|count| ("records", format!("{count} stored, {bytes}"))));
@@ -121,6 +127,7 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
         rows.extend(records.records_incomplete.as_ref().map(|why| ("incomplete", field(why))));
         rows.extend(records.records_refusal.as_ref().map(|why| ("no new records", field(why))));
     }
+
     rows
 }
 
@@ -142,6 +149,7 @@ type Rows = Vec<(&'static str, String)>;
 fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     let has_served = !own.outages.iter().any(|outage| outage.never_served && outage.until_ms.is_none());
     let is_hidden = |standing: &str| own.state.state.is_some_and(|state| state.hides_standing(standing, has_served));
+
     let mut rows = state::rows(&own.state);
     rows.extend([
         ("standing", field(&own.standing.clone().filter(|standing| !is_hidden(standing)))),
@@ -151,16 +159,19 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
         ("warning", field(&own.warning)),
         ("returns", time(own.earliest_return)),
     ]);
+
     for (at, outage) in own.outages.iter().enumerate() {
         rows.push((if at == 0 { "outages" } else { "" }, field(&outage.text())));
     }
     rows.extend(own.maintenance.as_ref().map(|window| {
         ("maintenance", format!("{} from {} to {}", field(&window.status), time(window.start_ms), time(window.end_ms)))
     }));
+
     rows.extend(own.health.as_ref().map(|health| ("health", checks::health_text(health))));
     rows.extend(own.service.as_ref().map(|service| ("service", checks::service_text(service))));
     rows.extend(own.checks.iter().flat_map(|own| checks::result_rows(own, false)));
     rows.extend(policy_rows(own.rules.as_ref(), settled));
+
     rows.push(("attached to", field(&own.connected_to)));
     rows.extend(own.super_url.as_ref().map(|url| ("super URL", field(url))));
     if let Some(refused) = &own.refused {
@@ -179,8 +190,13 @@ fn super_rows(group: &GroupStatus) -> Rows {
         ("queue", pluralize(&group.queue, "node", "nodes")),
         ("followers", format!("{} connected to this super", group.connected)),
     ];
-    rows.extend((group.storage != "disk").then(|| ("storage", field(&group.storage))));
-    rows.extend((!group.held.is_empty()).then(|| ("paused slots", field(&group.held))));
+
+    if group.storage != "disk" {
+        rows.push(("storage", field(&group.storage)));
+    }
+    if !group.held.is_empty() {
+        rows.push(("paused slots", field(&group.held)));
+    }
     if group.validators > 0 {
         rows.push(("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))));
     }
@@ -194,23 +210,32 @@ fn super_rows(group: &GroupStatus) -> Rows {
             rows.extend([("warning", warning.summary.clone()), ("hint", warning.hint.clone())]);
         }
     }
+
     rows.extend(group.public_url.as_ref().map(|url| ("public URL", field(url))));
-    rows.extend(group.closed.then(|| ("admission", "only invited nodes".into())));
+    if group.closed {
+        rows.push(("admission", "only invited nodes".into()));
+    }
+
     for forgery in &group.forgeries {
-        let (count, by) = (pluralize(&forgery.count, "request", "requests"), field(&forgery.name));
+        let count = pluralize(&forgery.count, "request", "requests");
+        let by = field(&forgery.name);
         let latest = format!("{} at {}", field(&forgery.kind), time(forgery.time_ms));
         rows.push((
             "forged",
             format!("{count} from the super {by} ({}), without effect; latest: {latest}", short(&forgery.node)),
         ));
     }
+
     if let Some(Refusals { count, nodes }) = &group.refusals {
         for (at, RefusedNode { node, name, refusal, .. }) in nodes.iter().enumerate() {
             let text = format!("{} ({}): {}", field(name), short(node), field(&refusal.reason));
             rows.push((if at == 0 { "refused" } else { "" }, text));
         }
-        rows.extend((*count > nodes.len()).then(|| ("", format!("and {} more", count - nodes.len()))));
+        if *count > nodes.len() {
+            rows.push(("", format!("and {} more", count - nodes.len())));
+        }
     }
+
     rows.extend(group.service_checks.iter().flat_map(checks::cluster_rows));
     if !group.refused_by.is_empty() {
         rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));
@@ -228,12 +253,14 @@ fn policy_rows(rules: Option<&RulesView>, settled: Option<u64>) -> Rows {
     let check =
         rules.and_then(|rules| rules.check.as_ref()).filter(|slot| slot.active.is_some() || slot.scheduled.is_some());
     let slots = slots.into_iter().chain(check.map(Some));
+
     let mut rows = Vec::new();
     for (name, slot) in ["reward policy", "ban policy", "signing policy", "check policy"].into_iter().zip(slots) {
         let Some(SlotRules { active, scheduled }) = slot else {
             rows.push((name, NONE.into()));
             continue;
         };
+
         let words = active.as_ref().map(|policy| [policy.name.as_ref(), policy.version.as_ref(), Some(&policy.digest)]);
         rows.push((name, policy_text(words.unwrap_or_default())));
         rows.extend(scheduled.as_ref().map(|scheduled| ("scheduled", scheduled_policy_text(scheduled, settled))));
@@ -256,11 +283,13 @@ fn scheduled_policy_text(scheduled: &ComingRule, settled: Option<u64>) -> String
         Some(ms) => format!(" (in {}, about {})", rounds(left), format_duration(ms.saturating_mul(left))),
         None => String::new(),
     };
+
     let why = match kind.as_deref().and_then(PolicyEventKind::parse) {
         Some(PolicyEventKind::Returned) => ", because the active policy failed too often",
         Some(PolicyEventKind::Emergency) => ", in an emergency",
         _ => "",
     };
+
     format!("from round {round} on{when}{why}: {}", policy_text([name, version, digest].map(Option::as_ref)))
 }
 
@@ -329,6 +358,7 @@ attached to     127.0.0.1:7001
                 .collect();
             assert_eq!(rows.join("\n"), expected.trim(), "\n{text}");
         };
+
         check(
             Some(15),
             json!({ "reward": { "active": policy("flat"), "scheduled": null },
@@ -340,6 +370,7 @@ ban policy      strikes 1 sha256:strikes
 scheduled       from round 22 on (in 7 rounds, about 1 min 10 s): lenient 2 sha256:lenient
 signing policy  basic 1 sha256:basic",
         );
+
         check(
         None,
         json!({ "reward": { "active": null, "scheduled": scheduled(None, "returned") }, "ban": null }),

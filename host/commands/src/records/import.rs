@@ -175,6 +175,7 @@ impl Outcome {
         for (why, records) in left_out {
             lines.push(format!("sequences {}: {why}", sequences_text(records, &self.read)));
         }
+
         if let Some(failure) = &self.tally.request_failure {
             lines.push(format!("the first refused request: {}", failure.message));
         }
@@ -188,6 +189,7 @@ impl Outcome {
         if let Some(Failure { hint: Some(hint), .. }) = &self.keys_failure {
             return hint;
         }
+
         match left_out.first() {
             _ if self.read.is_empty() => HINT,
             _ if self.tally.totals().beyond_limits > 0 => Omission::BeyondLimits.hint(),

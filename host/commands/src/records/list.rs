@@ -61,6 +61,7 @@ impl List {
             ("body", &body.map(|body| Digest::of(&body).to_string())),
             ("cluster", &self.cluster),
         ]);
+
         let api = self.source.with_level(self.source.connection.node_api()?);
         let answer = self.reader.get(&api, &(self.page.route("/v1/records")? + &query)).await?;
         let page: RecordsPage = decode(&answer)?;

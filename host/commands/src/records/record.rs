@@ -94,6 +94,7 @@ impl Get {
         if !self.body {
             return self.source.output.show(&answer, record_text);
         }
+
         let record: RecordView = decode(&answer)?;
         let body = body_of(&record).ok_or_else(|| {
             let hint = match record.state.as_str() {
@@ -116,6 +117,7 @@ fn record_text(record: &RecordView) -> String {
     ];
     rows.extend(record.batch.map(|batch| ("batch", batch.to_string())));
     rows.extend(record.unsealed_reason.clone().map(|reason| ("not sealed", reason)));
+
     if let Some(certificate) = &record.certificate {
         let reason = reason_of(Some(certificate));
         if !reason.is_empty() {
@@ -125,6 +127,7 @@ fn record_text(record: &RecordView) -> String {
         rows.push(("signed by", signers(certificate)));
         rows.push(("policy", field(&certificate.policy)));
     }
+
     match body_of(record) {
         Some(body) => match std::str::from_utf8(&body) {
             Ok(text) if text.len() <= 200 => rows.push(("body", text.into())),
@@ -134,6 +137,7 @@ fn record_text(record: &RecordView) -> String {
         },
         None => rows.push(("body", without_body(record).into())),
     }
+
     pairs(&rows)
 }
 

@@ -59,6 +59,7 @@ impl FromStr for ResumeId {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const WRONG: &str = "copy the whole ID from the error of the failed run";
         let is_hex = |text: &str, length| text.len() == length && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+
         let (nonce, record) = match text.split('.').collect::<Vec<_>>()[..] {
             [nonce] => (nonce, None),
             [nonce, expires_ms, digits] if is_hex(digits, IdPrefix::MIN_DIGITS) => {
@@ -69,6 +70,7 @@ impl FromStr for ResumeId {
         if !is_hex(nonce, 32) {
             return Err(WRONG);
         }
+
         Ok(Self { nonce: nonce.into(), record })
     }
 }
@@ -90,11 +92,13 @@ mod tests {
     fn an_id_survives_as_text_and_names_one_record() {
         let mut id = ResumeId::random().unwrap();
         assert_eq!(id.to_string().parse(), Ok(id.clone()));
+
         id.bind(5, Digest::of(b"one")).unwrap();
         let text = id.to_string();
         assert_eq!(text.parse(), Ok(id.clone()));
         assert_eq!(id.bind(5, Digest::of(b"one")), Ok(()));
         assert!(id.bind(5, Digest::of(b"two")).unwrap_err().message.contains("nothing was sent"));
+
         for wrong in ["", &text[1..], &text[..text.len() - 1], &text[..34], &text.replace(".5.", ".x.")] {
             assert!(wrong.parse::<ResumeId>().is_err(), "{wrong}");
         }

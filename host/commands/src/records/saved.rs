@@ -24,6 +24,7 @@ pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
     let digest: Digest = parse_exact("digest", &view.digest)?;
     let certificate = view.certificate.as_ref().ok_or("it has no certificate, because it is not sealed")?;
     let proof = parse_proof(certificate, view.ordered_ms)?;
+
     if proof.sequence() != view.sequence {
         return Err("its sequence number does not match its position in the batch".into());
     }
@@ -31,6 +32,7 @@ pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
         return Err("its state does not match the signed verdict".into());
     }
     proof.check(digest).map_err(|why| why.to_string())?;
+
     let author: NodeId = parse_exact("author", &view.author)?;
     let record = match (&view.header, &view.body, &view.signature) {
         (Some(header), Some(body), signature) => {
@@ -43,6 +45,7 @@ pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
         (None, None, None) if proof.verdict != Verdict::Signed => SealedRecord::Withheld { author, digest },
         _ => return Err("its header or body is missing, so its digest cannot be checked".into()),
     };
+
     Ok(RecordWithProof { record, proof, ordered_ms: view.ordered_ms, at: LogIndex(0) })
 }
 
@@ -53,6 +56,7 @@ fn check_whole(record: &Record, digest: Digest, header: &str, cluster: &str) -> 
     if record.signature.is_some() && !record.is_signed() {
         return Err("its author's signature is invalid".into());
     }
+
     let header: Header = serde_json::from_str(header).map_err(|error| format!("header: {error}"))?;
     if header.cluster != cluster {
         return Err("its author signed it for another cluster".into());
@@ -86,7 +90,8 @@ pub(super) fn parse_signatures(rows: &[SignatureView]) -> Result<Vec<(NodeId, Si
 }
 
 fn parse_time(row: &SignedTimeView) -> Result<SignedTime, String> {
-    let (validator, signature) = (parse_exact("a validator", &row.validator)?, parse_signature(&row.signature)?);
+    let validator = parse_exact("a validator", &row.validator)?;
+    let signature = parse_signature(&row.signature)?;
     Ok(SignedTime { validator, seen_ms: row.seen_ms, signature })
 }
 
@@ -97,6 +102,7 @@ fn parse_proof(view: &CertificateView, ordered_ms: u64) -> Result<Proof, String>
         .into_iter()
         .find(|verdict| verdict.name() == view.verdict && verdict.reason() == view.reason)
         .ok_or("its verdict is neither `signed` nor `refused` with a reason")?;
+
     Ok(Proof {
         certificate: Certificate {
             attestation: Attestation {
@@ -110,7 +116,7 @@ fn parse_proof(view: &CertificateView, ordered_ms: u64) -> Result<Proof, String>
                 root: parse_exact("root", &view.root)?,
             },
             signatures,
-            times: (!signers.is_empty()).then_some(SignedTimes { ordered_ms, signers }),
+            times: if signers.is_empty() { None } else { Some(SignedTimes { ordered_ms, signers }) },
         },
         index: view.index,
         verdict,

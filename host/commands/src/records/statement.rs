@@ -103,6 +103,7 @@ fn status_text(status: &StatementsView) -> String {
     };
     rows.push(("next", format!("after round {next}; round {} is settled", field(&status.round))));
     rows.push(("quorum", field(&status.quorum)));
+
     let mut columns = Columns::new(&["name", "key", "checked round", "problem"]);
     for validator in status.validators.iter().flatten() {
         let problem = match (&validator.problem, validator.checked_round) {
@@ -111,5 +112,6 @@ fn status_text(status: &StatementsView) -> String {
         };
         columns.row([field(&validator.name), short(&validator.node), field(&validator.checked_round), problem]);
     }
+
     format!("{}\n{}", pairs(&rows), columns.text("only the leader knows the progress of the validators"))
 }

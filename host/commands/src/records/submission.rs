@@ -66,6 +66,7 @@ impl Submission {
         let charged = fee_text(&receipt)
             .map(|fee| format!("; its fee of {fee} is paid, and is not returned"))
             .unwrap_or_default();
+
         let failure = match receipt.state.as_ref() {
             "signed" => return Ok(answer),
             "ordered" if self.wait == WaitFor::Ordered => return Ok(answer),
@@ -88,6 +89,7 @@ impl Submission {
                 format!("the cluster keeps it until they decide. {}", self.next_steps(Some(&digest))),
             ),
         };
+
         Err(failure.with("digest", digest).with("state", receipt.state).with("fee", receipt.fee))
     }
 
@@ -97,6 +99,7 @@ impl Submission {
         let is_never_accepted = is_bad_request(&failure)
             || matches!(failure.known_code(), Some(Code::AskANode | Code::SignIt | Code::BodyTooLarge));
         let next_steps = self.next_steps(digest.as_deref());
+
         failure.hint = match (&digest, failure.hint.take()) {
             (Some(digest), _) if failure.has_code(Code::Expired) => Some(format!(
                 "it is too late to send this record. Submit a new one, unless {} finds this one",
@@ -109,6 +112,7 @@ impl Submission {
             (_, Some(hint)) => Some(format!("{hint}. {next_steps}")),
             (_, None) => Some(next_steps),
         };
+
         let Some(digest) = digest else { return failure };
         failure.message = format!("record {digest}: {}", failure.message);
         failure.with("digest", digest)
@@ -143,6 +147,7 @@ pub(crate) fn receipt_text(answer: &Submitted) -> String {
         ("state", field(&answer.state)),
     ];
     rows.extend(fee_text(answer).map(|fee| ("fee", fee)));
+
     if let Some(certificate) = &answer.certificate {
         let reason = reason_of(Some(certificate));
         if !reason.is_empty() {
@@ -166,7 +171,8 @@ mod tests {
     }
 
     fn submission(wait: WaitFor) -> Submission {
-        let (repeat, connection) = ("pingward record submit a --resume 1".into(), " --api b".into());
+        let repeat = "pingward record submit a --resume 1".into();
+        let connection = " --api b".into();
         Submission {
             digest: Some(Digest::of(b"record")),
             wait,
@@ -183,6 +189,7 @@ mod tests {
             submission(wait).check(Ok(json!({ "digest": digest(), "sequence": 1, "batch": 1, "state": state })))
         };
         assert!(check(WaitFor::Sealed, "signed").is_ok() && check(WaitFor::Ordered, "ordered").is_ok());
+
         for (state, can_continue) in [("ordered", true), ("refused", false)] {
             let failure = check(WaitFor::Sealed, state).unwrap_err();
             assert!(failure.message.contains(&digest()) && failure.to_json()["state"] == state, "{failure}");

@@ -64,16 +64,23 @@ impl Submit {
         if self.sign.is_sign_only() && self.key.is_none() {
             return Err(Failure::usage("--sign-only needs an author", "add --key with a key file or a public key"));
         }
+
         let body = read_body(&self.file)?;
-        let mut id = self.resume.clone().map_or_else(ResumeId::random, Ok)?;
+        let mut id = match &self.resume {
+            Some(id) => id.clone(),
+            None => ResumeId::random()?,
+        };
         let Some(key) = &self.key else { return self.submit_as_node(id, body).await };
-        let (signer, api) = (self.sign.signer(key)?, self.connection.node_api()?);
+
+        let signer = self.sign.signer(key)?;
+        let api = self.connection.node_api()?;
         let signing = self.sign.context(&api).await?;
         let record = self.build_record(&mut id, signer.id(), &signing, &body)?;
         let request = Request::of_bytes(PayloadKind::RECORD, record.payload.clone(), &[signer])?;
         if self.sign.write(std::slice::from_ref(&request), self.connection.output)? {
             return Ok(());
         }
+
         let submission = self.submission(Some(record.digest()), Some(&id));
         self.finish(&submission, submission.send(&api, &request).await)
     }
@@ -82,21 +89,29 @@ impl Submit {
     async fn submit_as_node(&self, mut id: ResumeId, body: Vec<u8>) -> Result<(), Failure> {
         let api = self.connection.node_api_with_any_rights()?;
         // The node takes an envelope for the signed record that is in it. No ID for --resume belongs to such a body.
-        if let Some(envelope) = read_envelope(&body).filter(|_| self.resume.is_none()) {
+        if let Some(envelope) = read_envelope(&body)
+            && self.resume.is_none()
+        {
             let digest = envelope.ok().map(|signed| Record::new(signed.signer, signed.payload, None).digest());
             let submission = self.submission(digest, None);
             return self.finish(&submission, api.send_bytes(&self.wait.route(None), body, &id.nonce).await);
         }
+
         let mut digest = None;
-        if let Some((node, signing)) = read_node(&api).await?.filter(|_| self.resume.is_none() || id.is_exact()) {
+        if let Some((node, signing)) = read_node(&api).await?
+            && (self.resume.is_none() || id.is_exact())
+        {
             digest = Some(self.build_record(&mut id, node, &signing, &body)?.digest());
         }
+
         let mut answer = api.send_bytes(&self.wait.route(id.expires_ms()), body.clone(), &id.nonce).await;
         // Nodes before 0.10.0 refuse the parameter, and choose the expiry themselves.
         if id.is_exact() && answer.as_ref().is_err_and(|failure| failure.has_code(Code::BadQuery)) {
-            (digest, id) = (None, id.without_expiry());
+            digest = None;
+            id = id.without_expiry();
             answer = api.send_bytes(&self.wait.route(None), body, &id.nonce).await;
         }
+
         self.finish(&self.submission(digest, Some(&id)), answer)
     }
 
@@ -115,6 +130,7 @@ impl Submit {
             }
             None => self.sign.expires_ms(signing, &PayloadKind::RECORD)?,
         };
+
         let header = Header { cluster: signing.cluster.to_string(), nonce: id.nonce.clone(), expires_ms };
         let record = Record::new(author, header.payload(body), None);
         id.bind(expires_ms, record.digest())?;
@@ -129,6 +145,7 @@ impl Submit {
         if self.wait == WaitFor::Ordered {
             repeat.push_str(" --wait ordered");
         }
+
         let needs_input = self.file.as_os_str() == "-";
         Submission { digest, wait: self.wait, repeat, needs_input, key_option, connection: self.connection.as_typed() }
     }
@@ -154,6 +171,7 @@ pub(super) fn read_body(file: &Path) -> Result<Vec<u8>, Failure> {
     } else {
         input::read_bytes(file, RECORD_BODY as u64)
     };
+
     read.map_err(|error| {
         if input::is_too_large(&error) {
             let hint = "split it into several records, or record its digest and store the data elsewhere";

@@ -76,6 +76,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
             field(&validator.records_missing),
         ]);
     }
+
     let mut rows = vec![
         ("set version", field(&answer.version)),
         ("quorum", field(&answer.quorum)),
@@ -91,6 +92,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
         ("records refused", field(&answer.refused)),
         ("batches waiting", field(&answer.pending_batches)),
     ];
+
     if let Some(copies) = &answer.copies {
         if copies.scarce > 0 {
             rows.push(("too few copies", format!("{}; each should have {}", records(copies.scarce), copies.wanted)));
@@ -99,6 +101,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
             rows.push(("no copy", format!("{}; `pingward record import` stores an export", records(copies.lost))));
         }
     }
+
     let stuck = answer.stuck.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     if !stuck.is_empty() {
         rows.push(("batches stuck", stuck));
@@ -106,6 +109,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
     for unsealed in &answer.unsealed {
         rows.push(("not sealed", format!("batch {}: {}", field(&unsealed.batch), field(&unsealed.reason))));
     }
+
     format!("{}\n{}", pairs(&rows), columns.text("there are no validators: pingward validators add KEY@HOST:PORT"))
 }
 
@@ -172,6 +176,7 @@ impl AddValidator {
             name: self.name,
             reason: self.reason,
         };
+
         let answer = self.connection.operator_api()?.send(Method::POST, ROUTE, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("{key} is in the set of validators already\n"),

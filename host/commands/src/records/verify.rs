@@ -113,6 +113,7 @@ impl Verify {
         if self.body.is_some() {
             return Err(Failure::usage("a statement has no body", "leave out --file"));
         }
+
         let is_json = self.output.output == Format::Json;
         let mut texts = Spool::new(if is_json { ",\n" } else { "\n" });
         let mut count = 0_u64;
@@ -132,10 +133,12 @@ impl Verify {
             return Err(failure);
         }
         keys.ok_or_else(unknown_signers)?;
+
         if !is_json {
             print(&format!("valid: {}\n", pluralize(&count, "statement", "statements")))?;
             return texts.write_to(print);
         }
+
         print("{\n  \"statements\": [\n")?;
         texts.write_to(print)?;
         print(&format!("\n  ],\n  \"valid\": {count}\n}}\n"))

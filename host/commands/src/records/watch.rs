@@ -102,6 +102,7 @@ impl Printer<'_> {
         } else {
             format!("choose the validator that stores most in `pingward validators list`; then {RETRY_HINT}")
         };
+
         // This includes a closed pipe, which is no failure for other commands.
         if let Err(failure) = result {
             self.faults.push(format!("records after place {} are missing: {}", field(&self.place), failure.message));
@@ -183,7 +184,9 @@ fn record_line(record: &RecordView) -> String {
         },
         None => without_body(record).into(),
     };
-    let (digest, author) = (field(&record.digest), crate::text::short(&record.author));
+
+    let digest = field(&record.digest);
+    let author = crate::text::short(&record.author);
     let state = field(&record.state);
     format!(
         "{}  {:>8}  {digest}  {author}  {state:7}  {description}\n",

@@ -82,6 +82,7 @@ impl ConfigCommand {
                         (value.key.into(), json!({ "value": value.text, "json": json, "from": value.source }))
                     })
                     .collect();
+
                 output.print(&answer.into(), |_| {
                     let mut columns = Columns::new(&["key", "value", "from"]);
                     for value in values {
@@ -103,12 +104,14 @@ pub(super) fn check_node(program: &Program, config: &Config) -> Result<(), Failu
     for remark in &config.warnings {
         note(&format!("note: {remark}"));
     }
+
     if let Some(files) = &config.tls {
         let certificate = Certificate::load(files).map_err(|error| at_file(Failure::plain(error.to_string())))?;
         if let Some(expired) = certificate.expired {
             note(&format!("note: {expired}"));
         }
     }
+
     if config.role == Role::Super
         && let Some(Err(error)) = config.check_secret_file.as_deref().map(config::read_secret)
     {

@@ -105,18 +105,21 @@ impl Doctor {
         let config = config::load(&self.config, &config::environment())?;
         // This comes first, because the checks of the network need the key.
         self.repair(&config);
+
         let mut findings =
             vec![Finding::ok("config", format!("{}, a {} of `{}`", config.name, config.role, config.cluster_id))];
         findings.extend(
             config.warnings.iter().map(|warning| Finding::warning("config", warning, "correct or remove the key")),
         );
         findings.extend(files::check(&config));
+
         // A problem with these files would be reported twice.
         if findings.iter().all(|finding| finding.verdict != Verdict::Problem)
             && let Err(error) = server::check_start(&config).await
         {
             findings.push(Finding { verdict: Verdict::Problem, ..Finding::ok("config", error.to_string()) });
         }
+
         findings.extend(data_files::check(&config));
         findings.extend(system::check(&config).await);
         if config.role == Role::Follower {
@@ -125,7 +128,8 @@ impl Doctor {
         findings.extend(network::check(&config).await?);
 
         let count = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();
-        let (problems, warnings) = (count(Verdict::Problem), count(Verdict::Warning));
+        let problems = count(Verdict::Problem);
+        let warnings = count(Verdict::Warning);
         self.output.print(&json!({ "findings": findings, "problems": problems, "warnings": warnings }), |_| {
             let lines: String = findings.iter().map(Finding::text).collect();
             format!(
@@ -142,6 +146,7 @@ impl Doctor {
         for finding in files::check(config).into_iter().filter(|_| self.fix || can_ask) {
             let Some((file, mode)) = finding.repair else { continue };
             note(&format!("{}; the repair is: chmod {mode:o} {}", finding.detail, file.display()));
+
             if !self.fix {
                 write_note("Repair it? [y/N] ");
             }

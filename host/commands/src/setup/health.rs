@@ -54,6 +54,7 @@ impl Health {
             }
             None => self.connection.node_api()?,
         };
+
         let (word, route) = match self.probe {
             Probe::Started => ("started", "/startupz"),
             Probe::Live => ("live", "/livez"),

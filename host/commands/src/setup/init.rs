@@ -110,6 +110,7 @@ impl NodeOptions {
         ];
         let mut wanted: BTreeMap<_, _> = named.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         wanted.extend(self.set.iter().map(|(key, value)| (key.as_str(), value.clone())));
+
         let has = |key: &str, text: &str| {
             let mut path = key.split('.');
             let found = path.next().and_then(|section| path.try_fold(file.get(section)?, toml::Value::get));
@@ -142,14 +143,17 @@ impl Init {
             let message = format!("{} exists, and nothing is overwritten", file.display());
             return Err(Failure::new(message, "edit it, or name another folder with --dir DIR"));
         }
+
         let mut new = self.plan(program)?;
         // Options that do not make a valid config are rejected before anything is asked or written.
         let config = new.config()?;
         program.require_role(config.role)?;
+
         let lacks_address = config.grpc.ip().is_unspecified() && self.node.advertise.is_none();
         if !self.supers.is_empty() && (self.cluster.is_none() || lacks_address) {
             block_on(self.ask_supers(&config, &mut new))?;
         }
+
         let key = if new.write_key()? { "the key" } else { "kept the existing key" };
         new.write_config()?;
         note(&format!("wrote {} and {key} {}", file.display(), config.key_file.display()));
@@ -173,6 +177,7 @@ impl Init {
         let role = self.role.or_else(in_name).or(only_role).ok_or_else(|| {
             Failure::usage("the node's role is missing", format!("add --role with one of {}", Role::NAMES.join(", ")))
         })?;
+
         let cluster = self.cluster.clone().unwrap_or_else(|| DEFAULT_CLUSTER.into());
         // A super whose entry is in cluster.supers has its address from there.
         let names_supers = !self.supers.is_empty() || self.node.set.iter().any(|(key, _)| key == "cluster.supers");
@@ -187,8 +192,11 @@ impl Init {
             Ok((_, description)) => {
                 let entries = config.supers.iter().map(|to| net::addresses::is_own_address(to, key.id(), config.grpc));
                 let names_itself = join_all(entries).await.contains(&true);
-                new.own_ip = (!names_itself).then_some(description.seen_as.ip());
-                if let Some(cluster) = description.cluster.filter(|_| self.cluster.is_none()) {
+                new.own_ip = if names_itself { None } else { Some(description.seen_as.ip()) };
+
+                if self.cluster.is_none()
+                    && let Some(cluster) = description.cluster
+                {
                     note(&format!("the super belongs to the cluster `{}`", cluster.id));
                     new.cluster = cluster.id;
                 }
@@ -204,7 +212,9 @@ impl Init {
 /// Prints the files and the public key of a node.
 pub fn print_files(config: &Config, output: OutputOptions) -> Result<(), Failure> {
     let node = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id().to_string();
-    let (file, key_file) = (config.file.display().to_string(), config.key_file.display().to_string());
+    let file = config.file.display().to_string();
+    let key_file = config.key_file.display().to_string();
+
     let answer = json!({ "config": file, "key": key_file, "node": node });
     output.print(&answer, |_| pairs(&[("config", file), ("key", key_file), ("node", node)]))
 }
@@ -251,11 +261,13 @@ impl NewNode {
             .rsplit_once('-')
             .and_then(|(_, number)| number.parse::<u16>().ok())
             .filter(|number| (1..100).contains(number));
+
         let mut values = BTreeMap::from([
             ("node.role", quoted(self.role.name())),
             ("node.name", quoted(&name)),
             ("cluster.id", quoted(&self.cluster)),
         ]);
+
         let rest = match (&self.options.rest, self.role, number) {
             (Some(rest), _, _) => rest.clone(),
             (None, Role::Super, _) => "127.0.0.1:8080".into(),
@@ -265,16 +277,21 @@ impl NewNode {
         };
         values.insert("listen.rest", quoted(&rest));
         values.extend(self.advertise()?.map(|address| ("listen.advertise", quoted(&address))));
+
         if self.role != Role::Follower && self.options.connect_port.is_some() {
             return Err(Failure::usage("only a follower takes --connect-port", "leave it out"));
         }
         if self.role != Role::Follower && self.options.service_port.is_some() {
             return Err(Failure::usage("only a follower takes --service-port", "leave it out"));
         }
+
         values.extend(self.options.service_port.map(|port| ("service.port", port.to_string())));
         values.extend(self.options.service_path.as_deref().map(|path| ("service.path", quoted(path))));
         values.extend(self.options.service_name.as_deref().map(|name| ("service.name", quoted(name))));
-        values.extend(self.options.service_tls.then(|| ("service.tls", "true".into())));
+        if self.options.service_tls {
+            values.insert("service.tls", "true".into());
+        }
+
         match self.role {
             Role::Super => {
                 values.insert("listen.grpc", quoted(self.options.grpc.as_deref().unwrap_or("127.0.0.1:7001")));
@@ -300,25 +317,30 @@ impl NewNode {
                 values.insert("cluster.supers", self.named_supers());
             }
         }
+
         for (key, value) in &self.options.set {
-            let entries = || config::schema::schema().iter().filter(|entry| entry.roles.contains(&self.role));
-            let entry = entries().find(|entry| entry.name == *key).ok_or_else(|| {
-                let message = format!("--set {key}: a {} has no such key", self.role);
-                Failure::usage(message, "`pingward config show` lists the keys")
-                    .suggesting(nearest(key, entries().map(|entry| entry.name.as_str())))
-            })?;
-            let value = if entry.kind.is_bare(value) { value.clone() } else { quoted(value) };
-            if format!("value = {value}").parse::<toml::Table>().is_err() {
-                // The value is not shown, because a command may contain a secret.
-                let message = format!("--set {key}: the key takes {}", entry.kind.expected());
-                return Err(Failure::usage(
-                    message,
-                    "write the value as in node.toml, and put KEY=VALUE in single quotes",
-                ));
-            }
-            values.insert(&entry.name, value);
+            let (key, value) = self.checked_entry(key, value)?;
+            values.insert(key, value);
         }
         Ok(template::render(self.role, values))
+    }
+
+    /// Checks one `--set KEY=VALUE` against the keys of this role, and writes its value as TOML.
+    fn checked_entry(&self, key: &str, value: &str) -> Result<(&'static str, String), Failure> {
+        let entries = || config::schema::schema().iter().filter(|entry| entry.roles.contains(&self.role));
+        let entry = entries().find(|entry| entry.name == key).ok_or_else(|| {
+            let message = format!("--set {key}: a {} has no such key", self.role);
+            Failure::usage(message, "`pingward config show` lists the keys")
+                .suggesting(nearest(key, entries().map(|entry| entry.name.as_str())))
+        })?;
+
+        let value = if entry.kind.is_bare(value) { value.to_owned() } else { quoted(value) };
+        if format!("value = {value}").parse::<toml::Table>().is_err() {
+            // The value is not shown, because a command may contain a secret.
+            let message = format!("--set {key}: the key takes {}", entry.kind.expected());
+            return Err(Failure::usage(message, "write the value as in node.toml, and put KEY=VALUE in single quotes"));
+        }
+        Ok((entry.name.as_str(), value))
     }
 
     /// The supers as a TOML array.
@@ -396,10 +418,12 @@ mod tests {
         for (role, folder) in [(Role::Super, "super-1"), (Role::Follower, "follower-2"), (Role::Follower, "any")] {
             let at = dir.path().join(folder);
             init(role, &at).run(&PROGRAM).unwrap();
+
             let config = config::load(&at.join("node.toml"), &[]).unwrap_or_else(|error| panic!("{error}"));
             assert_eq!((config.role, config.name.as_str(), config.warnings.len()), (role, folder, 0));
             assert!(NodeKey::load(&config.key_file).is_ok());
             assert!(std::fs::read_to_string(&config.file).unwrap().lines().count() <= 45, "choices need space too");
+
             let ports = (config.rest.port(), config.connect_port);
             let expected = match folder {
                 "super-1" => (8_080, 7_101),
@@ -416,11 +440,13 @@ mod tests {
         init(Role::Super, dir.path()).run(&PROGRAM).unwrap();
         let before =
             (std::fs::read(dir.path().join("node.toml")).unwrap(), std::fs::read(dir.path().join("node.key")).unwrap());
+
         let failure = init(Role::Follower, dir.path()).run(&PROGRAM).unwrap_err();
         assert!(failure.message.ends_with("exists, and nothing is overwritten"), "{failure}");
         let after =
             (std::fs::read(dir.path().join("node.toml")).unwrap(), std::fs::read(dir.path().join("node.key")).unwrap());
         assert_eq!(before, after);
+
         std::fs::remove_file(dir.path().join("node.toml")).unwrap();
         init(Role::Follower, dir.path()).run(&PROGRAM).unwrap();
         assert_eq!(std::fs::read(dir.path().join("node.key")).unwrap(), before.1, "an existing key is kept");
@@ -440,12 +466,14 @@ mod tests {
             ],
             ..options.node
         };
+
         let text = options.plan(&PROGRAM).unwrap().text().unwrap();
         let config = config::parse(Path::new("a/node.toml"), &text, &[]).unwrap();
         assert_eq!(
             (config.grpc.port(), config.settings.interval_ms, config.storage),
             (7_009, 1_000, config::Storage::Memory)
         );
+
         for (key, value, expected) in [
             ("round.interval", "1", "did you mean `round.interval_ms`?"),
             ("notify.command", "page me", "the key takes a list of a program and its arguments"),
@@ -454,9 +482,11 @@ mod tests {
             let failure = options.plan(&PROGRAM).unwrap().text().unwrap_err();
             assert!(failure.is_usage_error && failure.to_string().contains(expected), "{failure}");
         }
+
         options.node.set = vec![set("round.interval_ms", "1")];
         assert!(options.run(&PROGRAM).unwrap_err().message.contains("out of bounds"));
         assert!(!dir.path().join("a").exists(), "a rejected init writes no files");
+
         let mut wrong = init(Role::Super, dir.path());
         wrong.node.connect_port = Some(1);
         assert!(wrong.plan(&PROGRAM).unwrap().text().unwrap_err().is_usage_error);
@@ -472,6 +502,7 @@ mod tests {
             ..NodeOptions::default()
         };
         let config = |role| Init { node: node.clone(), ..init(role, Path::new("")) }.plan(&PROGRAM).unwrap().config();
+
         let service = config(Role::Follower).unwrap().service.unwrap();
         assert!(service.scheme.is_some());
         assert_eq!(Ok(Service { scheme: None, ..service }), Service::new(443, "/debian", "mirror.example.org"));

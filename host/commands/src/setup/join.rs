@@ -1,6 +1,6 @@
 //! `join`: sets up a node from a token, and runs it.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use api::text::format_utc;
@@ -72,6 +72,7 @@ impl Join {
         if self.token.is_some() && self.from_file.is_some() {
             note("note: ignoring TOKEN and PINGWARD_JOIN_TOKEN, because --from-file names the token");
         }
+
         let config = match self.read_token() {
             Ok(token) => {
                 program.require_role(token.role)?;
@@ -87,12 +88,14 @@ impl Join {
                 config
             }
         };
+
         if !ignored.is_empty() {
             note(&format!("note: ignoring the options for {}; edit {} instead", ignored.join(", "), file.display()));
         }
         if config.role == Role::Follower {
             note(&budget::announcement(&config));
         }
+
         if !self.no_run {
             return run::run_node(program, config, &self.logs, Options::default());
         }
@@ -108,6 +111,7 @@ impl Join {
                 return Err(Failure::usage("give the TOKEN, or name its file with --from-file", TOKEN_HINT));
             }
         };
+
         text.parse().map_err(|error| {
             Failure::usage(format!("{error}"), "copy the whole line that `pingward token create` has printed")
         })
@@ -130,34 +134,20 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
         let message = format!("no super of `{}` answers: {}", token.cluster.id, printable(&error.to_string()));
         Failure::new(message, "check this machine's network; if the supers have moved, ask for a new token")
     })?;
+
     check_cluster(token, &description)?;
-    let not_admitted = description.not_admitted.filter(|_| token.role == Role::Follower);
-    not_admitted.map_or(Ok(()), check_admission)?;
+    let not_admitted = if token.role == Role::Follower { description.not_admitted } else { None };
+    if let Some(refusal) = not_admitted {
+        check_admission(refusal)?;
+    }
 
     let seen = description.seen_as.ip();
-    let (port, rest_port) = match token.role {
-        Role::Super => (7_001, 8_080),
-        Role::Follower => (0, 8_081),
-        Role::Validator => (7_201, 8_201),
-        Role::Bootstrap => (7_301, 8_301),
-    };
-    let own_name = folder_name(&options.dir).filter(|name| name != token.role.name());
-    options.name = options.name.or(own_name).or_else(machine::host_name);
-    let reserved = machine::ports_of_neighbours(&options.dir);
-    options
-        .rest
-        .get_or_insert_with(|| machine::free_address(Ipv4Addr::LOCALHOST.into(), rest_port, &reserved).to_string());
-    if token.role == Role::Follower {
-        options.connect_port.get_or_insert(port);
-    } else {
-        let (ip, advertised) = (machine::listen_ip(seen), options.advertise.as_ref().map(|address| address.port));
-        let grpc = advertised.map_or_else(|| machine::free_address(ip, port, &reserved), |port| (ip, port).into());
-        options.grpc.get_or_insert(grpc.to_string());
-    }
+    complete_options(&mut options, token.role, seen);
     let supers = description.supers.iter().map(ToString::to_string).collect();
     let new = NewNode { role: token.role, cluster: token.cluster.id.clone(), supers, own_ip: Some(seen), options };
     let config = new.config()?;
     check_permit(&mut client, &config, &key, token).await?;
+
     // The config comes last: after an interruption, the command then starts from the beginning.
     new.write_key()?;
     store_token(&config, token)?;
@@ -166,18 +156,22 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
         known.learn_url(client.key, description.public_url.as_deref());
     }
     new.write_config()?;
+
     let scheme = if config.tls.is_some() { "https" } else { "http" };
     note(&format!(
         "joining `{}` as the {} {}; its console is at {scheme}://{}",
         token.cluster.id, token.role, config.name, config.rest
     ));
-    if let Some(url) = description.public_url.as_ref().filter(|_| token.role == Role::Follower) {
+    if token.role == Role::Follower
+        && let Some(url) = &description.public_url
+    {
         let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
         note(&format!("its page on a super: {}", node_page(url, &key.to_string())));
     }
     if let Some(warning) = machine::judge_link(&config, &key, &mut client, &description).await {
         note(&format!("warning: {warning}"));
     }
+
     note(&format!("back up {}: the cluster knows this node only by that key", config.key_file.display()));
     if not_admitted.is_some() {
         let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
@@ -187,6 +181,34 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
         ));
     }
     Ok(config)
+}
+
+/// Chooses the name and the ports that the options leave open. A super sees this machine at the address `seen`.
+fn complete_options(options: &mut NodeOptions, role: Role, seen: IpAddr) {
+    let own_name = folder_name(&options.dir).filter(|name| name != role.name());
+    options.name = options.name.take().or(own_name).or_else(machine::host_name);
+
+    let (port, rest_port) = match role {
+        Role::Super => (7_001, 8_080),
+        Role::Follower => (0, 8_081),
+        Role::Validator => (7_201, 8_201),
+        Role::Bootstrap => (7_301, 8_301),
+    };
+    let reserved = machine::ports_of_neighbours(&options.dir);
+    options
+        .rest
+        .get_or_insert_with(|| machine::free_address(Ipv4Addr::LOCALHOST.into(), rest_port, &reserved).to_string());
+
+    if role == Role::Follower {
+        options.connect_port.get_or_insert(port);
+    } else {
+        let ip = machine::listen_ip(seen);
+        let grpc = match &options.advertise {
+            Some(advertised) => SocketAddr::new(ip, advertised.port),
+            None => machine::free_address(ip, port, &reserved),
+        };
+        options.grpc.get_or_insert(grpc.to_string());
+    }
 }
 
 /// A node without any invitation gets its files, because an operator can admit it only once it has a key.
@@ -209,6 +231,7 @@ fn check_cluster(token: &JoinToken, description: &Description) -> Result<(), Fai
     if let Some(expires_ms) = token.expires_ms.filter(|expires_ms| *expires_ms <= description.time_ms) {
         return Err(Failure::new(format!("the token expired at {}", format_utc(expires_ms)), TOKEN_HINT));
     }
+
     match description.accept_versions.as_ref().filter(|range| !range.accepts(ProtocolVersion::OURS)) {
         None => Ok(()),
         Some(range) => Err(Failure::new(
@@ -240,16 +263,19 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
         Err(Failure::new(message, "name another folder with --dir DIR").at(file.display().to_string()))
     };
     if (config.role, &config.cluster_id) != (token.role, &token.cluster.id) {
-        let (role, cluster) = (config.role, &config.cluster_id);
+        let role = config.role;
+        let cluster = &config.cluster_id;
         return mismatch(format!(
             "this is a {role} of `{cluster}`, but the token is for a {} of `{}`",
             token.role, token.cluster.id
         ));
     }
+
     // A node deletes its token when the cluster has accepted it.
     let has_joined =
         keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
     let has_moved = change_cluster(&config, token).await?;
+
     // A container stores its token at each start, and must answer pings with a full disk too.
     let unless_dispensable = |stored: anyhow::Result<()>| match stored {
         Err(error) if has_joined && will_run => {
@@ -267,6 +293,7 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
         keys.extend(known.listed_keys().into_iter().map(Some));
     }
     let knows_supers = is_own_cluster || token.supers.iter().any(|address| keys.contains(&address.key));
+
     if keys.contains(&None) || !knows_supers {
         if is_own_cluster {
             unless_dispensable(store_supers(&config, token))?;
@@ -274,6 +301,7 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
                 return Ok(config);
             }
         }
+
         if has_joined && !has_moved {
             let ignored = if is_own_cluster { "the token's secret" } else { "the token" };
             note(&format!(
@@ -281,16 +309,19 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
             ));
             return Ok(config);
         }
+
         let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         let hint = format!("name another folder with --dir DIR, or write in [cluster]: supers = {supers:?}");
         return Err(Failure::new("this config does not name the token's supers with their keys", hint)
             .at(file.display().to_string()));
     }
+
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
     unless_dispensable(store_token(&config, token).and_then(|()| store_supers(&config, token)))?;
     if token.secret.is_empty() {
         remove_refused_invitation(&config).await?;
     }
+
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
     if has_joined && token.role == Role::Follower && !token.secret.is_empty() {
         note(
@@ -307,6 +338,7 @@ async fn change_cluster(config: &Config, token: &JoinToken) -> Result<bool, Fail
     let stored = KnownPeers::read_only(&config.data_dir).cluster();
     // A super has the cluster in its state.
     let Some(own) = stored.filter(|own| *own != token.cluster && config.role != Role::Super) else { return Ok(false) };
+
     let known = KnownPeers::open(&config.data_dir).map_err(anyhow::Error::new)?;
     known.set_configured(&config.supers);
     let mut supers = token.supers.clone();
@@ -315,6 +347,7 @@ async fn change_cluster(config: &Config, token: &JoinToken) -> Result<bool, Fail
         let current = known.restore_signers();
         supers.retain(|to| to.key.is_some_and(|key| current.contains(&key)));
     }
+
     let Some(description) = describe(&supers, &[]).await?.filter(|found| check_cluster(token, found).is_ok()) else {
         note(&format!(
             "note: this node stays in {own}: no super confirms that the token for {} is current",
@@ -322,6 +355,7 @@ async fn change_cluster(config: &Config, token: &JoinToken) -> Result<bool, Fail
         ));
         return Ok(false);
     };
+
     let mut listed = description.supers;
     // The token's addresses may be the only ones that work from this machine.
     supers.retain(|to| !listed.contains(to) && listed.iter().any(|other| other.key == to.key));
@@ -338,6 +372,7 @@ async fn remove_refused_invitation(config: &Config) -> Result<(), Failure> {
     let Some(invitation) = read_invitation(&file, &config.cluster_id) else { return Ok(()) };
     let known = KnownPeers::read_only(&config.data_dir);
     known.set_configured(&config.supers);
+
     let refusal = describe(&known.supers(), &invitation).await?.and_then(|found| found.not_admitted);
     if matches!(refusal, Some(AdmissionError::UnknownInvitation | AdmissionError::UsedInvitation)) {
         std::fs::remove_file(&file).map_err(|error| write_failure(&file, &error))?;
@@ -362,10 +397,12 @@ fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failu
     if !file.exists() {
         return Err(failure);
     }
+
     let config = config::load(file, &config::environment())?;
     if !keys::has_node_data(&config.data_dir) && !token_file(&config.data_dir).exists() {
         return Err(failure);
     }
+
     note(&format!("note: no usable token; using the existing {}, which needs none", file.display()));
     Ok(config)
 }
@@ -373,10 +410,12 @@ fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failu
 fn store_token(config: &Config, token: &JoinToken) -> anyhow::Result<()> {
     keys::create_data_dir(&config.data_dir)?;
     let known = KnownPeers::open(&config.data_dir)?;
+
     // A node that knows its cluster may have followed it through a restore. A super has the cluster in its state.
     if known.cluster().is_none() && config.role != Role::Super {
         known.pin_cluster(&token.cluster)?;
     }
+
     if !token.secret.is_empty() {
         files::replace_file(&token_file(&config.data_dir), format!("{token}\n").as_bytes())?;
     }

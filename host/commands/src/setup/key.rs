@@ -31,6 +31,7 @@ impl Key {
             }
             Self::Show(ShowKey { file, output }) => (NodeKey::load(&file).map_err(anyhow::Error::new)?, file, output),
         };
+
         let answer = json!({ "node": key.id().to_string(), "file": file.display().to_string() });
         output.print(&answer, |_| format!("{}\n", key.id()))
     }

@@ -72,32 +72,41 @@ pub(crate) async fn judge_link(
     description: &Description,
 ) -> Option<String> {
     match config.role {
-        Role::Super => {
-            // The first answer also waited for the connection.
-            let round_trip = client.describe(None).await.ok()?.round_trip?.min(description.round_trip?);
-            let needed =
-                Timing::from_heartbeat(Duration::from_millis(config.heartbeat_ms)).heartbeat_needed_for(round_trip)?;
-            Some(format!(
-                "a round trip to the other super takes {} ms, so elections can fail. Before you start this super, set \
-                 cluster.heartbeat_ms = {} in the config of all supers, and restart them",
-                round_trip.as_millis(),
-                needed.as_millis()
-            ))
-        }
+        Role::Super => judge_round_trip(config, client, description).await,
         Role::Follower if description.requires_declared_port => {
-            let (to, port) = (config.supers.iter().find(|to| to.key == Some(client.key))?, free_port().ok()?);
-            let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), to, port).await.ok()?;
-            let seen = client.describe(None).await.ok()?.seen_as.port();
-            (seen != port).then(|| {
-                format!(
-                    "a router changes this machine's port {port} to {seen}, so the supers will refuse this node. Let the \
-                     router keep source ports, or ask the operator to run: pingward cluster set \
-                     round.require_declared_port false"
-                )
-            })
+            let to = config.supers.iter().find(|to| to.key == Some(client.key))?;
+            judge_source_port(key, to).await
         }
         Role::Follower | Role::Validator | Role::Bootstrap => None,
     }
+}
+
+async fn judge_round_trip(config: &Config, client: &mut SetupClient, description: &Description) -> Option<String> {
+    // The first answer also waited for the connection.
+    let round_trip = client.describe(None).await.ok()?.round_trip?.min(description.round_trip?);
+    let needed = Timing::from_heartbeat(Duration::from_millis(config.heartbeat_ms)).heartbeat_needed_for(round_trip)?;
+
+    Some(format!(
+        "a round trip to the other super takes {} ms, so elections can fail. Before you start this super, set \
+         cluster.heartbeat_ms = {} in the config of all supers, and restart them",
+        round_trip.as_millis(),
+        needed.as_millis()
+    ))
+}
+
+async fn judge_source_port(key: &NodeKey, to: &PeerAddress) -> Option<String> {
+    let port = free_port().ok()?;
+    let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), to, port).await.ok()?;
+    let seen = client.describe(None).await.ok()?.seen_as.port();
+    if seen == port {
+        return None;
+    }
+
+    Some(format!(
+        "a router changes this machine's port {port} to {seen}, so the supers will refuse this node. Let the \
+         router keep source ports, or ask the operator to run: pingward cluster set \
+         round.require_declared_port false"
+    ))
 }
 
 /// Asks all supers at once, and returns the first one that answers and has a cluster. `invitation` may be empty.
@@ -109,6 +118,7 @@ pub(crate) async fn first_answer(
     if supers.is_empty() {
         return Err(SetupError::Failed("no super is named".into()));
     }
+
     let ask = async |to| {
         let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), to, 0).await?;
         let description = client.describe_with(None, invitation).await?;
@@ -117,5 +127,6 @@ pub(crate) async fn first_answer(
             None => Err(SetupError::Failed("the super belongs to no cluster yet".into())),
         }
     };
+
     select_ok(supers.iter().map(|to| Box::pin(ask(to)))).await.map(|(first, _)| first)
 }

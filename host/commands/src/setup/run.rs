@@ -76,6 +76,7 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
+
     let ended = runtime.block_on(async {
         let state = (config.storage == config::Storage::Disk).then(|| config.data_dir.join(net::files::NOTIFIED_FILE));
         let notifier = hooks::start(&config.notify, state.as_deref());
@@ -84,6 +85,7 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
         notifier.finish().await;
         ended
     });
+
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ended.map_err(|error| Failure { is_permanent: error.is::<PermanentFailure>(), ..Failure::from(error).at(file) })
 }

@@ -45,6 +45,7 @@ pub fn change_request_text(request: &ChangeRequestView) -> String {
         None if approvals.approved => "an operator can repeat the change now".into(),
         None => "it needs more".into(),
     };
+
     pairs(&[
         ("request", field(&request.number)),
         ("change", field(&request.change.first().cloned())),
@@ -75,10 +76,14 @@ pub fn approvers_text(answer: &ApproversView) -> String {
     if answer.threshold == 0 {
         return format!("policies need no approval\n{next}");
     }
+
     let mut columns = Columns::new(&["name", "key"]);
     answer.keys.iter().for_each(|approver| columns.row([approver.name.clone(), approver.key.clone()]));
     let requests: String =
         answer.requests.iter().map(|request| format!("\n{}", change_request_text(request))).collect();
-    let (threshold, keys, scopes) = (answer.threshold, columns.text("no keys"), field(&scopes_text(&answer.require)));
+
+    let threshold = answer.threshold;
+    let keys = columns.text("no keys");
+    let scopes = field(&scopes_text(&answer.require));
     format!("a policy needs the approval of {threshold} of these keys\n{keys}they approve {scopes}\n{next}{requests}")
 }

@@ -64,8 +64,9 @@ impl Request {
     /// Like [`Self::new`], for a payload that is already encoded.
     pub(crate) fn of_bytes(kind: PayloadKind, payload: Vec<u8>, signers: &[Signer]) -> Result<Self, Failure> {
         let has_fixed_signers = kind.signatures.start() == kind.signatures.end();
-        let expected = signers.iter().filter(|_| has_fixed_signers).map(Signer::id).collect();
+        let expected = if has_fixed_signers { signers.iter().map(Signer::id).collect() } else { Vec::new() };
         let summary = Summary::of(kind.payload_type, &payload).map_err(invalid)?;
+
         let mut request = Self { kind, summary, proof: Proof::new(payload, Vec::new()), expected };
         for signer in signers {
             if let Signer::Key(key) = signer {
@@ -82,6 +83,7 @@ impl Request {
         } else {
             vec![serde_json::from_str(text).map_err(invalid)?]
         };
+
         if stored.is_empty() {
             return Err(invalid("the list is empty"));
         }
@@ -97,10 +99,12 @@ impl Request {
         if kind.payload_type != RECORD_TYPE && proof.payload.len() > SIGNED_PAYLOAD_BYTES {
             return Err(invalid(format!("the payload has more than {SIGNED_PAYLOAD_BYTES} bytes")));
         }
+
         let mut request = Self::of_bytes(kind, proof.payload, &[])?;
         let expected =
             signers.iter().map(|key| NodeId::parse(key).map_err(|error| invalid(format!("signers: {error}"))));
         request.expected = expected.collect::<Result<_, _>>()?;
+
         for (signer, signature) in proof.signatures {
             if !verify(&signer, request.kind.payload_type, &request.proof.payload, &signature) {
                 let message = format!("the signature of {signer} is not valid: the request was changed after signing");
@@ -144,6 +148,7 @@ impl Request {
         if self.has_signed(signer) {
             return Ok(());
         }
+
         if !self.expected.is_empty() && !self.expected.contains(&signer) {
             return Err(Failure::new(
                 format!("this request is for {} to sign, not for {signer}", list(self.expected.iter().copied())),
@@ -156,6 +161,7 @@ impl Request {
                 "submit it with `pingward submit FILE`, or prepare a new one",
             ));
         }
+
         self.proof.signatures.push((signer, signature));
         Ok(())
     }
@@ -174,6 +180,7 @@ impl Request {
         if self.is_complete() {
             return Ok(());
         }
+
         let message = if self.missing().next().is_some() {
             format!("the request lacks the signature of {}", list(self.missing()))
         } else {
@@ -202,10 +209,12 @@ impl Request {
     pub fn submit<'a>(&'a self, api: &'a ApiClient, reason: Option<String>) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move {
             self.check_complete()?;
-            let (method, route, envelope) = (self.kind.method.clone(), self.kind.path, self.envelope());
-            match reason.filter(|_| self.needs_admin()) {
-                Some(reason) => api.send(method, route, &SetApprovers { envelope, reason }).await,
-                None => api.send(method, route, &envelope).await,
+            let method = self.kind.method.clone();
+            let route = self.kind.path;
+            let envelope = self.envelope();
+            match reason {
+                Some(reason) if self.needs_admin() => api.send(method, route, &SetApprovers { envelope, reason }).await,
+                Some(_) | None => api.send(method, route, &envelope).await,
             }
         })
     }
@@ -232,6 +241,7 @@ pub(super) fn file_text(requests: &[Request]) -> String {
         envelope: request.envelope(),
         signers: request.expected.iter().map(ToString::to_string).collect(),
     };
+
     let json = match requests {
         [request] => to_json(&stored(request)),
         _ => to_json(&requests.iter().map(stored).collect::<Vec<_>>()),

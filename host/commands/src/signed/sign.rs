@@ -42,13 +42,16 @@ impl Sign {
         } else {
             self.output.explain(&text)?
         }
+
         if requests.iter().any(|request| request.summary.expires_ms <= system_time_ms()) {
             note("warning: by this machine's clock the request has expired; if so, prepare a new one");
         }
+
         if let Some(key) = &self.key {
             let key = super::load_key(key)?;
             let signed = requests.iter_mut().try_for_each(|request| request.sign(&key));
             signed.map_err(|failure| failure.at(self.file.display().to_string()))?;
+
             self.confirm.ask(&format!(
                 "Sign {} with {}?",
                 pluralize(&requests.len(), "request", "requests"),
@@ -57,6 +60,7 @@ impl Sign {
             request::replace_file(&self.file, &requests)?;
             self.output.explain(&format!("signed with {}\n", key.id()))?;
         }
+
         show_next_step(&self.file, &requests, self.output)
     }
 }
@@ -83,10 +87,14 @@ pub(super) fn show_next_step(file: &Path, requests: &[Request], output: OutputOp
             "missing": request.missing().map(|key| key.to_string()).collect::<Value>(),
         })
     };
-    let (file, is_complete) = (file.display().to_string(), requests.iter().all(Request::is_complete));
+
+    let file = file.display().to_string();
+    let is_complete = requests.iter().all(Request::is_complete);
     let facts =
         json!({ "file": file, "complete": is_complete, "requests": requests.iter().map(state).collect::<Value>() });
-    let (sign, submit) = (renaming::hint("pingward sign"), renaming::hint("pingward submit"));
+
+    let sign = renaming::hint("pingward sign");
+    let submit = renaming::hint("pingward submit");
     output.print(&facts, |_| {
         let signing = format!("on the machine with the key, run: {sign} {file} --key KEY_FILE\nthen, ");
         let signing = if is_complete { "" } else { &signing };

@@ -65,12 +65,14 @@ impl Submit {
         } else {
             self.connection.api()?
         };
+
         if self.confirm.is_asking() {
             write_note(&requests_text(&requests));
             write_note(&nodes_text(&api, &requests).await);
         }
         let count = pluralize(&requests.len(), "signed request", "signed requests");
         self.confirm.ask(&format!("Submit {count}? A request cannot be withdrawn."))?;
+
         if let [request] = requests.as_slice() {
             let answer = self.send(&api, request).await?;
             return match self.connection.output.output {
@@ -78,9 +80,16 @@ impl Submit {
                 Format::Table => print(&answer_text(request.kind.payload_type, &answer)?),
             };
         }
-        let (mut results, mut failed) = (Vec::new(), 0);
-        for request in &requests {
-            let answer = self.send(&api, request).await;
+        self.send_all(&api, &requests).await
+    }
+
+    /// Sends every request, even after a failure, and shows each result.
+    async fn send_all(&self, api: &ApiClient, requests: &[Request]) -> Result<(), Failure> {
+        let mut results = Vec::new();
+        let mut failed = 0;
+
+        for request in requests {
+            let answer = self.send(api, request).await;
             failed += usize::from(answer.is_err());
             if self.connection.output.output == Format::Table {
                 let subject = pairs(request.summary.rows.get(..1).unwrap_or_default());
@@ -90,10 +99,12 @@ impl Submit {
                     Err(failure) => failure.print(false),
                 }
             }
-            results.push(
-                answer.map_or_else(|failure| json!({ "error": failure.to_json() }), |it| json!({ "answer": it })),
-            );
+            results.push(match answer {
+                Ok(answer) => json!({ "answer": answer }),
+                Err(failure) => json!({ "error": failure.to_json() }),
+            });
         }
+
         self.connection.output.print(&json!({ "results": Value::from(results) }), |_| String::new())?;
         if failed == 0 {
             return Ok(());
@@ -105,6 +116,7 @@ impl Submit {
         if !request.is_record() {
             return request.submit(api, self.reason.clone()).await.map_err(with_file_hint);
         }
+
         let files: Vec<String> = self.files.iter().map(|file| shell_word(&file.display().to_string())).collect();
         let submission = Submission {
             digest: request.record_digest(),
@@ -126,6 +138,7 @@ async fn nodes_text(api: &ApiClient, requests: &[Request]) -> String {
         NodeId::parse(node).ok().or_else(|| request.signers().next())
     };
     let nodes: BTreeSet<NodeId> = requests.iter().filter_map(node_of).collect();
+
     let mut names = Vec::new();
     for node in nodes.iter().take(NAMED_NODES) {
         names.push(resolve::label(api, *node).await);
@@ -133,6 +146,7 @@ async fn nodes_text(api: &ApiClient, requests: &[Request]) -> String {
     if nodes.len() > NAMED_NODES {
         names.push(format!("and {} more", nodes.len() - NAMED_NODES));
     }
+
     if names.is_empty() { String::new() } else { sentence(&format!("This concerns {}.", names.join(", ")), 0) }
 }
 
@@ -149,6 +163,7 @@ pub(super) fn read_requests(files: &[PathBuf]) -> Result<Vec<Request>, Failure> 
             requests.push((file, request));
         }
     }
+
     let checked = |(file, request): (&PathBuf, Request)| {
         request.check_complete().map(|()| request).map_err(|failure| failure.at(file.display().to_string()))
     };

@@ -123,6 +123,7 @@ impl Summary {
                 // An invalid address could hide characters from the signer.
                 let checked = address.as_deref().map(PayoutAddress::parse).transpose();
                 checked.map_err(|error| format!("the address: {error}"))?;
+
                 let title = match address {
                     Some(_) => "Send the future payouts of a node to an address",
                     None => "Remove the payout address of a node",
@@ -140,6 +141,7 @@ impl Summary {
                 if change.len() > SETTING_CHANGES {
                     return Err(format!("the change has more than {SETTING_CHANGES} lines"));
                 }
+
                 let names = std::iter::once("change").chain(std::iter::repeat(""));
                 let rows = names.zip(change).chain([("request", request.to_string())]).collect();
                 Self::new("Let an operator make this change once", rows, cluster, None, expires_ms)
@@ -149,6 +151,7 @@ impl Summary {
                 if keys.len() > APPROVERS {
                     return Err(format!("the list has more than {APPROVERS} approvers"));
                 }
+
                 let title = match threshold {
                     0 => "Let policies and all other changes pass without any approval".into(),
                     _ => format!("Replace the approvers: each approval then needs {threshold} of these {}", keys.len()),
@@ -166,6 +169,7 @@ impl Summary {
                     "Publish a record of {}; the key that signs pays any fee",
                     pluralize(&body.len(), "byte", "bytes")
                 );
+
                 let mut rows = vec![("hash of body", Digest::of(body).to_string())];
                 let text = std::str::from_utf8(body).ok().filter(|text| text.len() <= SHOWN_BODY_BYTES);
                 rows.extend(text.map(|text| ("body", plain::line(text).into_owned())));

@@ -26,7 +26,9 @@ fn sign_only(valid: Option<u64>) -> SignOptions {
 }
 
 fn claim(expires_ms: u64) -> ClaimPayload {
-    let (cluster, node, to) = (signing().cluster.to_string(), key(1).id().to_string(), key(3).id().to_string());
+    let cluster = signing().cluster.to_string();
+    let node = key(1).id().to_string();
+    let to = key(3).id().to_string();
     ClaimPayload { cluster, sequence: 7, expires_ms, node: Some(node), amount: ClaimAmount::Exactly(50), to: Some(to) }
 }
 
@@ -45,7 +47,8 @@ fn through_file(request: &Request) -> Request {
 
 #[test]
 fn a_request_is_prepared_with_a_public_key_and_signed_elsewhere() {
-    let (node, owner) = (key(1), key(2));
+    let node = key(1);
+    let owner = key(2);
     let payload = |expires_ms| OwnerPayload {
         cluster: signing().cluster.to_string(),
         sequence: 7,
@@ -53,12 +56,14 @@ fn a_request_is_prepared_with_a_public_key_and_signed_elsewhere() {
         node: node.id().to_string(),
         owner: owner.id().to_string(),
     };
+
     let signers = [node.clone().into(), Signer::Public(owner.id())];
     let mut request = through_file(&sign_only(None).prepare(&signing(), &signers, payload).unwrap());
     assert_eq!(
         request.check_complete().unwrap_err().message,
         format!("the request lacks the signature of {}", owner.id())
     );
+
     assert!(request.sign(&key(3)).unwrap_err().message.contains(&owner.id().to_string()));
     request.sign(&owner).unwrap();
     request.sign(&owner).unwrap();
@@ -72,6 +77,7 @@ fn a_request_is_prepared_with_a_public_key_and_signed_elsewhere() {
 fn a_request_is_shown_with_every_field() {
     let request = Request::new(&claim(HOUR_MS), &[Signer::Public(key(2).id())]).unwrap();
     let [node, owner, to] = [1, 2, 3].map(|seed| key(seed).id());
+
     let expected = format!(
         "Claim 50 earned points of a node; no payout covers a wallet
   node             {node}
@@ -100,10 +106,12 @@ fn a_payload_cannot_hide_a_field_or_imitate_one() {
 #[test]
 fn a_payout_address_is_shown_whole_or_refused() {
     let text = |address: Option<&str>| {
-        let (cluster, address) = ("lab".into(), address.map(Into::into));
+        let cluster = "lab".into();
+        let address = address.map(Into::into);
         let payload = PayoutAddressPayload { cluster, sequence: 1, expires_ms: 1, node: None, address };
         Request::new(&payload, &[]).map(|request| requests_text(&[request]))
     };
+
     let longest = "z".repeat(kernel::base::limits::PAYOUT_ADDRESS_BYTES);
     assert!(text(Some(&longest)).unwrap().contains(&format!("address        {longest}\n")));
     assert!(text(None).unwrap().starts_with("Remove the payout address"));
@@ -124,10 +132,12 @@ fn a_changed_or_foreign_file_is_refused() {
     let mut changed = serde_json::to_value(signed.envelope()).unwrap();
     changed["payload"] = BASE64.encode(serde_json::to_vec(&claim(2)).unwrap()).into();
     assert!(Request::parse_file(&changed.to_string()).unwrap_err().message.contains("changed after signing"));
+
     let record = json!({ "payloadType": kernel::base::envelope::RECORD_TYPE, "payload": "", "signatures": [] });
     for text in ["", "[]", "{}", "-----BEGIN PRIVATE KEY-----", &record.to_string()] {
         assert!(Request::parse_file(text).unwrap_err().hint.unwrap().contains("--sign-only"), "{text}");
     }
+
     // An envelope of another client names no signers, and still takes only as many signatures as its route.
     let mut bare = Request::parse_file(&serde_json::to_string(&signed.envelope()).unwrap()).unwrap().remove(0);
     assert!(bare.sign(&key(3)).unwrap_err().message.contains("no further signature"));
@@ -141,10 +151,12 @@ fn copies_of_a_request_are_combined_and_no_file_is_overwritten() {
         create_file(&file, &[request]).map(|()| file)
     };
     let signed = |expires_ms, seed| Request::new(&approval(expires_ms), &[key(seed).into()]).unwrap();
+
     let files =
         [("a", signed(1, 1)), ("b", signed(2, 1)), ("c", signed(1, 2))].map(|(name, it)| write(name, it).unwrap());
     let counts: Vec<_> = read_requests(&files).unwrap().iter().map(|request| request.signers().count()).collect();
     assert_eq!(counts, [2, 1]);
+
     assert!(write("a", signed(1, 3)).unwrap_err().message.ends_with("exists"));
     let unsigned = write("d", Request::new(&approval(3), &[]).unwrap()).unwrap();
     assert_eq!(

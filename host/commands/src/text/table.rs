@@ -63,8 +63,11 @@ impl Columns {
         let cells = |at: usize| self.rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
         let mut columns: Vec<Column> = (0..count).map(|at| Column::new(cells(at))).collect();
         let hidden = width.map(|width| fit(&mut columns, width, self.dispensable)).unwrap_or_default();
+
         let mut text: String = (0..self.rows.len()).map(|at| row_text(&columns, at)).collect();
-        if let Some(width) = width.filter(|_| !hidden.is_empty()) {
+        if let Some(width) = width
+            && !hidden.is_empty()
+        {
             let remark = format!("(not shown: {}; widen the window, or add `| cat`)", hidden.join(", "));
             text.extend(wrap_with_indent(&remark, width, 1).into_iter().map(|line| line + "\n"));
         }
@@ -122,12 +125,14 @@ fn fit(columns: &mut Vec<Column>, width: usize, dispensable: &[&str]) -> Vec<Str
     if excess_of(columns) > 0 {
         columns.retain(|column| column.values().any(|value| value != NONE));
     }
+
     let mut hidden = Vec::new();
     while excess(columns.iter().map(Column::min_width), width) > 0
         && let Some(at) = next_to_hide(columns, dispensable)
     {
         hidden.splice(..0, columns.remove(at).cells.into_iter().take(1));
     }
+
     let min_widths: Vec<usize> = columns.iter().map(Column::min_width).collect();
     for _ in 0..excess_of(columns) {
         let spare = |(column, min): &(&mut Column, &usize)| column.width.saturating_sub(**min);
@@ -162,6 +167,7 @@ fn row_text(columns: &[Column], at: usize) -> String {
         cell => cell.cloned().into_iter().collect(),
     };
     let cells: Vec<Vec<String>> = columns.iter().map(lines_of).collect();
+
     let line_text = |line: usize| {
         let mut text = String::new();
         for (column, lines) in columns.iter().zip(&cells) {
@@ -181,7 +187,8 @@ mod tests {
 
     fn bans() -> Columns {
         let mut columns = Columns::new(&["name", "last round", "address", "policy", "by", "reason"]);
-        let (policy, reason) = (format!("sha256:{KEY}"), "it missed five rounds in a row, and then two more");
+        let policy = format!("sha256:{KEY}");
+        let reason = "it missed five rounds in a row, and then two more";
         columns.row(["home-1", "17", "-", policy.as_str(), "operator", reason].map(String::from));
         columns.row(["日本", "5", "-", "-", "policy", "gone"].map(String::from));
         columns

@@ -57,6 +57,7 @@ pub fn wrap_with_indent(line: &str, width: usize, indent: usize) -> Vec<String> 
     let line = sanitize(line);
     let mut lines = Vec::new();
     let mut rest = line.trim_end();
+
     loop {
         let further_width = width.saturating_sub(indent);
         let indent = if lines.is_empty() { 0 } else { indent };
@@ -66,6 +67,7 @@ pub fn wrap_with_indent(line: &str, width: usize, indent: usize) -> Vec<String> 
             lines.push(String::new());
             return lines;
         }
+
         if !tail.is_empty()
             && !tail.starts_with(' ')
             && let Some(space) =
@@ -78,6 +80,7 @@ pub fn wrap_with_indent(line: &str, width: usize, indent: usize) -> Vec<String> 
         {
             (head, tail) = rest.split_at(comma + 1);
         }
+
         lines.push(format!("{:indent$}{}", "", head.trim_end()));
         rest = tail.trim_start();
         if rest.is_empty() {

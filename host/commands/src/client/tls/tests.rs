@@ -38,6 +38,7 @@ async fn get_over_tls(
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into())
         .unwrap();
+
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://localhost:{}/pingward/", listener.local_addr().unwrap().port());
     let server = async {
@@ -49,11 +50,13 @@ async fn get_over_tls(
         stream.shutdown().await?;
         Ok(String::from_utf8_lossy(&request[..length]).lines().next().unwrap_or_default().to_owned())
     };
+
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("authority.pem");
     std::fs::write(&file, trusted.pem()).unwrap();
     let tls = Tls::trusting(authorities::read_file(&file).unwrap()).unwrap();
     let api = ApiClient { tls, ..ApiClient::url(&url).unwrap() };
+
     let (request, answer) = tokio::join!(server, api.get("/v1/status"));
     let is_untrusted = answer.as_ref().is_err_and(|failure| failure.message.contains("does not trust"));
     assert_eq!(api.tls.config.lock().is_none(), is_untrusted, "only then are the authorities read again");
@@ -86,6 +89,7 @@ async fn an_invalid_certificate_is_rejected_with_its_cause() {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params
     };
+
     for (certificate, issuer, message, hint) in [
         (valid_for("localhost"), &authority("other"), "an authority that this machine does not trust", "SSL_CERT_FILE"),
         (valid_for("localhost"), &authority("ours"), "an authority that this machine does not trust", "SSL_CERT_FILE"),
@@ -112,10 +116,12 @@ async fn a_server_without_tls_is_recognised() {
         // Keep the connection open until the client has read the answer.
         let _closed = stream.read(&mut [0; 4_096]).await;
     };
+
     let authority = authority("ours");
     let mut found = CertificateResult::default();
     found.certs.push(authority.der().clone());
     let api = ApiClient { tls: Tls::trusting(found).unwrap(), ..ApiClient::url(&url).unwrap() };
+
     let ((), answer) = tokio::join!(server, api.get("/v1/status"));
     let failure = answer.unwrap_err();
     assert_eq!(failure.message, "127.0.0.1 does not answer with TLS on this port");
@@ -132,12 +138,16 @@ fn a_machine_without_authorities_gets_a_hint() {
 
 #[test]
 fn authorities_are_read_as_editors_save_them_or_refused_with_the_cause() {
-    let (dir, authority) = (tempfile::tempdir().unwrap(), authority("ours"));
-    let (file, pem) = (dir.path().join("authority.pem"), authority.pem());
+    let dir = tempfile::tempdir().unwrap();
+    let authority = authority("ours");
+    let file = dir.path().join("authority.pem");
+    let pem = authority.pem();
     let read_authorities = |file: &Path| authorities::read_file(file).map_err(|error| authorities_failure(&error));
+
     let missing = read_authorities(&file).unwrap_err();
     assert!(missing.message.starts_with("SSL_CERT_FILE cannot be read"), "{missing}");
     assert_eq!(missing.location, Some(file.display().to_string()));
+
     let read = |bytes: &[u8]| {
         std::fs::write(&file, bytes).unwrap();
         read_authorities(&file).map(|found| found.certs).map_err(|failure| failure.message)
@@ -150,6 +160,7 @@ fn authorities_are_read_as_editors_save_them_or_refused_with_the_cause() {
     ] {
         assert_eq!(read(&bytes), Ok(vec![authority.der().clone()]));
     }
+
     for bytes in [b"".as_slice(), &pem.as_bytes()[..100], authority.der().as_ref()] {
         assert_eq!(read(bytes), Err("SSL_CERT_FILE has no complete certificate".into()));
     }

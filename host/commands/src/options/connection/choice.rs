@@ -69,8 +69,10 @@ impl ConnectionOptions {
         let config_file = match rights {
             Rights::Required if token.is_none() => Some(self.operators_config(env)?),
             _ if self.config.is_some() || url.is_some() || env.api.is_some() => self.config.clone(),
-            Rights::Required | Rights::Optional => Some(env.default_config.clone()).filter(|file| file.exists()),
+            Rights::Required | Rights::Optional if env.default_config.exists() => Some(env.default_config.clone()),
+            Rights::Required | Rights::Optional => None,
         };
+
         match (url, token, config_file) {
             (Some(url), None, Some(file)) => with_admin_token(env.client(url)?, &load(&file)?, rights),
             (Some(url), token, _) => {
@@ -122,7 +124,8 @@ impl ConnectionOptions {
 fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<ApiClient, Failure> {
     let file = config.file.display();
     let token = if !is_own_address(&api, config) {
-        let (address, token_file) = (api.address(), config.data_dir.join("admin.token"));
+        let address = api.address();
+        let token_file = config.data_dir.join("admin.token");
         let hint = if config.role == Role::Super {
             format!(
                 "add an operator's token with --token-file FILE; if that address leads to this super, {} is one",
@@ -143,6 +146,7 @@ fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<A
             "add --token-file FILE, or leave out --api to use the admin socket",
         ))
     };
+
     match rights {
         Rights::Required => Ok(api.authorized(Some(Token::Always(token?)))),
         Rights::Optional => Ok(api.authorized(token.ok().map(Token::UnlessRefused))),
@@ -175,6 +179,7 @@ fn super_of(
             "name a super's config with --config FILE, or add an operator's token with --token-file FILE",
         ));
     }
+
     match super_url::find(config) {
         // Another machine has chosen this address.
         Ok(url) => Ok(env.client(&url)?.authorized(token.map(Token::only_on_request))),
@@ -195,10 +200,12 @@ fn own_node(config: &Config, token: Option<Token>, env: &Environment) -> Result<
             return Ok(admin_socket(config));
         }
     }
+
     // `own_port` checks no certificate, so with TLS a token needs an address with the certificate's name.
     if config.tls.is_none() && config.rest.port() != 0 {
         return Ok(own_port(config)?.authorized(token));
     }
+
     match config.public_url.clone().or_else(|| env.api.clone()) {
         Some(url) => Ok(env.client(&url)?.authorized(token)),
         None if is_named => Err(Failure::usage(
@@ -229,6 +236,7 @@ pub(crate) fn own_port(config: &Config) -> Result<ApiClient, Failure> {
     if config.rest.port() == 0 {
         return Ok(admin_socket(config));
     }
+
     let address = match config.rest {
         SocketAddr::V4(rest) if rest.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, rest.port()).into(),
         SocketAddr::V6(rest) if rest.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, rest.port()).into(),

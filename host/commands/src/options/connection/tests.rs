@@ -31,6 +31,7 @@ impl Machine {
             std::fs::write(folder.path().join(role).join("admin.token"), format!("{role}-token\n")).unwrap();
         }
         std::fs::write(folder.path().join("alice"), " alice-token\n").unwrap();
+
         let env = Environment { default_config: folder.path().join("node.toml"), ..Environment::default() };
         Self { folder, env }
     }
@@ -96,6 +97,7 @@ fn a_supers_token_goes_only_to_that_super() {
     let config = std::fs::read_to_string(&file).unwrap() + "[rest]\npublic_url = \"https://ward.example.org\"\n";
     std::fs::write(&file, config).unwrap();
     machine.env.default_config = file;
+
     for config in ["", "--config @super.toml"] {
         for own in ["http://127.0.0.1:7080", "https://ward.example.org"] {
             assert_eq!(machine.change(&format!("{config} --api {own}")).unwrap(), always(own, "super-token"));
@@ -106,6 +108,7 @@ fn a_supers_token_goes_only_to_that_super() {
             assert!(machine.change(&line).unwrap_err().hint.unwrap().contains("--token-file"), "{line}");
         }
     }
+
     let named = machine.change("--api 127.0.0.1:2 --token-file @super/admin.token").unwrap();
     assert_eq!(named, always("http://127.0.0.1:2", "super-token"));
 }
@@ -114,9 +117,12 @@ fn a_supers_token_goes_only_to_that_super() {
 fn a_read_sends_the_variables_token_unasked_only_where_it_belongs() {
     let mut machine = Machine::new();
     machine.env.token = Some("secret".into());
-    let (unasked, on_request) = (Some(Token::UnlessRefused("secret".into())), Some(Token::OnRequest("secret".into())));
+    let unasked = Some(Token::UnlessRefused("secret".into()));
+    let on_request = Some(Token::OnRequest("secret".into()));
+
     assert_eq!(machine.read("--api 127.0.0.1:2").1, unasked);
     assert_eq!(machine.choose("--api 127.0.0.1:2", Peer::Node, Rights::Optional).unwrap().1, on_request);
+
     machine.env.api = Some("http://127.0.0.1:1/".into());
     assert_eq!([machine.read("").1, machine.read("--api 127.0.0.1:1").1], [unasked.clone(), unasked]);
     assert_eq!(machine.read("--api 127.0.0.1:2").1, on_request);
@@ -131,6 +137,7 @@ fn a_followers_token_goes_only_to_that_follower() {
         assert_eq!(machine.read(&line).1, None, "{api}");
         assert!(machine.change(&line).unwrap_err().message.contains("config of a follower"), "{api}");
     }
+
     let own = |line: &str| machine.choose(line, Peer::Node, Rights::Required).unwrap();
     assert_eq!(own("--config @follower.toml --api localhost:7081"), always("http://localhost:7081", "follower-token"));
     assert_eq!(own("--config @follower.toml"), ("@follower/admin.sock".into(), None));

@@ -30,11 +30,13 @@ pub(super) fn text(answer: &Earnings, width: Option<usize>) -> String {
             (format!("{} nodes", nodes.len()), table, remarks)
         }
     };
+
     let unpaid = answer.nodes.iter().filter_map(|node| node.earned).reduce(i64::saturating_add);
-    remarks.extend(unpaid.map(|points| {
-        format!("balance today, not yet claimed or paid out: {}", pluralize(&points, "point", "points"))
-    }));
+    if let Some(points) = unpaid {
+        remarks.push(format!("balance today, not yet claimed or paid out: {}", pluralize(&points, "point", "points")));
+    }
     remarks.extend(answer.notes.iter().cloned());
+
     let headline = sentence(&format!("points of {subject}, {}, time zone {}", span(&answer.periods), answer.tz), 0);
     let remarks: String = remarks.iter().map(|remark| sentence(remark, 2)).collect();
     format!("{headline}{table}\n{}{remarks}", payouts_table(&answer.payouts))
@@ -44,6 +46,7 @@ fn payouts_table(payouts: &[Payment]) -> String {
     if payouts.is_empty() {
         return String::new();
     }
+
     let mut columns = Columns::new(&["payout", "earned until", "points", "amount", "address"]);
     for Payment { payout, until_ms, points, amount, address, returned, .. } in payouts {
         let amount = if *returned { "returned".into() } else { field(amount) };
@@ -62,6 +65,7 @@ fn periods_table(answer: &Earnings) -> String {
     let kinds = kinds(&answer.total);
     let headings: Vec<_> =
         [answer.by.name()].into_iter().chain(kinds.iter().map(|(name, _)| *name)).chain(["points", "status"]).collect();
+
     let mut columns = Columns::new(&headings);
     let periods = answer.periods.iter().map(|period| (period.period.as_str(), &period.total, period.status));
     for (name, sum, status) in periods.chain([("total", &answer.total, answer.status)]) {
@@ -90,6 +94,7 @@ impl Column {
         };
         let mut points: Vec<i64> = answer.nodes.iter().map(sum).collect();
         points.push(points.iter().copied().fold(0, i64::saturating_add));
+
         let is_doubtful = answer.periods.get(range).unwrap_or_default().iter().any(is_doubtful);
         Self { heading: format!("{heading}{}", if is_doubtful { "*" } else { "" }), points }
     }
@@ -111,14 +116,19 @@ fn nodes_table(answer: &Earnings, width: Option<usize>) -> (String, Vec<String>)
     }
     let labels: Vec<_> =
         answer.nodes.iter().map(|node| label(node, uses.get(&node.name) == Some(&1))).chain(["total".into()]).collect();
+
     let count = answer.periods.len();
     let period_column = |(at, period): (usize, &EarningsPeriod)| {
         // The headline has the year.
-        let without_year = period.period.split_once('-').filter(|_| width.is_some() && answer.by == EarningsBy::Day);
-        Column::of(without_year.map_or(period.period.as_str(), |(_, day)| day), answer, at..at + 1)
+        let heading = match period.period.split_once('-') {
+            Some((_, day)) if width.is_some() && answer.by == EarningsBy::Day => day,
+            Some(_) | None => period.period.as_str(),
+        };
+        Column::of(heading, answer, at..at + 1)
     };
     let mut columns: Vec<_> = answer.periods.iter().enumerate().map(period_column).collect();
     columns.push(Column::of("total", answer, 0..count));
+
     let labels_width = labels.iter().map(|label| text_width(label)).max().unwrap_or_default();
     let fits = |merged: &usize| {
         let earlier = if *merged > 0 { Column::of("earlier", answer, 0..*merged).width() } else { 0 };
@@ -128,24 +138,41 @@ fn nodes_table(answer: &Earnings, width: Option<usize>) -> (String, Vec<String>)
     // No terminal has room for more periods than this, so a search from the first one would only cost time.
     let at_least = width.map_or(0, |width| count.saturating_sub(width / GAP));
     let merged = (at_least..count).find(fits).unwrap_or(count.saturating_sub(1));
+
     let mut remarks = Vec::new();
     if merged > 0 {
         columns.splice(..merged, [Column::of("earlier", answer, 0..merged)]);
         let span = span(answer.periods.get(..merged).unwrap_or_default());
         remarks.push(format!("earlier: {span}; --csv FILE has every {}", answer.by.name()));
     }
+
     let headings: Vec<_> = ["node"].into_iter().chain(columns.iter().map(|column| column.heading.as_str())).collect();
     let mut table = Columns::new(&headings);
     for (at, label) in labels.into_iter().enumerate() {
         table.row([label].into_iter().chain(columns.iter().map(|column| field(&column.points.get(at).copied()))));
     }
+
+    remarks.extend(total_remarks(answer));
+    (table.text(""), remarks)
+}
+
+/// Says what the total consists of, and why it may change or be wrong.
+fn total_remarks(answer: &Earnings) -> Vec<String> {
+    let mut remarks = Vec::new();
+
     let parts: Vec<_> =
         kinds(&answer.total).iter().map(|(name, part)| format!("{name} {}", part(&answer.total))).collect();
-    remarks.extend((!parts.is_empty()).then(|| format!("in the total: {}", parts.join(", "))));
-    let open = answer.periods.iter().find(|period| period.status == SumStatus::Open);
-    remarks.extend(open.map(|period| format!("{} has not ended", period.period)));
-    remarks.extend(answer.periods.iter().any(is_doubtful).then(|| format!("* this sum is {}", answer.status.name())));
-    (table.text(""), remarks)
+    if !parts.is_empty() {
+        remarks.push(format!("in the total: {}", parts.join(", ")));
+    }
+
+    if let Some(open) = answer.periods.iter().find(|period| period.status == SumStatus::Open) {
+        remarks.push(format!("{} has not ended", open.period));
+    }
+    if answer.periods.iter().any(is_doubtful) {
+        remarks.push(format!("* this sum is {}", answer.status.name()));
+    }
+    remarks
 }
 
 /// A node's name. Anybody can choose any name, so a name that two nodes have gets the key too.
@@ -188,6 +215,7 @@ mod tests {
             total: times(days),
             periods: vec![daily; days],
         };
+
         Earnings {
             by: EarningsBy::Day,
             tz: "Europe/Berlin".into(),
@@ -215,6 +243,7 @@ mod tests {
             address: "DE02".into(),
             returned,
         };
+
         let payouts = vec![payment("first", true), payment("again", false)];
         check(
             &text(&Earnings { payouts, ..earnings(1, 2, WITH_PENALTY) }, None),
@@ -237,9 +266,11 @@ balance today, not yet claimed or paid out: 7 points
     #[test]
     fn an_incomplete_period_is_marked_with_every_sum_that_includes_it() {
         let mut answer = earnings(2, 2, Amounts { rewards: 10, points: 10, ..Amounts::default() });
-        (answer.periods[0].status, answer.status) = (SumStatus::Incomplete, SumStatus::Incomplete);
+        answer.periods[0].status = SumStatus::Incomplete;
+        answer.status = SumStatus::Incomplete;
         answer.notes.push("2027-01-01: history was deleted".into());
         answer.nodes[1].name = Some("home-1".into());
+
         check(
             &text(&answer, None),
             "
@@ -263,11 +294,13 @@ balance today, not yet claimed or paid out: 14 points
         let shown = text(&answer, Some(80));
         assert!(shown.lines().count() < 24 && shown.lines().all(|line| line.len() <= 80), "{shown}");
         assert!(shown.contains("earlier: 2027-01-01 to 2027-01-26;") && shown.contains("penalties -148800"), "{shown}");
+
         for row in shown.lines().skip(2).take(13) {
             let numbers: Vec<i64> = row.split_whitespace().skip(1).map(|cell| cell.parse().unwrap()).collect();
             let (total, parts) = numbers.split_last().unwrap();
             assert_eq!(parts.iter().sum::<i64>(), *total, "{row}");
         }
+
         let piped = text(&answer, None);
         assert_eq!(piped.lines().nth(1).unwrap().split_whitespace().count(), 33, "{piped}");
         assert!(text(&answer, Some(1)).contains("01-31"));

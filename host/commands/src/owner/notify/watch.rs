@@ -83,15 +83,18 @@ impl Watch {
             self.connection = self.connection.with_default_config();
             self.nodes.push(self.connection.require_own_node()?.to_string());
         }
+
         let mut config = self.hooks.load(self.connection.config_file())?;
         if !self.kinds.is_empty() {
             config.kinds = self.kinds;
         }
         config.audience = self.audience.as_deref().and_then(Audience::parse).unwrap_or(config.audience);
+
         let apis = self.connection.apis()?;
         let _flush_guard = self.logs.start("info")?;
         let offline_after = Duration::from_millis(self.offline_after);
         let (file, mut reported) = JsonFile::open::<Reported>(self.state.clone());
+
         let mut nodes = Ok(Vec::new());
         for api in &apis {
             nodes = find_nodes(api, &self.nodes, &reported).await;
@@ -100,12 +103,17 @@ impl Watch {
             }
         }
         reported.watch(nodes?);
+
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
-        let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+        let mut terminate = listen(SignalKind::terminate())?;
+        let mut interrupt = listen(SignalKind::interrupt())?;
+
         let notifier = hooks::start(&config, self.state.as_deref());
-        let (sink, format) = (notifier.sink(), self.connection.output.output);
+        let sink = notifier.sink();
+        let format = self.connection.output.output;
         let mut watcher =
             Watcher { reported, file, offline_after, config, sink, format, outage: None, super_url: None };
+
         let ended = tokio::select! {
             ended = Box::pin(watcher.run(&apis)) => ended,
             _ = terminate.recv() => Ok(()),
@@ -137,6 +145,7 @@ async fn find_follower(api: &ApiClient, name: &str) -> Result<NodeId, Failure> {
         Err(failure) if successor(&failure).is_some() => None,
         detail => detail?,
     };
+
     if detail.is_some_and(|detail| detail.node.standing.is_none()) {
         let hint = "`pingward nodes --role follower` lists the followers";
         return Err(Failure::new(format!("`{name}` is not a follower"), hint));
@@ -195,10 +204,12 @@ impl Watcher {
         for api in apis.iter().cycle() {
             let Err(failure) = Box::pin(self.follow(api)).await;
             refusals = if api.needs_new_token(&failure) { refusals + 1 } else { 0 };
+
             let delay = RetryDelay::new(MIN_PAUSE, MAX_PAUSE);
             let outage = self.outage.get_or_insert(Outage { since: Instant::now(), delay });
             let wait = outage.delay.after_failure();
             tracing::warn!(api = api.address(), error = failure.message, retry_in_s = wait.as_secs(), "cannot watch");
+
             if outage.since.elapsed() >= self.offline_after {
                 let alert = self.reported.begin_outage(&failure.message, system_time_ms());
                 self.report(Vec::from_iter(alert)).await;
@@ -218,18 +229,21 @@ impl Watcher {
         let announced = api.read::<Status>("/v1/status").await.ok().and_then(|status| status.group?.public_url);
         self.super_url = announced.into_iter().chain([api.address()]).find_map(|url| parse_public_url(&url).ok());
         tracing::info!(api = api.address(), nodes = self.reported.nodes().len(), "watching");
+
         let mut has_new_round = true;
         loop {
             // A node that was shut down, or is missing in suspect rounds, causes no event.
             for node in self.reported.nodes() {
                 self.read_node(api, node).await?;
             }
+
             self.outage = None;
             let mut changes = Vec::from_iter(self.reported.end_outage(system_time_ms()));
             if has_new_round {
                 changes.extend(self.reported.end_round(system_time_ms()));
             }
             self.report(changes).await;
+
             has_new_round = self.follow_events(api, &mut events).await?;
         }
     }
@@ -239,6 +253,7 @@ impl Watcher {
         let nodes = u32::try_from(self.reported.nodes().len()).unwrap_or(u32::MAX);
         let earliest = Instant::now() + (PAUSE_PER_NODE * nodes).clamp(MIN_PAUSE, MAX_PAUSE);
         let mut next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
+
         let mut has_new_round = false;
         while let Ok(event) = timeout_at(next_reading, events.next_event()).await {
             let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
@@ -260,6 +275,7 @@ impl Watcher {
                 vec![self.reported.replace_key(node, new_key, system_time_ms())]
             }
         };
+
         if !changes.is_empty() {
             self.report(changes).await;
         }
@@ -277,6 +293,7 @@ impl Watcher {
     fn send(&self, notification: Notification) {
         let notification = notification.linked_to(self.super_url.as_deref());
         let Some(notification) = select(&self.config, notification) else { return };
+
         let Notification { kind, time_ms, text, link, .. } = &notification;
         let line = match self.format {
             Format::Json => format!("{}\n", json!(notification)),
@@ -286,6 +303,7 @@ impl Watcher {
                 format!("{}  {:9}  {text}{link}\n", format_utc(*time_ms), kind.name())
             }
         };
+
         if let Some(sink) = &self.sink {
             sink.send(notification);
         }

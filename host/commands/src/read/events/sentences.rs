@@ -28,6 +28,7 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
         let missed = missed.map_or_else(|| "events".into(), |count| pluralize(&count, "event", "events"));
         return Some(format!("this command has missed {missed}; {hint}"));
     }
+
     match EventKind::parse(kind)? {
         EventKind::Round if data.get("standing").is_some() => Some(own_round(&decode(data).ok()?)),
         EventKind::Round => {
@@ -60,7 +61,8 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
         EventKind::Owner => owner(&decode(data).ok()?),
         EventKind::Payout => {
             let PayoutEvent { name, members, points: paid, .. } = decode(data).ok()?;
-            let (paid, nodes) = (pluralize(&paid, "point", "points"), pluralize(&members, "node", "nodes"));
+            let paid = pluralize(&paid, "point", "points");
+            let nodes = pluralize(&members, "node", "nodes");
             Some(format!("the payout {name} is closed, with {paid} for {nodes}"))
         }
         EventKind::Suspect => {
@@ -98,6 +100,7 @@ pub fn change_text(change: &ChangeView) -> String {
         (None, Some(to)) => format!("{}: {to}", change.what),
         (Some(from), to) => format!("{}: {from} → {}", change.what, field(to)),
     };
+
     let further = change.diff.iter().map(|difference| difference.text.as_str()).filter(|line| !text.contains(*line));
     let parts: Vec<&str> = std::iter::once(text.as_str()).chain(further).collect();
     let reason = change.reason.as_ref().map(|reason| format!("; reason: {reason}")).unwrap_or_default();
@@ -115,7 +118,10 @@ fn own_round(event: &OwnRoundEvent) -> String {
     let state = event.state.state.map(NodeState::name).or(event.presence.as_deref()).unwrap_or("unknown");
     let cause = event.state.state_cause.as_ref().map(|cause| format!(" (it {cause})")).unwrap_or_default();
     let warning = event.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
-    let (round, standing, earned) = (event.round, &event.standing, points(event.earned));
+
+    let round = event.round;
+    let standing = &event.standing;
+    let earned = points(event.earned);
     format!("round {round}: {state}{cause}, with the standing {standing} and {earned}{warning}")
 }
 
@@ -130,7 +136,8 @@ fn claim(event: &ClaimEvent) -> Option<String> {
 fn record(event: &RecordEvent) -> Option<String> {
     match RecordEventKind::parse(&event.what)? {
         RecordEventKind::Sealed => {
-            let (records, refused) = (pluralize(&event.count?, "record", "records"), event.refused?);
+            let records = pluralize(&event.count?, "record", "records");
+            let refused = event.refused?;
             Some(format!("batch {} is sealed, with {records}; {refused} refused", event.batch?))
         }
         RecordEventKind::Stuck => {
@@ -151,6 +158,7 @@ fn policy(event: &PolicyEvent) -> Option<String> {
     let round =
         |before: &str, after: &str| event.round.map(|n| format!(" {before} round {n}{after}")).unwrap_or_default();
     let from = round("from", " on");
+
     let predicate = match PolicyEventKind::parse(&event.what)? {
         PolicyEventKind::Staged => return Some(format!("{subject} is staged")),
         PolicyEventKind::Approved => "got an approval".into(),
@@ -170,6 +178,7 @@ fn policy(event: &PolicyEvent) -> Option<String> {
         PolicyEventKind::Fault => format!("had a fault{}", round("in", "")),
         PolicyEventKind::Held => format!("has paused decisions{}", round("since", "")),
     };
+
     let hint = event.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
     Some(format!("{subject} {predicate}{}{hint}", detail(Some(&event.detail))))
 }
@@ -200,6 +209,7 @@ fn owner(event: &OwnerEvent) -> Option<String> {
             None => "has no payout address any more".into(),
         },
     };
+
     Some(format!("{} {predicate}{}", label(event.name.as_deref(), &event.node), detail(event.reason.as_deref())))
 }
 
@@ -224,6 +234,7 @@ mod tests {
         let changed = json!({ "index": 1, "part": 0, "by": "token", "operator": "alice", "what": "setting a.b",
             "from": "1", "to": "2", "reason": "why not" });
         let digest = format!("sha256:{KEY}");
+
         vec![
             (
                 "round",

@@ -55,20 +55,25 @@ impl RemoveNodes {
             let unless = if earned == Some(0) { "" } else { " A node whose points wait for a payout is not removed." };
             let name = resolve::label(&api, node).await;
             self.confirm.ask(&format!("Remove {name}? This cannot be undone.{}{unless}", wallet_text(earned)))?;
-            let (route, body) = (format!("/v1/nodes/{node}"), Reason { reason: self.reason });
+
+            let route = format!("/v1/nodes/{node}");
+            let body = Reason { reason: self.reason };
             let message = |_: &IgnoredAny| format!("removed {node}");
             return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
         }
+
         let absent_days =
             self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-for 30d"))?;
         let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
         if !self.dry_run {
             let dry_run = RemoveAbsentBody { dry_run: true, ..body.clone() };
             let found: Removed = decode(&api.send(Method::POST, "/v1/nodes/remove", &dry_run).await?)?;
-            let (days, points) = (pluralize(&absent_days, "day", "days"), wallet_text(found.remaining_points));
+            let days = pluralize(&absent_days, "day", "days");
+            let points = wallet_text(found.remaining_points);
             self.confirm
                 .ask(&format!("Remove all nodes that have been absent for {days}? This cannot be undone.{points}"))?;
         }
+
         self.connection
             .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))
             .await

@@ -126,11 +126,13 @@ impl SetNode {
         if let Some(file) = &table.from {
             return table.run(LabelFile::read(file)?, reason, &connection).await;
         }
+
         let node = node.unwrap_or_default();
         let labels = label_changes(labels, removed_labels)?;
         if endpoint_name.is_some() && matches!(endpoint, Some(Approval::Withdrawn)) {
             return Err(Failure::usage("--endpoint none takes no --endpoint-name", "leave it out"));
         }
+
         let api = connection.operator_api()?;
         let node = resolve::node(&api, &node).await?;
         if !labels.is_empty() {
@@ -138,6 +140,7 @@ impl SetNode {
             let message = |answer: &Changed| labels_message(node, answer);
             return connection.send_change(&api, (Method::PUT, &route), &LabelsBody { labels, reason }, message).await;
         }
+
         let route = format!("/v1/nodes/{node}/{}", if endpoint.is_some() { "endpoint" } else { "class" });
         let (sent, done) = match (endpoint, class) {
             (Some(Approval::Of(endpoint)), _) => {

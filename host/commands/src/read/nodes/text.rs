@@ -42,6 +42,7 @@ fn standing_text(node: &NodeView) -> String {
     if NodeState::of_view(node).is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
         return NONE.into();
     }
+
     match (node.ban_ended, node.banned) {
         (true, _) => "ban ended".into(),
         (false, true) => "banned".into(),
@@ -135,6 +136,7 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         let until = excuse.until_round.map(|round| format!(", until round {round}")).unwrap_or_default();
         format!("{}{until}", field(&excuse.kind))
     });
+
     let mut rows = vec![
         ("node", field(&node.node)),
         ("name", field(&node.name)),
@@ -142,12 +144,16 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("list", field(&node.list.as_ref().map(|list| format!("{}, with the id {}", list.name, list.id)))),
         ("labels", labels_text(node)),
     ];
+
     rows.extend(state::rows(&node.state));
     if node.state.state.is_none() {
         rows.push(("state", field(&state_word(node))));
         rows.extend(detail.cause.as_ref().map(|cause| ("cause", field(&cause.text))));
     }
-    rows.extend(has_never_served.then(|| ("last up", "never".into())));
+    if has_never_served {
+        rows.push(("last up", "never".into()));
+    }
+
     rows.extend([
         ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
         ("excuse", field(&excuse)),
@@ -164,6 +170,7 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         };
         rows.push(("banned until", format!("round {}, {end}", ban.until_round)));
     }
+
     rows.extend([
         ("ip", field(&node.ip)),
         ("port", field(&node.port)),
@@ -171,10 +178,10 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("rest", field(&node.rest)),
         ("version", field(&node.software)),
         ("protocol", field(&node.version)),
-        ("stream open", field(&node.list.is_none().then_some(node.connected))),
+        ("stream open", if node.list.is_none() { field(&node.connected) } else { NONE.into() }),
         ("in the queue", field(&node.queued)),
         // An older super sends no condition.
-        ("presence", field(&node.presence.clone().filter(|_| node.condition.is_none()))),
+        ("presence", if node.condition.is_none() { field(&node.presence) } else { NONE.into() }),
         ("joined in round", field(&node.joined_round)),
         ("last answer", duration_text(node.last_answer_ago_ms)),
         ("rtt", rtt(node.rtt_us)),
@@ -182,13 +189,26 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("owner", if is_unclaimed { UNCLAIMED.into() } else { field(&node.owner) }),
         ("balance", field(&detail.earned)),
     ]);
+
     rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
     let refusal = if node.payout_address_refused { " (not paid: it must be an Ethereum address)" } else { "" };
     rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address) + refusal)));
+
     rows.extend(checks::node_rows(detail));
     rows.extend(uptime.map(|share| ("uptime", share.to_string())));
     let figures = known_figures(std::slice::from_ref(node), |name| name != "failures_7d");
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
+    rows.extend(rare_rows(detail));
+
+    rows.retain(|(_, value)| value != NONE);
+    pairs(&rows)
+}
+
+/// The rows that most nodes do not have, such as those of a replaced key or a retirement.
+fn rare_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
+    let node = &detail.node;
+    let mut rows = Vec::new();
+
     if let Some(accepted) = &node.outdated {
         let version = field(&node.version);
         rows.push((
@@ -199,11 +219,13 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     if node.expelled {
         rows.push(("expelled", "yes: the supers refuse this key".into()));
     }
+
     rows.extend(node.next_key.iter().map(|key| ("next key", format!("{key}, from the next settlement on"))));
     let former_keys = node.former_keys.iter().rev();
     rows.extend(
         former_keys.map(|former| ("former key", format!("{}, until {}", former.key, time(former.replaced_ms)))),
     );
+
     if let Some(window) = &detail.maintenance {
         rows.push(("maintenance", format!("{} to {}", time(window.start_ms), time(window.end_ms))));
     }
@@ -216,8 +238,8 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     if let Some(address) = &detail.same_key {
         rows.push(("same key", format!("another machine connects with this key, from {address}")));
     }
-    rows.retain(|(_, value)| value != NONE);
-    pairs(&rows)
+
+    rows
 }
 
 #[cfg(test)]
@@ -278,6 +300,7 @@ follower-1  8a88e3dd  follower  banned  75 %    40      was not connected
             last_served_ms: Some(1),
             ..follower()
         };
+
         check(
             &nodes_text(&[listed(false), listed(true)]),
             "
@@ -286,6 +309,7 @@ a.org  8a88e3dd  listed  up       mirrors  country=DE  -
 a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
 ",
         );
+
         let text = node_text(&NodeDetail { node: listed(false), ..NodeDetail::default() }, None);
         for row in ["mirrors, with the id a.org/debian", "country=DE", "how to claim the node"] {
             assert!(text.contains(row), "{text}");
@@ -307,8 +331,10 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
             last_served_ms: Some(1_000),
             ..follower()
         };
+
         let table = nodes_text(std::slice::from_ref(&node));
         assert!(table.contains("follower  doubtful") && !table.contains("good"), "{table}");
+
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         let rows =
             "state         doubtful\nsince         1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
@@ -342,7 +368,8 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
     fn a_banned_node_begins_with_the_cause_and_has_no_empty_rows() {
         let reason = Some(String::from("4 strikes"));
         let reliability = decode(&serde_json::json!({ "uptime_day_percent": 75 })).unwrap();
-        let (version, software) = (Some("0.1".into()), Some("0.6.0".into()));
+        let version = Some("0.1".into());
+        let software = Some("0.6.0".into());
         let detail = NodeDetail {
             node: NodeView {
                 node: "8a".into(),
@@ -364,6 +391,7 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
             ..NodeDetail::default()
         };
         let uptime = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50 });
+
         check(
             &node_text(&detail, Some(decode(&uptime).unwrap())),
             "

@@ -97,6 +97,7 @@ impl Batches {
                 self.take(root);
             }
         }
+
         self.bytes += batch.bytes;
         self.open.insert(root, batch);
     }

@@ -36,6 +36,7 @@ fn one_intact_certificate_proves_its_whole_batch() {
             saved.record.certificate.as_mut().unwrap().set_version += u64::from(sequence != intact);
             assert_eq!(batches.add(&saved, sequence).is_ok(), sequence == intact);
         }
+
         let (_, batch) = batches.whole.unwrap();
         batch.check(&batch.certificate.signers(), 3).unwrap();
     }

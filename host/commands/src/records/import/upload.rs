@@ -80,6 +80,7 @@ impl<'a> Upload<'a> {
             },
             Err(failure) => return Err(failure),
         }
+
         self.unconfirmed_line = None;
         Ok(())
     }

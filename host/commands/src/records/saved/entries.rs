@@ -119,6 +119,7 @@ impl<R: Read> Entries<R> {
             self.window.drain(..self.start);
             self.start = 0;
         }
+
         while self.rest().len() < ENTRY_BYTES {
             match self.pieces.next() {
                 Some(Ok(piece)) => self.window.push_str(&piece),
@@ -281,6 +282,7 @@ mod tests {
     fn every_formatting_and_encoding_gives_the_same_entries() {
         let [one, two] = [1, 2].map(entry);
         let page = json!({ "complete": true, "records": [&one, &two], "since": { "ms": 1 } });
+
         for text in [
             format!("{one}\n{two}\n"),
             format!("\u{feff}{one}\r\n\r\n\u{feff}{two}"),

@@ -99,6 +99,7 @@ impl SavedFile {
                 plain::line(&printable(&why.message))
             ));
         }
+
         if self.unlisted_faults > 0 {
             texts.push(format!("and {}", pluralize(&self.unlisted_faults, "more bad entry", "more bad entries")));
         }
@@ -149,17 +150,17 @@ fn receipt_as_record(receipt: Submitted) -> Result<RecordView, String> {
         let why = if certificate.is_some() { "is from a release before 0.10.0" } else { "is not sealed" };
         return Err(format!("this receipt {why}; get the record by its digest"));
     };
-    let (state, body, batch, unsealed_reason) = (state.into_owned(), None, None, None);
+
     Ok(RecordView {
         digest,
         author,
         sequence,
-        state,
-        batch,
-        unsealed_reason,
+        state: state.into_owned(),
+        batch: None,
+        unsealed_reason: None,
         ordered_ms,
         header,
-        body,
+        body: None,
         signature,
         certificate,
     })

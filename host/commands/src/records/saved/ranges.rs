@@ -36,6 +36,7 @@ pub fn sequences_text(records: &RecordSet, among: &RecordSet) -> String {
         }
         parts.push(part);
     }
+
     if records.ranges().len() > listed.len() {
         parts.push(format!("--json lists all {} ranges", records.ranges().len()));
     }

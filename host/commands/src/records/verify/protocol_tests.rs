@@ -73,23 +73,28 @@ fn is_signed(key: &Value, signature: &Value, kind: &str, payload: &[u8]) -> bool
 }
 
 fn root(leaf: &[u8], certificate: &Value) -> Option<Vec<u8>> {
-    let (mut index, mut last) = (number(&certificate["index"]), number(&certificate["count"]) - 1);
+    let mut index = number(&certificate["index"]);
+    let mut last = number(&certificate["count"]) - 1;
     let mut path = certificate["path"].as_array().unwrap().iter().map(|hash| hex(text(hash)));
     let mut hash = sha256(&[&[0], leaf]);
+
     while last > 0 {
         if index % 2 == 1 {
             hash = sha256(&[&[1], &path.next()?, &hash]);
         } else if index < last {
             hash = sha256(&[&[1], &hash, &path.next()?]);
         }
-        (index, last) = (index / 2, last / 2);
+        index /= 2;
+        last /= 2;
     }
+
     path.next().is_none().then_some(hash)
 }
 
 /// The number of the first step on the page that fails.
 fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
-    let (page, certificate) = (page(), &record["certificate"]);
+    let page = page();
+    let certificate = &record["certificate"];
     let payload =
         [text(&record["header"]).as_bytes(), b"\n", &STANDARD.decode(text(&record["body"])).unwrap()].concat();
     let digest = sha256(&[&hex(text(&record["author"])), &payload]);
@@ -97,7 +102,8 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
     let is_authentic = record["signature"].is_null()
         || is_signed(&record["author"], &record["signature"], code_after(&page, "payload with the type"), &payload);
 
-    let (sequence, index) = (number(&record["sequence"]), number(&certificate["index"]));
+    let sequence = number(&record["sequence"]);
+    let index = number(&certificate["index"]);
     let leaf: Vec<u8> = code_after(&page, "The leaf is")
         .split(", ")
         .flat_map(|name| match name {
@@ -108,11 +114,13 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
         })
         .collect();
 
-    let (kind, signed) = (code_after(&page, "attestation with the type"), attestation(&page, certificate));
+    let kind = code_after(&page, "attestation with the type");
+    let signed = attestation(&page, certificate);
     let signatures = certificate["signatures"].as_array().unwrap();
     let sets = keys["validators"]["sets"].as_array().unwrap();
     let set = sets.iter().find(|set| set["version"] == certificate["set_version"]).unwrap()["keys"].as_array().unwrap();
     let signers = set.iter().filter(|key| signatures.iter().any(|signature| signature["validator"] == **key)).count();
+
     let steps = [
         digest == hex(text(&record["digest"])) && header["cluster"] == certificate["cluster"],
         is_authentic,

@@ -43,6 +43,7 @@ impl Spool {
                 self.file.insert(file)
             }
         };
+
         file.write_all(self.end.as_bytes())?;
         self.end.clear();
         Ok(())

@@ -23,11 +23,14 @@ fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<(), Failur
         let message = printable(&format!("INVALID statement of {}: {why}", view.node));
         Failure::new(message, "do not trust this statement; get it again from another super")
     };
+
     let (proof, signed) = parse(view).map_err(invalid)?;
     if !signed.statement.covers(&proof) {
         return Err(invalid("its values do not lead to the root that was signed".into()));
     }
-    let (cluster, version) = (&view.statement.cluster, view.statement.set_version);
+
+    let cluster = &view.statement.cluster;
+    let version = view.statement.set_version;
     let (set, quorum) = match keys {
         Some(keys) if *cluster != keys.cluster && !keys.is_restored_from(cluster) => {
             return Err(invalid(format!("it belongs to {cluster}, the keys to {}", keys.cluster)));
@@ -51,6 +54,7 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
         wallet: Points(view.wallet),
     };
     let path = view.path.iter().map(|text| parse_exact("path", text)).collect::<Result<_, _>>()?;
+
     let signed = &view.statement;
     let statement = Statement {
         cluster: parse_exact("cluster", &signed.cluster)?,
@@ -63,6 +67,7 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
         root: parse_exact("root", &signed.root)?,
     };
     let signatures = parse_signatures(&signed.signatures)?;
+
     Ok((HoldingProof { holding, index: view.index, path }, SignedStatement { statement, signatures }))
 }
 
@@ -87,6 +92,7 @@ mod tests {
         for number in 10..14 {
             state.wallets.insert(key(number).id(), Wallet { balance: Points(70), ..Wallet::default() });
         }
+
         let tree = StatementTree::of(&state);
         let sign = |number: &u8| (key(*number).id(), key(*number).sign(STATEMENT_TYPE, &tree.statement.payload()));
         let signed =
@@ -111,6 +117,7 @@ mod tests {
         let (text, keys) = signed_by(&[1, 2, 4]);
         let verified = to_json(&verify(text.parse().unwrap(), Some(&keys)).unwrap());
         assert_eq!(verified["wallet"], 70);
+
         for at in 0..text.len() {
             let mut changed = text.clone().into_bytes();
             changed[at] ^= 1;

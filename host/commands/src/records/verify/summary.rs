@@ -88,6 +88,7 @@ impl Summary {
             Some(record) if self.count == 1 => record_lines(record, seen),
             Some(_) | None => self.count_lines(seen),
         };
+
         if self.count > 1 || self.is_export {
             lines.extend(self.range_lines());
         }
@@ -118,6 +119,7 @@ impl Summary {
             Some(gaps) => format!("gaps: {}", counted(&gaps)),
             None => format!("gaps: not listed, because the records come in more than {MAX_RANGES} separate ranges"),
         });
+
         if !outside.is_empty() {
             lines.push(format!("also sealed, but not in the file: {}", counted(&outside)));
         }
@@ -135,6 +137,7 @@ fn record_lines(record: &RecordView, seen: Option<String>) -> Vec<String> {
         Some(seen) => format!("a quorum had seen it by {seen}"),
         None => format!("it proves no time: {NO_TIME} it"),
     });
+
     if record.body.is_none() {
         lines.push("without the body, it proves the refusal of this digest, but not the author".into());
     }

@@ -65,6 +65,7 @@ pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence
     };
     let records: Vec<Record> = ["a", "hello", "c"].map(signed_record).into();
     let verdicts = vec![Verdict::Signed, verdict, Verdict::Signed];
+
     let root = tree::root(leaves(first_sequence, records.iter().map(Record::digest).zip(&verdicts)));
     let attestation = Attestation {
         cluster: cluster(),
@@ -76,10 +77,12 @@ pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence
         count: 3,
         root,
     };
+
     let payload = attestation.payload();
     let mut signatures: Vec<_> =
         [1, 2, 3].map(|number| (key(number).id(), key(number).sign(ATTESTATION_TYPE, &payload))).into();
     signatures.sort_unstable_by_key(|(node, _)| *node);
+
     let mut signers = [1, 2, 3].map(|number| {
         let seen_ms = ORDERED_MS + 700 * u64::from(number);
         let signature = key(number).sign(TIME_TYPE, &SignedTime::payload(&attestation, ORDERED_MS, seen_ms));
@@ -87,10 +90,13 @@ pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence
     });
     signers.sort_unstable_by_key(|time| time.validator);
     let times = Some(SignedTimes { ordered_ms: ORDERED_MS, signers: signers.into() });
+
     let certificate = Certificate { attestation, signatures, times };
     let records = records.into_iter().map(Into::into).collect();
-    let (at, previous) = (LogIndex(9), LogIndex(8));
+    let at = LogIndex(9);
+    let previous = LogIndex(8);
     let batch = SealedBatch { log_index: at, previous, ordered_ms: ORDERED_MS, certificate, verdicts, records };
+
     let keys = [1, 2, 3, 4].map(|number| key(number).id().to_string());
     let validators = ValidatorSet {
         version: 2,
@@ -109,6 +115,7 @@ pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence
         ancestors: Vec::new(),
         closed: false,
     };
+
     (RecordView::of(&record_with_proof(&batch, index).unwrap()), directory)
 }
 
@@ -118,33 +125,40 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
         let (record, keys) = sample(verdict);
         verify_record(&record, Some(&keys)).unwrap();
         verify_record(&record, None).unwrap();
+
         let mut few = record.clone();
         few.certificate.as_mut().unwrap().signatures.pop();
         verify_record(&few, None).unwrap();
         let why = verify_record(&few, Some(&keys)).unwrap_err();
         assert!(why.message.contains("2 signatures of the validator set; 3 are needed"), "{why}");
     }
+
     let (record, mut keys) = sample(Verdict::Signed);
     keys.validators.sets[0].version = 1;
     assert!(verify_record(&record, Some(&keys)).unwrap_err().message.contains("no set of version 2"));
+
     let (record, mut keys) = sample(Verdict::Signed);
     keys.cluster = "other#00".into();
     assert!(verify_record(&record, Some(&keys)).is_err());
+
     // The directory of a restored cluster includes the keys of its earlier incarnations.
     keys.ancestors.push(cluster().to_string());
     assert!(verify_record(&record, Some(&keys)).unwrap_err().message.contains("no set of version 2"));
     let sets = std::mem::take(&mut keys.validators.sets);
     keys.validators.earlier.push(EarlierEntry { cluster: cluster().to_string(), sets });
     verify_record(&record, Some(&keys)).unwrap();
+
     // After the restore of an older backup, the record's incarnation is no ancestor.
     keys.ancestors.clear();
     verify_record(&record, Some(&keys)).unwrap();
+
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("record.json");
     std::fs::write(&file, serde_json::to_vec(&record).unwrap()).unwrap();
     let output = crate::options::output::OutputOptions { output: Format::Table };
     let failure = Verify { file: file.clone(), keys: None, body: None, output }.run().unwrap_err();
     assert_eq!((failure.message.as_str(), failure.is_usage_error), ("consistent, signers unknown", false));
+
     // A page of `record list`, and the lines of `record watch`.
     let value = serde_json::to_value(&record).unwrap();
     let page = serde_json::json!({ "records": [&value, &value], "next": null }).to_string();
@@ -154,6 +168,7 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
         std::fs::write(&file, text).unwrap();
         assert_eq!(read_records(&file).unwrap().len(), count);
     }
+
     // A later release may add fields. A field that is missing is an error, even if it can be null.
     let mut newer = value.clone();
     newer["certificate"]["added"] = 1.into();
@@ -163,12 +178,14 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
     newer.as_object_mut().unwrap().remove("signature");
     std::fs::write(&file, newer.to_string()).unwrap();
     assert!(read_records(&file).unwrap_err().message.contains("missing field `signature`"));
+
     let utf16: Vec<u8> = format!("\u{feff}{}", serde_json::to_string(&keys).unwrap())
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
     std::fs::write(&file, utf16).unwrap();
     assert_eq!(read_keys(&file).unwrap().0, keys);
+
     for empty in ["", r#"{"records": []}"#] {
         std::fs::write(&file, empty).unwrap();
         let failure = Verify { file: file.clone(), keys: None, body: None, output }.run().unwrap_err();
@@ -201,11 +218,14 @@ fn a_record_proves_by_when_a_quorum_had_seen_it_unless_it_is_older() {
     let text = records_text(std::slice::from_ref(&record), &[seen]);
     let by = time(ORDERED_MS + 3_000);
     assert_eq!(text, format!("valid: signed by 3 validators, sequence 12\na quorum had seen it by {by}\n"));
+
     let moved = RecordView { ordered_ms: 1_000_000_000_000, ..record.clone() };
     assert!(verify_record(&moved, Some(&keys)).unwrap_err().message.contains("the times are not those that"));
+
     let mut few = record.clone();
     few.certificate.as_mut().unwrap().times.pop();
     assert!(verify_record(&few, Some(&keys)).unwrap_err().message.contains("3 are needed"));
+
     let mut older = record.clone();
     older.certificate.as_mut().unwrap().times.clear();
     assert_eq!(verify_record(&older, Some(&keys)).unwrap(), None);
@@ -228,15 +248,19 @@ fn a_receipt_is_valid_only_with_its_file() {
     let (record, keys) = sample(Verdict::Signed);
     let mut receipt = serde_json::json!(record);
     receipt.as_object_mut().unwrap().remove("body");
-    (receipt["batch"], receipt["expires_ms"]) = (4.into(), Value::Null);
+    receipt["batch"] = 4.into();
+    receipt["expires_ms"] = Value::Null;
+
     let check = |json: &Value, body: Option<&[u8]>| {
         let body = body.map(|body| STANDARD.encode(body));
         RecordVerifier { keys: Some(&keys), body, last: None }.verify_entry(json.clone()).map(|(_, facts)| facts)
     };
+
     for json in [&receipt, &serde_json::json!(record)] {
         check(json, Some(b"hello")).unwrap();
         assert!(check(json, Some(b"hello\n")).unwrap_err().message.starts_with("INVALID"));
     }
+
     assert!(check(&receipt, None).unwrap_err().hint.unwrap().contains("--file"));
     receipt.as_object_mut().unwrap().remove("author");
     assert!(check(&receipt, Some(b"hello")).unwrap_err().message.contains("before 0.10.0"));
@@ -249,6 +273,7 @@ fn every_changed_byte_is_detected() {
     let (record, keys) = sample(Verdict::Refused("too long".into()));
     let text = serde_json::to_vec(&record).unwrap();
     let same = |other: &RecordView| serde_json::to_value(other).unwrap() == serde_json::to_value(&record).unwrap();
+
     for at in 0..text.len() {
         for flip in [1, 2, 0x20, 0x40] {
             let mut changed = text.clone();
@@ -268,13 +293,16 @@ fn every_changed_byte_of_a_directory_is_detected() {
     let envelope = serde_json::to_vec(&key(5).sign_directory(&directory)).unwrap();
     let (read, signer) = Directory::open(&envelope).unwrap();
     assert_eq!((read, signer), (directory.clone(), key(5).id()));
+
     for at in 0..envelope.len() {
         let mut changed = envelope.clone();
         changed[at] ^= 1;
         let Ok((read, signer)) = Directory::open(&changed) else { continue };
         assert!(read == directory && signer == key(5).id(), "byte {at}");
     }
-    let (trusts, now_ms) = (BTreeSet::from([key(5).id()]), 1);
+
+    let trusts = BTreeSet::from([key(5).id()]);
+    let now_ms = 1;
     let check_trust = |named: &str, trusts: &BTreeSet<NodeId>, now_ms| {
         directory.check_trust(key(5).id(), trusts, named, now_ms).map_err(|error| error.to_string())
     };

@@ -13,10 +13,12 @@ pub(super) fn check(backup: BackupStatus) -> Finding {
         let hint = "run `pingward cluster backup FILE` every day; the Debian package has pingward-backup@NAME.timer";
         return Finding::warning(CHECK, "none was recorded since the cluster was created or restored", hint);
     };
+
     let detail = format!("the last one is {} old", duration_text(age_ms));
     if age_ms <= OVERDUE_MS {
         return Finding::ok(CHECK, detail);
     }
+
     let hint = "run `pingward cluster backup FILE`; with the Debian package, see `journalctl -u 'pingward-backup@*'`";
     Finding::warning(CHECK, detail, hint)
 }

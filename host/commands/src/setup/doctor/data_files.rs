@@ -30,12 +30,14 @@ fn check_super(folder: &Path, history_max_bytes: u64) -> Vec<Finding> {
             lost_file(contents(state), contents(log))
         }
     };
+
     let reach = files.iter().find_map(|(_, file)| match file.as_ref()?.1? {
         Inspection::State { history: Some((usage, demand)), .. } => {
             Some(HistoryReach::from(&Reach::of(&usage, &demand, history_max_bytes, false)))
         }
         Inspection::State { history: None, .. } | Inspection::Log { .. } | Inspection::Records => None,
     });
+
     let intact = files.into_iter().filter(|(kind, _)| Some(*kind) != lost).filter_map(|(_, file)| Some(file?.0));
     let lost = lost.map(|kind| {
         let detail = format!("{} is missing, or older than the other file", folder.join(kind.name()).display());
@@ -68,12 +70,20 @@ fn lost_file(state: Option<Inspection>, log: Option<Inspection>) -> Option<FileK
     };
     let (is_bound, purged) =
         if let Some(Inspection::Log { is_bound, purged }) = log { (is_bound, purged) } else { (false, None) };
-    if purged > applied { Some(FileKind::State) } else { (needs_log && !is_bound).then_some(FileKind::Log) }
+
+    if purged > applied {
+        Some(FileKind::State)
+    } else if needs_log && !is_bound {
+        Some(FileKind::Log)
+    } else {
+        None
+    }
 }
 
 fn check_records(folder: &Path) -> Vec<Finding> {
     let mut findings =
         Vec::from_iter(verify(&folder.join(FileKind::Records.name()), FileKind::Records).map(|file| file.0));
+
     let mut paths: Vec<_> =
         std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     paths.sort();
@@ -91,7 +101,9 @@ fn verify(path: &Path, kind: FileKind) -> Option<(Finding, Option<Inspection>)> 
     if !path.exists() {
         return None;
     }
-    let (inspection, file) = (inspect(path, kind), path.display());
+
+    let inspection = inspect(path, kind);
+    let file = path.display();
     let finding = match &inspection {
         Ok(_) => Finding::ok(CHECK, format!("{file} is intact")),
         Err(StoreError::InUse { .. }) => {

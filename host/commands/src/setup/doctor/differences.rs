@@ -53,6 +53,7 @@ fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> O
     if is_same {
         return None;
     }
+
     let key = format!("[policy.{slot}]");
     let describe =
         |policy: &PolicyView| format!("{} {}", policy.name.as_ref().unwrap_or(&policy.digest), policy.config);
@@ -82,6 +83,7 @@ fn other_version(config: &Config, slot: Slot, policy: &PolicyView) -> Option<Fin
     if builtin::is_builtin(name, &policy.component.parse().ok()?) || config.policies.get(&slot).is_some_and(is_own) {
         return None;
     }
+
     let source = PolicySource { component: Component::Builtin(name.into()), config: policy.config.to_string() };
     let detail = format!("the cluster runs an earlier version of builtin:{name}, or another build of it");
     Some(Finding::warning(
@@ -119,6 +121,7 @@ mod tests {
             config_digest: Digest::of(builtin::REWARD.config.as_bytes()).to_string(),
             ..PolicyView::default()
         };
+
         assert!(other_version(&config, Slot::Reward, &policy(builtin::REWARD.component)).is_none());
         assert!(compare_policy(&config, Slot::Reward, Some(&policy(b"earlier"))).is_none());
         let hint = other_version(&config, Slot::Reward, &policy(b"earlier")).unwrap().hint.unwrap();

@@ -22,6 +22,7 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         None if config.admin_token && token.exists() => check_token(config),
         None => None,
     };
+
     [check_key(config), check_data(&config.data_dir)]
         .into_iter()
         .chain(token)
@@ -74,6 +75,7 @@ fn check_data(folder: &Path) -> Finding {
         let detail = format!("cannot write to {}: {error}", existing.display());
         return Finding::problem("data", detail, HINT);
     }
+
     let entries = match folder.read_dir().and_then(Iterator::collect::<io::Result<Vec<_>>>) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -81,26 +83,30 @@ fn check_data(folder: &Path) -> Finding {
         }
         Err(error) => return Finding::problem("data", format!("cannot read {}: {error}", folder.display()), HINT),
     };
-    if let Some(mode) = open_mode(folder).filter(|_| !entries.is_empty()) {
+
+    if let Some(mode) = open_mode(folder)
+        && !entries.is_empty()
+    {
         let finding = not_private("data", folder, mode, 0o700);
         // A folder such as /tmp must keep its mode.
         let is_ours = keys::has_node_data(folder) || folder.join(TOKEN_FILE).exists();
         let hint = Some("set node.data_dir to a folder that does not exist yet".into());
         return if is_ours { finding } else { Finding { repair: None, hint, ..finding } };
     }
+
     // A start or a restore with sudo leaves files that the service cannot open.
     let owner = folder.metadata().map_or(0, |metadata| metadata.uid());
     let is_foreign = |entry: &&std::fs::DirEntry| {
         let has_segments = entry.path().extension().is_some_and(|extension| extension == "segments");
         entry.metadata().is_ok_and(|file| (file.is_file() || has_segments) && file.uid() != owner)
     };
-    match entries.iter().find(is_foreign).filter(|_| owner != 0) {
-        Some(entry) => Finding::problem(
+    match entries.iter().find(is_foreign) {
+        Some(entry) if owner != 0 => Finding::problem(
             "data",
             format!("{} belongs to another user than its folder", entry.path().display()),
             format!("run as root: chown -R {owner} {}", folder.display()),
         ),
-        None => Finding::ok("data", format!("{} is private and writable", folder.display())),
+        Some(_) | None => Finding::ok("data", format!("{} is private and writable", folder.display())),
     }
 }
 

@@ -48,8 +48,11 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
         let hint = "disable its service, and keep its key for the wallet; a new node needs another node.key_file";
         return Ok(vec![Finding::problem("node", "the owner has retired this node, so it does not start", hint)]);
     }
-    let (mut findings, mut supers) = (removed_supers(config, &known), known.supers());
+
+    let mut findings = removed_supers(config, &known);
+    let mut supers = known.supers();
     findings.extend(unusable_token(config));
+
     let api = local_api(config)?;
     // A running node answers a call back with its own key, so the check needs that key.
     let running = timeout(NODE_TIMEOUT, Box::pin(check_running(config, &api, own_key.as_ref().map(NodeKey::id)))).await;
@@ -69,17 +72,26 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
         own_key.is_some()
     } else {
         findings.push(Finding::warning("node", "it is not running", start_command(&config.file)));
-        listen("listen.rest", config.rest, &mut findings).await;
-        let listener = match config.role {
-            Role::Follower => None,
-            Role::Super | Role::Validator | Role::Bootstrap => listen("listen.grpc", config.grpc, &mut findings).await,
-        };
-        listener.map(|listener| tokio::spawn(answer_calls_back(listener, key.clone()))).is_some()
+        listen_instead(config, &key, &mut findings).await
     };
+
     let port = config.advertise.as_ref().map_or(config.grpc.port(), |address| address.port);
-    let call_back = Some(port).filter(|_| can_answer && config.role != Role::Follower);
+    let call_back = if can_answer && config.role != Role::Follower { Some(port) } else { None };
     findings.extend(check_supers(config, &key, &known, &supers, call_back).await);
     Ok(findings)
+}
+
+/// Checks the ports of a node that is not running. Returns whether this process answers calls back in its place.
+async fn listen_instead(config: &Config, key: &NodeKey, findings: &mut Vec<Finding>) -> bool {
+    listen("listen.rest", config.rest, findings).await;
+    let listener = match config.role {
+        Role::Follower => None,
+        Role::Super | Role::Validator | Role::Bootstrap => listen("listen.grpc", config.grpc, findings).await,
+    };
+
+    let Some(listener) = listener else { return false };
+    tokio::spawn(answer_calls_back(listener, key.clone()));
+    true
 }
 
 fn unusable_token(config: &Config) -> Option<Finding> {
@@ -105,6 +117,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     {
         return Some(vec![Finding::problem("node", format!("it is starting: {}", failure.message), "see its log")]);
     }
+
     let status: Status = match decode(&api.get("/v1/status").await.ok()?) {
         Ok(status) => status,
         Err(failure) => return Some(vec![Finding::problem("node", failure.message, failure.hint.unwrap_or_default())]),
@@ -112,6 +125,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     if node.is_some_and(|node| status.node != node.to_string()) {
         return None;
     }
+
     let mut findings = vec![match api.get("/readyz").await {
         Ok(_) => Finding::ok("node", "it is running and ready"),
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
@@ -121,26 +135,31 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         let hint = "the node copies them from the validators; `pingward validators list` shows whether those have them";
         findings.push(Finding::warning("records", why, hint));
     }
+
     // A super checks the service of the config on request, but in rounds the one that the node declares.
     if status.own.is_some_and(|own| own.service != config.service.as_ref().map(ServiceView::from)) {
         let detail = "the running node declares another service than its config";
         findings.push(Finding::warning("service", detail, "restart the node"));
     }
+
     if let Some(group) = status.group.as_ref().filter(|group| group.voters > Some(1)) {
         findings.extend(status.round.zip(group.state_ms).map(|(round, ms)| data_files::end_of_files(round, ms)));
     }
     findings.extend(status.group.as_ref().map(url::check_own));
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
     findings.extend(status.group.as_ref().and_then(|group| group.backup).map(backup::check));
+
     if let Some(group) = &status.group
         && let Err(failure) = check_rules(config, api, &group.alerts, &mut findings).await
     {
         let detail = format!("cannot check the cluster's policies and settings: {}", failure.message);
         findings.push(Finding::warning("node", detail, "see its log, and run this command again"));
     }
+
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
     let alerts = alerts.filter(|alert| alert.code != HistoryReach::ALERT_CODE);
     findings.extend(alerts.map(|alert| Finding::warning("node", alert.summary, alert.hint)));
+
     let running = status.version;
     if running != RELEASE {
         let detail = format!("the node runs {running}, but this program is {RELEASE}");
@@ -223,17 +242,22 @@ async fn check_supers(
         }
         Ok(Some((client.describe_with(call_back, &invitation).await?, port)))
     };
+
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
     let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
     let reached = supers.iter().zip(&answers).filter(|(_, answer)| answer.is_ok());
     let reached_keys: Vec<NodeId> = reached.filter_map(|(to, _)| known.expected_key(to)).collect();
 
-    let (mut findings, mut clock, mut answering) = (Vec::new(), None, Vec::new());
-    let (mut not_admitted, mut urls) = (None, Vec::new());
-    let advertised = match config.advertise.as_ref().filter(|_| call_back.is_some()) {
-        Some(address) => Some(Advertised::resolve(address, config.role, key.id()).await),
-        None => None,
+    let mut findings = Vec::new();
+    let mut clock = None;
+    let mut answering = Vec::new();
+    let mut not_admitted = None;
+    let mut urls = Vec::new();
+    let advertised = match &config.advertise {
+        Some(address) if call_back.is_some() => Some(Advertised::resolve(address, config.role, key.id()).await),
+        Some(_) | None => None,
     };
+
     for (peer, answer) in supers.iter().zip(answers) {
         let to = host_port(peer);
         match answer {
@@ -243,8 +267,9 @@ async fn check_supers(
                 not_admitted = not_admitted.or(description.not_admitted);
                 answering.push(peer.clone());
                 urls.extend(description.public_url.clone());
+
                 findings.push(judge_super(&to, &config.cluster_id, &description));
-                let follower_port = Some(port).filter(|_| config.role == Role::Follower);
+                let follower_port = if config.role == Role::Follower { Some(port) } else { None };
                 let mismatch = advertised.as_ref().and_then(|advertised| advertised.judge(&to, &description));
                 findings.extend(mismatch.or_else(|| judge_reach(&to, &description, follower_port)));
             }
@@ -266,16 +291,16 @@ async fn check_supers(
             }
         }
     }
-    findings.push(clock.map_or_else(
-        || {
-            Finding::warning(
-                "clock",
-                "not checked, nor the port from outside: that needs another super",
-                "`timedatectl` shows whether NTP is on",
-            )
-        },
-        judge_clock,
-    ));
+
+    findings.push(match clock {
+        Some(clock) => judge_clock(clock),
+        None => Finding::warning(
+            "clock",
+            "not checked, nor the port from outside: that needs another super",
+            "`timedatectl` shows whether NTP is on",
+        ),
+    });
+
     if config.role == Role::Follower {
         if answering.is_empty() {
             urls.extend(known.super_urls().into_iter().map(|(_, url)| url));
@@ -333,6 +358,7 @@ impl Advertised {
             Role::Super => "; if this super has moved, restart it, and correct cluster.supers of all supers".into(),
             Role::Follower | Role::Bootstrap => String::new(),
         };
+
         let hint = format!("correct listen.advertise, unless other machines reach this node there{if_right}");
         Self { resolved: resolve(&at.host, at.port).await.unwrap_or_default(), address, hint }
     }
@@ -344,6 +370,7 @@ impl Advertised {
         if *called == self.address || called.parse::<SocketAddr>().is_ok_and(|called| self.resolved.contains(&called)) {
             return None;
         }
+
         let (verdict, result) =
             if *has_answered { (Verdict::Warning, "reaches") } else { (Verdict::Problem, "cannot reach") };
         let detail =
@@ -379,6 +406,7 @@ fn judge_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
     if ahead_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
         return Finding::ok("clock", "it agrees with the cluster's time");
     }
+
     let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
     let detail = format!("it is {} {direction} the cluster's time", format_duration(ahead_ms.unsigned_abs()));
     // A clock that is nearer to the time that the supers suspect than to the cluster's time supports their doubt.
@@ -438,10 +466,13 @@ mod tests {
             advertised
                 .judge("a:1", &Description { call_back: Some(("127.0.0.1:7".into(), has_answered)), ..description() })
         };
+
         assert!(judge("127.0.0.1:7", true).await.is_none() && judge("localhost:7", true).await.is_none());
+
         let unchecked = judge("127.0.0.9:7", true).await.unwrap();
         assert_eq!(unchecked.verdict, Verdict::Warning);
         assert_eq!(unchecked.detail, "a:1 reaches this node at 127.0.0.1:7, but listen.advertise is 127.0.0.9:7");
+
         let moved = judge("127.0.0.1:8", false).await.unwrap();
         assert_eq!(moved.verdict, Verdict::Problem);
         assert!(moved.hint.unwrap().ends_with(&format!("validators add {node}@127.0.0.1:8")));

@@ -48,12 +48,16 @@ pub(super) async fn ask_supers(
     known: &KnownPeers,
     supers: &[PeerAddress],
 ) -> Vec<Finding> {
-    let (mut findings, from) = (Vec::new(), LocalEndpoint { address: config.connect_from, port: 0 });
+    let mut findings = Vec::new();
+    let from = LocalEndpoint { address: config.connect_from, port: 0 };
+
     for to in supers {
         let asked = async {
             SetupClient::connect_from(key, known, to, from).await?.check_service(config.service.as_ref()).await
         };
-        let (address, answer) = (host_port(to), asked.await);
+        let address = host_port(to);
+        let answer = asked.await;
+
         let (finding, is_final) = match answer {
             Ok(answer)
                 if config.service.is_none() && answer.mode == CheckMode::Off.name() && answer.endpoint.is_empty() =>
@@ -64,9 +68,12 @@ pub(super) async fn ask_supers(
             Err(_) if config.service.is_none() => continue,
             Err(error) => describe_error(&address, &error),
         };
+
         if is_final {
             // Another super's trouble does not harm a node that this one can check.
-            findings.retain(|_| finding.verdict != Verdict::Ok);
+            if finding.verdict == Verdict::Ok {
+                findings.clear();
+            }
             findings.push(finding);
             break;
         }
@@ -102,11 +109,13 @@ fn judge(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
             return (Finding::warning("service", detail, "tell the operator"), true);
         }
     };
+
     let target = if answer.endpoint.is_empty() { "this node" } else { &answer.endpoint };
     let detail = format!("{address} checked {target}; {}", CheckView::from(&line).summary());
     let scheme = answer.endpoint.split_once("://").map(|(scheme, _)| scheme);
     let is_http = scheme.and_then(Transport::parse).is_some_and(Transport::is_http);
     let hint = advice(u16::try_from(answer.reason).ok().and_then(HostReason::from_code), line.outcome, is_http);
+
     match line.outcome {
         CheckOutcome::Passed => (Finding::ok("service", detail), true),
         CheckOutcome::Failed if answer.mode == CheckMode::Enforce.name() => {
@@ -132,6 +141,7 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
             }
         };
     };
+
     match reason {
         HostReason::NoService => "write the port of the service under [service], and restart the node",
         HostReason::PortNotAllowed => "move the service, or ask the operator to add the port to checks.allow_ports",
@@ -231,6 +241,7 @@ mod tests {
     async fn the_health_command_runs() {
         let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
         assert!(check_health(&config).await.is_none());
+
         for (words, verdict, text) in [
             (&["echo", "7"][..], Verdict::Ok, "its data is 7"),
             (&["false"], Verdict::Problem, "exited with code 1"),

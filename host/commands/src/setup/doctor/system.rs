@@ -42,6 +42,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
             findings.push(check_flush(folder, config.heartbeat_ms));
         }
     }
+
     let (subject, limit) = match file_limit_of_running_node(config).await {
         Some(limit) => ("the running node", limit),
         // A node raises its limit to the maximum when it starts.
@@ -53,12 +54,14 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
 
 /// A service has another limit than the operator's shell.
 async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
-    let (api, mut metrics) = (local_api(config).ok()?, Vec::new());
+    let api = local_api(config).ok()?;
+    let mut metrics = Vec::new();
     let mut collect = |chunk: &[u8]| {
         metrics.extend_from_slice(chunk);
         Ok(())
     };
     tokio::time::timeout(ANSWER_TIMEOUT, api.download("/metrics", &mut collect)).await.ok()?.ok()?;
+
     String::from_utf8_lossy(&metrics).lines().find_map(|line| line.strip_prefix("process_max_fds ")?.parse().ok())
 }
 
@@ -114,6 +117,7 @@ fn judge_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
     if flush < Duration::from_millis(heartbeat_ms) {
         return Finding::ok("disk", detail);
     }
+
     Finding::warning(
         "disk",
         detail,
@@ -129,6 +133,7 @@ fn judge_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
     } else {
         (BASE_FILES, String::new())
     };
+
     let detail = format!("{subject} can open {limit} files; the node needs up to {needed}{purpose}");
     if limit >= needed {
         return Finding::ok("limits", detail);
@@ -140,6 +145,7 @@ fn judge_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
 fn time_flush(folder: &Path) -> io::Result<Duration> {
     let (path, mut file) = net::files::create_draft(&folder.join("doctor"))?;
     std::fs::remove_file(path)?;
+
     let mut times = [Duration::ZERO; FLUSHES];
     for time in &mut times {
         let start = Instant::now();

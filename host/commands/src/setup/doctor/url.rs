@@ -40,6 +40,7 @@ pub(super) async fn check_supers(urls: &[String]) -> Finding {
         };
         first_failure.get_or_insert(format!("a super announces {url}, but this machine cannot use it: {why}"));
     }
+
     Finding::warning(
         "url",
         first_failure.unwrap_or_else(|| "no super has announced the URL of its API".into()),

@@ -44,15 +44,17 @@ impl LabelFile {
         let mut file = Self::default();
         let is_json = text.trim_start().starts_with(['[', '{']);
         let mut rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
+
         let keys: BTreeSet<String> = rows.iter().flat_map(|(_, cells)| cells.keys()).cloned().collect();
         for key in keys.iter().filter(|key| *key != NODE) {
             check_column(key, &rows)?;
             file.notes.extend(write_as_numbers(key, &mut rows).map(|note| (key.clone(), note)));
         }
+
         for (line, mut cells) in rows {
             let node = cells.remove(NODE).unwrap_or_default();
-            let labels =
-                cells.into_iter().map(|(key, cell)| (key, (!cell.is_empty()).then_some(LabelValue::Text(cell))));
+            let value = |cell: String| if cell.is_empty() { None } else { Some(LabelValue::Text(cell)) };
+            let labels = cells.into_iter().map(|(key, cell)| (key, value(cell)));
             file.rows.push(LabelRowBody { node, labels: labels.collect() });
             file.lines.push(line);
         }
@@ -64,6 +66,7 @@ fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cell
     // A table that was copied from a ticket or a chat keeps the fence of its block.
     let is_content = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with("```");
     let mut lines = (1..).zip(text.lines()).filter(|(_, line)| is_content(line));
+
     // Titles and comments may precede the header.
     let header = lines.by_ref().find_map(|(_, line)| header(line));
     let (separator, keys) =
@@ -72,6 +75,7 @@ fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cell
     if let Some(twice) = keys.iter().find(|key| !key.is_empty() && !seen.insert(*key)) {
         return Err(Failure::new(format!("the file has the column `{twice}` twice"), "rename or delete one of them"));
     }
+
     let mut rows = Vec::new();
     for (number, line) in lines.filter(|(_, line)| !is_comment(line)) {
         let cells = split(line, separator).map_err(|error| Failure::new(format!("line {number}: {error}"), FORMS))?;
@@ -79,6 +83,7 @@ fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cell
         if cells.iter().all(String::is_empty) || cells.iter().map(|cell| key(cell)).eq(keys.iter().cloned()) {
             continue;
         }
+
         let has_column = |at: usize| keys.get(at).is_some_and(|key| !key.is_empty());
         let fits = cells.iter().enumerate().all(|(at, cell)| cell.is_empty() || has_column(at));
         // A short line may be the end of a file that is still being written.
@@ -100,7 +105,11 @@ fn is_comment(line: &str) -> bool {
 
 /// The separator and the keys of the columns, if the line names `node` and a further column.
 fn header(line: &str) -> Option<(char, Vec<String>)> {
-    SEPARATORS.into_iter().chain(['|']).filter(|_| !is_comment(line)).find_map(|separator| {
+    if is_comment(line) {
+        return None;
+    }
+
+    SEPARATORS.into_iter().chain(['|']).find_map(|separator| {
         let keys: Vec<String> = split(line, separator).ok()?.iter().map(|name| key(name)).collect();
         let has_label = keys.iter().any(|key| !key.is_empty() && key != NODE);
         (has_label && keys.iter().any(|key| key == NODE)).then_some((separator, keys))
@@ -114,6 +123,7 @@ fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
         true => serde_json::from_str(text),
         false => serde_json::Deserializer::from_str(text).into_iter().collect(),
     };
+
     let invalid = |error: serde_json::Error| {
         Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
     };
@@ -123,6 +133,7 @@ fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
         let message = || format!("object {number} needs a field `node`, and only texts and numbers");
         Ok((number, cells.ok_or_else(|| Failure::new(message(), FORMS))?))
     };
+
     (1..).zip(objects.map_err(invalid)?).map(row).collect()
 }
 
@@ -139,6 +150,7 @@ fn json_cell(value: &Value) -> Option<String> {
 fn check_column(key: &str, rows: &[(usize, Cells)]) -> Result<(), Failure> {
     let column = format!("the column `{}`", plain::shortened(key, 40));
     check_key(key).map_err(|error| Failure::new(format!("{column}: {error}"), "rename it"))?;
+
     match rows.iter().find(|(_, cells)| cells.get(key).is_some_and(|cell| has_mail_address(cell))) {
         Some((line, _)) => Err(Failure::new(
             format!("{column} has an e-mail address in line {line}, and labels are public"),
@@ -212,6 +224,7 @@ mod tests {
         ] {
             assert_eq!(rows(text), ["a bytes=6000000000", "b bytes="], "{text}");
         }
+
         assert_eq!(rows("node,zip,Country Code\na,01067,\"DE,AT\""), ["a country_code=DE,AT zip=01067"]);
         assert_eq!(rows("node,rack\na,3E1\nb,4e2"), ["a rack=3E1", "b rack=4e2"]);
     }

@@ -49,18 +49,24 @@ impl TableOptions {
         reason: String,
         connection: &ConnectionOptions,
     ) -> Result<(), Failure> {
-        let (api, output) = (connection.operator_api()?, connection.output);
-        let (rows, remove_others) = (std::mem::take(&mut file.rows), self.remove_others);
+        let api = connection.operator_api()?;
+        let output = connection.output;
+        let rows = std::mem::take(&mut file.rows);
+        let remove_others = self.remove_others;
         let mut body = LabelTableBody { rows, remove_others, dry_run: true, preview_digest: None, reason };
+
         let preview = send(&api, &body, &file).await?;
         let text = preview_text(&preview, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });
         if self.dry_run || preview.set.changed == 0 {
             output.print(&preview.json, |_| text + &summary(&preview.set))?;
             return check_complete(&preview);
         }
+
         self.confirm.preview(output, &text)?;
         self.confirm.ask(&format!("Change the labels of {}?", pluralize(&preview.set.changed, "node", "nodes")))?;
-        (body.dry_run, body.preview_digest) = (false, Some(preview.set.preview_digest));
+
+        body.dry_run = false;
+        body.preview_digest = Some(preview.set.preview_digest);
         let done = send(&api, &body, &file).await?;
         output.print(&done.json, |_| summary(&done.set))?;
         check_complete(&done)
@@ -115,18 +121,18 @@ fn preview_text(Outcome { set, skipped, .. }: &Outcome, limit: usize) -> String 
     for LabelChangeView { node, name, from, to } in changes.iter().take(limit) {
         columns.row([field(name), short(node), field(&difference(from, to))]);
     }
+
     let mut text = if changes.is_empty() { String::new() } else { columns.text("") };
     if changes.len() > limit {
         text += &format!("and {} more, which --dry-run shows\n", changes.len() - limit);
     }
-    let others = (set.others > 0).then(|| {
-        format!(
-            "{} these labels; --remove-others removes them",
-            pluralize(&set.others, "node without a row keeps", "nodes without a row keep")
-        )
-    });
     text += &skipped.text();
-    text.extend(set.notes.iter().chain(&others).map(|note| sentence(&format!("note: {note}"), 2)));
+
+    text.extend(set.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
+    if set.others > 0 {
+        let others = pluralize(&set.others, "node without a row keeps", "nodes without a row keep");
+        text += &sentence(&format!("note: {others} these labels; --remove-others removes them"), 2);
+    }
     text
 }
 
