@@ -39,6 +39,7 @@ impl pb::intake_server::Intake for DirectoryService {
                 self.cluster_id
             )));
         }
+
         let envelope = self.envelope.borrow().clone();
         if envelope.is_empty() {
             return Err(Status::unavailable("this bootstrap node has not received a directory yet"));

@@ -33,8 +33,10 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     if config.supers.is_empty() {
         bail!("cluster.supers is empty: a bootstrap node needs the address of a super, such as [\"10.0.0.1:7001\"]");
     }
+
     let listener = bind(config.grpc, "listen.grpc").await?;
     let grpc_address = listener.local_addr()?;
+
     let is_persistent = config.storage == Storage::Disk;
     let known = if is_persistent {
         KnownPeers::open(&config.data_dir)?
@@ -42,11 +44,14 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
         KnownPeers::in_memory_with_token_supers(&config.data_dir)
     };
     known.set_configured(&config.supers);
+
     let dialer = Dialer { key: base.key.clone(), known, network_faults: base.options.network_faults.clone() };
     let announcing_dialer = dialer.clone();
     let directory_cache =
         DirectoryCache::open(dialer, &config.cluster_id, is_persistent.then_some(config.data_dir.as_path()));
-    let (tasks, draining) = (base.tasks.clone(), base.tasks.draining());
+
+    let tasks = base.tasks.clone();
+    let draining = base.tasks.draining();
     let supers = server::watch_supers::<()>(directory_cache.known(), None, &tasks);
     let info = announce::own_info(config.role, &config.name, base.rest_address);
     let announced_to = supers.clone();
@@ -58,6 +63,7 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
         draining.clone(),
     );
     tasks.spawn("announcing this node", infallible(announcing));
+
     let (_, is_needed) = watch::channel(true);
     let refreshing = directory_cache.clone().run(supers, Vec::new(), REFRESH_INTERVAL, is_needed, draining.clone());
     tasks.spawn("the directory", infallible(refreshing));
@@ -69,7 +75,8 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     let services = NodeServices::default().with(directory);
     tasks.spawn("gRPC", infallible(services.serve(listener, gate, tls::server_config(&base.key)?, draining)));
 
-    let (node, rest) = (base.key.id(), base.rest_address);
+    let node = base.key.id();
+    let rest = base.rest_address;
     let context = base.context(
         Events::new(system_time_ms()),
         Arc::new(BootstrapPart {
@@ -78,6 +85,7 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
             requests,
         }),
     );
+
     tracing::info!(
         %node, name = config.name, cluster = config.cluster_id, grpc = %grpc_address, %rest,
         "starting bootstrap node"
