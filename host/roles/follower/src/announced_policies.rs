@@ -71,7 +71,8 @@ pub enum PolicyChangeKind {
 impl PolicyChange {
     /// This change in the format of a super's event.
     pub fn event(&self, time_ms: u64) -> PolicyEvent {
-        let (policy, notice) = (self.policy.as_ref(), self.notice());
+        let policy = self.policy.as_ref();
+        let notice = self.notice();
         PolicyEvent {
             time_ms,
             slot: self.slot.name().into(),
@@ -110,8 +111,11 @@ impl PolicyChange {
 impl ScheduledChange {
     fn view(&self) -> ComingRule {
         let rule = self.scheduled.policy.as_ref().map(rule_view);
-        let (digest, name, version) =
-            rule.map_or((None, None, None), |rule| (Some(rule.digest), rule.name, rule.version));
+        let (digest, name, version) = match rule {
+            Some(rule) => (Some(rule.digest), rule.name, rule.version),
+            None => (None, None, None),
+        };
+
         ComingRule {
             digest,
             name,
@@ -142,6 +146,7 @@ impl KnownPolicies {
                 scheduled: change.as_ref().map(ScheduledChange::view),
             })
         };
+
         RulesView {
             reward: slot(Slot::Reward),
             ban: slot(Slot::Ban),
@@ -161,6 +166,7 @@ impl KnownPolicies {
         if received.as_of < self.as_of {
             return policy_changes;
         }
+
         self.as_of = received.as_of;
         let mut before = std::mem::take(&mut self.slots);
         for SlotPolicies { slot, active, scheduled } in received.slots {
@@ -173,6 +179,7 @@ impl KnownPolicies {
                 let notice = known.unwrap_or(NoticePeriod { rounds, ms: rounds.saturating_mul(interval_ms) });
                 ScheduledChange { scheduled, notice }
             });
+
             let now = KnownSlot { active, change };
             policy_changes.extend(changes(slot, before.as_ref(), &now, received.settled.next()));
             self.slots.insert(slot, now);
@@ -187,6 +194,7 @@ fn changes(slot: Slot, before: Option<&KnownSlot>, current: &KnownSlot, next: Ro
     let old = before.and_then(|before| before.change.as_ref()).map(|change| &change.scheduled);
     let new = current.change.as_ref();
     let removed = old.filter(|old| new.is_none_or(|new| !is_same(old, &new.scheduled)));
+
     let active = digest(current.active.as_ref());
     let activated = removed.filter(|change| change.round <= next && digest(change.policy.as_ref()) == active);
     let has_other_policy = before.is_some_and(|before| digest(before.active.as_ref()) != active);
@@ -199,6 +207,7 @@ fn changes(slot: Slot, before: Option<&KnownSlot>, current: &KnownSlot, next: Ro
             kind: PolicyChangeKind::Active,
         });
     }
+
     // If the scheduled round has passed, the change may have become active and been replaced while this node received
     // nothing.
     if let Some(cancelled) = removed.filter(|change| activated.is_none() && change.round >= next) {
@@ -210,10 +219,12 @@ fn changes(slot: Slot, before: Option<&KnownSlot>, current: &KnownSlot, next: Ro
             kind: PolicyChangeKind::Cancelled,
         });
     }
+
     if let Some(ScheduledChange { scheduled, notice }) =
         new.filter(|new| old.is_none_or(|old| !is_same(old, &new.scheduled)))
     {
-        let (policy, round) = (scheduled.policy.clone(), Some(scheduled.round));
+        let policy = scheduled.policy.clone();
+        let round = Some(scheduled.round);
         policy_changes.push(PolicyChange {
             slot,
             policy,
@@ -221,6 +232,7 @@ fn changes(slot: Slot, before: Option<&KnownSlot>, current: &KnownSlot, next: Ro
             kind: PolicyChangeKind::Scheduled(scheduled.kind, *notice),
         });
     }
+
     policy_changes
 }
 
@@ -280,6 +292,7 @@ mod tests {
             // The other super sends the change again later, because another part of its welcome changed.
             (policies(9, 15, 1, Some((2, 22))), &[]),
         ]);
+
         let announced = known.slot(Slot::Ban).unwrap().change.as_ref().unwrap();
         assert_eq!(announced.notice, NoticePeriod { rounds: 12, ms: 12_000 });
         assert_eq!(known.slot(Slot::Reward), None, "an unknown slot is not neutral");
@@ -344,6 +357,7 @@ mod tests {
         let mut neutral = policies(2, 11, 1, None);
         neutral.slots[0].active = None;
         check(&[(back, &["returned none 12, notice 2 rounds 2000 ms"]), (neutral, &["neutral none 12"])]);
+
         let mut odd = policies(1, u64::MAX, 1, Some((2, u64::MAX)));
         odd.slots[0].scheduled.as_mut().unwrap().kind = None;
         check(&[(odd, &["scheduled rule-2 18446744073709551615, notice 0 rounds 0 ms"])]);

@@ -22,6 +22,7 @@ pub fn reasons(checks: &OwnChecks) -> String {
             None => groups.push((text, vec![&line.observer])),
         }
     }
+
     let groups: Vec<String> =
         groups.iter().map(|(text, observers)| format!("{text} ({})", observers.join(", "))).collect();
     plain::line(&groups.join("; ")).into_owned()
@@ -48,7 +49,9 @@ impl CheckLog {
         if !self.is_news(checks) {
             return;
         }
-        let (round, why) = (round.0, Some(reasons(checks)).filter(|why| !why.is_empty()));
+
+        let round = round.0;
+        let why = Some(reasons(checks)).filter(|why| !why.is_empty());
         let text = match (outcome(checks), checks.is_enforced) {
             (CheckOutcome::Passed, _) => return tracing::info!(round, except = why, "the service passes its checks"),
             (CheckOutcome::Failed, true) => "the service fails its checks, so this node does not count as up",
@@ -67,6 +70,7 @@ impl CheckLog {
             let is_same_failure = *was_enforced == checks.is_enforced && codes.is_subset(last_codes);
             *last == outcome && (outcome == CheckOutcome::Passed || is_same_failure)
         });
+
         let is_news = !is_known && !checks.lines.is_empty();
         if is_news {
             self.last = Some((outcome, checks.is_enforced, codes));

@@ -56,7 +56,9 @@ pub(crate) async fn monitor(
 ) {
     tracing::info!(%command, "running the health command; connecting as soon as it passes");
     let mut runner = HealthRunner::new(command, config.timeout);
-    let (mut has_passed, mut logged_failure) = (false, None::<HealthFailure>);
+    let mut has_passed = false;
+    let mut logged_failure = None::<HealthFailure>;
+
     loop {
         let latest = match runner.run().await {
             Ok(data) => {
@@ -76,6 +78,7 @@ pub(crate) async fn monitor(
                 Health::Failing(failure)
             }
         };
+
         health.send_if_modified(|health| std::mem::replace(health, latest) != *health);
         sleep(config.interval).await;
     }

@@ -69,9 +69,13 @@ impl Report {
     /// `None` while no super has contact with the node.
     fn of(view: &FollowerView) -> Option<Self> {
         let refused_as = view.refused_as();
+        if !view.is_attached() && refused_as.is_none() {
+            return None;
+        }
+
         let state = view.status.as_ref().and_then(|last| NodeState::parse(&last.state.as_ref()?.word));
         let status = view.status.as_ref().map(|last| (last.status.round, last.status.standing));
-        (view.is_attached() || refused_as.is_some()).then_some(Self { status, state, refused_as })
+        Some(Self { status, state, refused_as })
     }
 
     /// Whether history may have changed since the report `before`. `known` is what history had then.
@@ -82,6 +86,7 @@ impl Report {
             (None, Some((_, is))) => is != Standing::Good || incident.is_some_and(|last| last.ended_ms.is_none()),
             (_, None) => false,
         };
+
         let concerns_outage = known.outages.iter().any(|outage| outage.until_ms.is_none())
             || matches!(self.state, Some(NodeState::Down | NodeState::Doubtful | NodeState::Maintenance));
         has_changed || self.refused_as != before.refused_as || concerns_outage && self.state != before.state
@@ -107,7 +112,10 @@ pub async fn run(dialer: Dialer, file: Option<PathBuf>, view: watch::Sender<Foll
     let node = dialer.key.id().to_string();
     let mut history = stored.filter(|stored| stored.node == node).map(|stored| stored.history).unwrap_or_default();
     history.publish(&view);
-    let (mut views, mut last, mut retry) = (view.subscribe(), None, RETRY);
+
+    let mut views = view.subscribe();
+    let mut last = None;
+    let mut retry = RETRY;
     loop {
         let report = Report::of(&views.borrow_and_update());
         if let Some(report) = report {
@@ -119,17 +127,20 @@ pub async fn run(dialer: Dialer, file: Option<PathBuf>, view: watch::Sender<Foll
                     sleep(retry.after_failure()).await;
                     continue;
                 };
+
                 // A super deletes old changes of standing, but an incident that has ended stays true.
                 let incident = answer.incident.or(history.incident.filter(|last| last.ended_ms.is_some()));
                 history = History { incident, ..answer };
                 let is_empty = history.incident.is_none() && history.outages.is_empty();
                 file.store(&(!is_empty).then(|| Stored { node: node.clone(), history: history.clone() })).await;
                 history.publish(&view);
-                (last, retry) = (Some(report), RETRY);
+                last = Some(report);
+                retry = RETRY;
                 continue;
             }
             last = Some(report);
         }
+
         if views.changed().await.is_err() {
             return;
         }
@@ -170,6 +181,7 @@ async fn ask(dialer: &Dialer, supers: &[PeerAddress], report: Report) -> Option<
 async fn ask_super(dialer: &Dialer, to: &PeerAddress) -> Result<(RoundId, History), CallError> {
     let mut client = pb::setup_client::SetupClient::new(dialer.connect(to).await?.0);
     let answer = answer_within(ANSWER_TIMEOUT, client.last_incident(pb::LastIncidentRequest {})).await?.into_inner();
+
     let now_ms = dialer.known.time().now_ms();
     let history = History {
         incident: answer.incident.map(read_incident).transpose()?.map(Into::into),
@@ -195,7 +207,8 @@ mod tests {
     fn a_super_is_asked_only_when_there_may_be_news() {
         let status =
             |round, standing| Report { status: Some((RoundId(round), standing)), state: None, refused_as: None };
-        let (good, attached) = (status(5, Standing::Good), Report { status: None, state: None, refused_as: None });
+        let good = status(5, Standing::Good);
+        let attached = Report { status: None, state: None, refused_as: None };
         let banned = Report { refused_as: Some(NodeState::Banned), ..good };
         for (before, after, has_news) in [
             (good, good, false),
@@ -210,6 +223,7 @@ mod tests {
         ] {
             assert_eq!(after.may_bring_news(before, &History::default()), has_news, "{before:?}, {after:?}");
         }
+
         let lasting = IncidentView {
             standing: "warned".into(),
             reason: None,
@@ -231,6 +245,7 @@ mod tests {
         });
         let outages = read_outages(vec![pb::Outage::default()]).unwrap();
         let lasting = History { outages: vec![OutageView::of(&outages[0], 0)], ..History::default() };
+
         assert!(down.may_bring_news(up, &History::default()));
         assert!(!down.may_bring_news(down, &lasting));
         assert!(up.may_bring_news(unknown, &lasting));

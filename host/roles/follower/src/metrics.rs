@@ -50,6 +50,7 @@ impl FollowerMetrics {
     pub fn add_to(&self, series: &mut Series, view: &FollowerView, now: Instant) {
         let help = "1 if this node is attached to a super";
         series.add_gauge("follower_attached", help, Some(u32::from(view.is_attached())));
+
         let (current, until_ms) = standing(view);
         if let Some(current) = current {
             let standings = Family::<Label, Gauge>::default();
@@ -62,23 +63,27 @@ impl FollowerMetrics {
         let help = "Estimated end of the ban or suspension of this node, seconds since 1970";
         let until = until_ms.map(|until_ms| until_ms as f64 / 1_000.0);
         series.add_gauge("follower_ban_end_timestamp_seconds", help, until);
+
         series.add("follower_pings_answered", "Pings that this node answered", self.pings_answered.clone());
         let help = "Settled rounds in which this node was attached, but the supers got no answer";
         series.add("follower_rounds_missed", help, self.rounds_missed.clone());
         let help = "Whole rounds since the last ping";
         series.add_gauge("follower_rounds_since_ping", help, self.rounds_since_ping(now));
+
         let status = view.status.as_ref().map(|report| &report.status);
         let help = "Points that this node has earned and not claimed";
         series.add_gauge("follower_earned_points", help, status.map(|status| status.earned.0));
         let help = "Points in the wallet of this node";
         series.add_gauge("follower_wallet_points", help, status.map(|status| status.wallet.0));
         series.add("follower_refusals", "Refusals by supers, by code", self.refusals.clone());
+
         if let Some(health) = &view.health {
             let help = "1 if the last run of the health command passed; otherwise this node answers no pings";
             series.add_gauge("follower_healthy", help, Some(u32::from(health.is_passing())));
             let help = "Runs of the health command that failed or timed out";
             series.add("follower_health_failures", help, self.health_failures.clone());
         }
+
         if let Some(own) = view.checks() {
             let results = Family::<Label, Gauge>::default();
             for outcome in [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown] {
@@ -108,12 +113,15 @@ mod tests {
 
     #[test]
     fn rounds_since_the_last_ping_are_whole_and_unknown_before_it() {
-        let (metrics, start) = (FollowerMetrics::default(), Instant::now());
+        let metrics = FollowerMetrics::default();
+        let start = Instant::now();
         assert_eq!(metrics.rounds_since_ping(start), None);
+
         metrics.record_ping(start, Duration::from_secs(10));
         for (seconds, rounds) in [(0, 0), (9, 0), (10, 1), (35, 3)] {
             assert_eq!(metrics.rounds_since_ping(start + Duration::from_secs(seconds)), Some(rounds));
         }
+
         metrics.record_ping(start, Duration::ZERO);
         assert_eq!(metrics.rounds_since_ping(start), Some(0), "an interval of zero is no division by zero");
     }

@@ -68,6 +68,7 @@ fn service(view: &FollowerView, condition: &Condition) -> Service {
         is_lasting,
         state,
     };
+
     let failed = status.and(view.checks()).filter(|own| checks::outcome(own) == CheckOutcome::Failed);
     if let Some(Health::Failing(failure)) = &view.health {
         let cause = Cause {
@@ -77,6 +78,7 @@ fn service(view: &FollowerView, condition: &Condition) -> Service {
         };
         return Service::Fails { cause, is_lasting: false, state };
     }
+
     match (&condition.offline, failed, status.map(|it| it.status.presence)) {
         (Some(why), ..) => fails(CauseKind::NoConnection, format!("is offline: {why}"), true),
         (None, Some(own), _) => {
@@ -112,9 +114,11 @@ impl RoundClock {
         if before.is_some() && before.map(RoundId::next) == round {
             self.length = (now - self.last).max(Duration::from_millis(100));
         }
+
         if before == round && (view.is_attached() || now < self.next()) {
             return None;
         }
+
         self.last = now;
         Some(self.length)
     }
@@ -140,6 +144,7 @@ impl ServiceAlerts {
                 all.push(subject.notification(kind, predicate, why.as_deref()));
             }
         };
+
         match &view.health {
             Some(Health::Failing(failure)) => {
                 change(&mut self.is_unhealthy, Kind::Alert, "answers no pings", Some(failure.to_string()));
@@ -148,6 +153,7 @@ impl ServiceAlerts {
             None if view.is_attached() => change(&mut self.is_unhealthy, Kind::Resolved, "answers pings again", None),
             Some(Health::Pending) | None => {}
         }
+
         match view.checks().map(|own| (checks::outcome(own), own)) {
             Some((CheckOutcome::Failed, own)) => {
                 let effect = if own.is_enforced { "and does not count as up" } else { "which are not enforced" };
@@ -194,28 +200,35 @@ pub async fn run(
     let mut offline_at = None;
     let mut last_status = None;
     let mut clock = RoundClock { last: Instant::now(), length: USUAL_ROUND, round: None };
+
     loop {
-        let (view, now) = (views.borrow_and_update().clone(), Instant::now());
+        let view = views.borrow_and_update().clone();
+        let now = Instant::now();
         let mut next = reported.condition.clone();
         next.cause = failed_check(&view);
+
         // After a ban, the view still has the status from before it, so only a new status counts.
         if let Some(report) = view.status.as_ref().filter(|_| view.status != last_status) {
-            (next.standing, next.reason) = (report.status.standing, Some(with_health(&report.status.reason, &view)));
-            (next.until_ms, next.warning) =
-                (report.until_ms, report.warning.as_ref().map(|warning| warning.text.clone()));
+            next.standing = report.status.standing;
+            next.reason = Some(with_health(&report.status.reason, &view));
+            next.until_ms = report.until_ms;
+            next.warning = report.warning.as_ref().map(|warning| warning.text.clone());
             next.warning_causes =
                 report.warning.iter().flat_map(|warning| &warning.causes).map(|cause| cause.name().into()).collect();
             if report.status.presence != Presence::Up {
                 next.keep_warning_of(&reported.condition);
             }
         }
+
         let mut has_contact = view.is_attached();
         let mut earliest_offline = offline_at.unwrap_or(now + OFFLINE_AFTER);
         if let Some(RejectionInfo { refusal: HelloRejection::Banned { until_ms, reason, .. }, retry_ms, .. }) =
             &view.refused
         {
-            let reason = Some(with_health(reason, &view));
-            (next.standing, next.reason, next.until_ms) = (Standing::Banned, reason, Some(*until_ms));
+            next.standing = Standing::Banned;
+            next.reason = Some(with_health(reason, &view));
+            next.until_ms = Some(*until_ms);
+
             // A banned follower waits for its next attempt. It has lost contact only if that attempt fails.
             has_contact |= view.failed.is_none();
             let wait = Duration::from_millis(retry_ms.saturating_sub(system_time_ms()));
@@ -223,23 +236,31 @@ pub async fn run(
                 earliest_offline = now + wait + OFFLINE_AFTER;
             }
         }
+
         // These refusals are meant to last, so the owner learns of them at once.
         if let Some(HelloRejection::NotAdmitted(AdmissionError::Expelled | AdmissionError::Replaced(_))) =
             view.refused.as_ref().map(|refused| &refused.refusal)
         {
             earliest_offline = now;
         }
-        offline_at = (!has_contact).then_some(earliest_offline);
+
+        offline_at = if has_contact { None } else { Some(earliest_offline) };
         // Only a contact ends the state, also after a restart.
-        next.offline =
-            offline_at.and_then(|at| next.offline.take().or_else(|| (at <= now).then(|| offline_cause(&view))));
+        match offline_at {
+            None => next.offline = None,
+            Some(at) if next.offline.is_none() && at <= now => next.offline = Some(offline_cause(&view)),
+            Some(_) => {}
+        }
+
         let subject = Subject { node, name: Some(&name), time_ms: system_time_ms() };
         let changes = reported.update(next, &view, clock.tick(&view, now), subject);
         changes.into_iter().for_each(|change| sink.send(change.linked_to(view.super_url())));
         let next_round = (reported.outages.is_waiting() && !view.is_attached()).then(|| clock.next());
         last_status = view.status;
+
         sink.store().await;
         file.store(&reported).await;
+
         let wake_at = offline_at.filter(|at| *at > now).into_iter().chain(next_round).min();
         tokio::select! {
             changed = views.changed() => if changed.is_err() { return; },
@@ -280,6 +301,7 @@ mod tests {
             wallet: Points::ZERO,
             until: None,
         };
+
         let checks = Some(enforced(&[(outcome, "answered 404")]));
         let status =
             Some(FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None, state: None });
@@ -288,7 +310,8 @@ mod tests {
 
     #[test]
     fn a_service_that_flaps_is_damped_as_at_the_supers() {
-        let (mut reported, mut kinds) = (Reported::default(), Vec::new());
+        let mut reported = Reported::default();
+        let mut kinds = Vec::new();
         for (round, letter) in (1..).zip("xx....".repeat(12).chars()) {
             let outcome = if letter == 'x' { CheckOutcome::Failed } else { CheckOutcome::Passed };
             let supers = vec![crate::role::KnownSuper { address: "super:1".into(), key: None, attached: true }];
@@ -307,9 +330,11 @@ mod tests {
         // The file of a release without checks.
         let old = r#"{"standing":"warned","is_retired":false,"is_silenced_by_ban":false}"#;
         std::fs::write(&file, old).unwrap();
+
         let health = |health| FollowerView { health: Some(health), ..FollowerView::default() };
         let failing = || health(Health::Failing(HealthFailure::TimedOut { limit_ms: 100 }));
-        let (cause, cure) = ("answered 404 (super-1)", CauseKind::FailedCheck.cure());
+        let cause = "answered 404 (super-1)";
+        let cure = CauseKind::FailedCheck.cure();
         for (view, expected) in [
             (failing(), Some("answers no pings: the health command did not end within 100 ms".into())),
             (health(Health::Pending), None),

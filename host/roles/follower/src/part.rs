@@ -65,6 +65,7 @@ impl Part for FollowerPart {
             (Some(problem), false) => Some(problem.detail),
             (None, false) => Some(view.failed.clone().unwrap_or_else(|| "not connected to a super yet".into())),
         };
+
         // The health comes first, because it can be the reason why the node is not attached.
         let mut all = Vec::from_iter(view.health.as_ref().map(|health| Check::required("health", health.problem())));
         all.push(Check::required("attached", why));
@@ -97,10 +98,12 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
     let common = part.records.complete_status(common);
     let now_ms = common.time_ms.unwrap_or_else(system_time_ms);
     let window = last_status.and_then(|last| last.maintenance).filter(|window| window.end_ms > now_ms);
+
     let mut outages = follower.outages.clone();
     for outage in outages.iter_mut().filter(|outage| outage.until_ms.is_none()) {
         outage.duration_ms = now_ms.saturating_sub(outage.from_ms);
     }
+
     let mut status = OwnStatus {
         state: follower.state(),
         outages,
@@ -124,6 +127,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         last_incident: follower.last_incident.clone(),
         maintenance: window.map(|window| MaintenanceWindow::at(window, now_ms)),
     };
+
     // Until the first settlement after a return, the last status is from before the incident.
     if let Some((last, incident)) = last_status.zip(follower.last_incident.as_ref())
         && incident.ended_ms.is_none()
@@ -131,6 +135,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
     {
         (status.standing, status.reason, status.warning, status.earliest_return) = (None, None, None, None);
     }
+
     // A banned node receives no status, so the rejection is newer than the last status.
     if let Some(HelloRejection::Banned { until_ms, reason, .. }) =
         follower.refused.as_ref().map(|refused| &refused.refusal)
@@ -140,6 +145,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         status.earliest_return = Some(*until_ms);
         status.presence = None;
     }
+
     Status {
         cluster: follower.cluster.as_ref().map(ToString::to_string),
         leader: follower.leader.map(|leader| leader.to_string()),

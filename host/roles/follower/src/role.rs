@@ -171,6 +171,7 @@ impl FollowerView {
             }
             return StateView { state: Some(state), state_cause: refusal, state_since_ms: None };
         }
+
         if !self.is_attached() {
             return StateView::unknown(refusal.as_deref().unwrap_or("has no contact with a super"));
         }
@@ -303,12 +304,14 @@ pub async fn run(
     if settings.known.supers().is_empty() {
         return Err(FollowerError::NoSupers);
     }
+
     let port = match settings.connect_port {
         0 => settings.platform.free_port().map_err(FollowerError::System)?,
         port => port,
     };
     let rng = Random::new(settings.platform.random_seed().map_err(FollowerError::System)?);
     let selector = SuperSelector::new(settings.key.id(), &settings.known, rng);
+
     view.send_modify(|view| {
         view.cluster = settings.known.cluster();
         view.supers = selector.links();
@@ -316,6 +319,7 @@ pub async fn run(
         view.service.clone_from(&settings.service);
         view.health = settings.health.as_ref().map(|health| health.borrow().clone());
     });
+
     let dialer = dial::Dialer {
         key: settings.key.clone(),
         known: settings.known.clone(),
@@ -336,6 +340,7 @@ pub async fn run(
         missed_pings: AtomicU32::new(0),
         goodbye: goodbye::Goodbye::default(),
     });
+
     // One link for each possible super. The selector limits how many of them dial. If one link fails, this function
     // returns and drops the others.
     let mut links = try_join_all((0..SUPERS).map(|_| link::run(Arc::clone(&shared))));
@@ -352,6 +357,7 @@ pub async fn run(
             ended = &mut links => break ended.map(drop)?,
         }
     }
+
     // The box keeps the future of a running follower small.
     Box::pin(goodbye::finish(&shared, stopped.unwrap_or_else(Instant::now))).await;
     Ok(())

@@ -49,6 +49,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     if config.supers.is_empty() && config.bootstrap.is_empty() {
         bail!("cluster.supers is empty: a follower needs the address of a super, such as [\"10.0.0.1:7001\"]");
     }
+
     let is_persistent = !base.options.has_own_disks && config.storage == Storage::Disk;
     let folder = (is_persistent && base.has_folder).then_some(config.data_dir.as_path());
     let known = if is_persistent {
@@ -57,14 +58,18 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         KnownPeers::in_memory_with_token_supers(&config.data_dir)
     };
     let known = known.with_restart(base.options.restart.clone()).without_need_to_save();
-    let (node, rest_address) = (base.key.id(), base.rest_address);
+
+    let node = base.key.id();
+    let rest_address = base.rest_address;
     let rest = rest_address.to_string();
     let tasks = base.tasks.clone();
     let draining = tasks.draining();
     let dialer =
         Dialer { key: base.key.clone(), known: known.clone(), network_faults: base.options.network_faults.clone() };
+
     base.startup_router.set_waiting_for("no bootstrap node has answered yet; is one of cluster.bootstrap running?");
     let mut follower = PreparedFollower::open(config, folder, dialer.clone(), platform::system(), &draining).await?;
+
     let settings = &mut follower.settings;
     if settings.address.is_empty() {
         settings.address.clone_from(&rest);
@@ -73,26 +78,32 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     settings.token_file = base.has_folder.then(|| token_file(&config.data_dir));
     settings.stop_at_first_failure = base.options.stop_at_first_failure;
     settings.faults = options.faults;
-    let (events, metrics) = (settings.events.clone(), settings.metrics.clone());
+
+    let events = settings.events.clone();
+    let metrics = settings.metrics.clone();
     let monitoring = config.health.command.clone().map(|command| {
         let (sender, receiver) = watch::channel(Health::Pending);
         settings.health = Some(receiver);
         health::monitor(command, config.health.clone(), sender, metrics.health_failures.clone())
     });
+
     // The first notification may come before the role has filled the view.
     let (view_tx, follower_view) =
         watch::channel(FollowerView { super_urls: known.super_urls(), ..FollowerView::default() });
     let incident_file = folder.map(|folder| folder.join(net::files::INCIDENT_FILE));
     let reading_incidents = incident::run(dialer.clone(), incident_file, view_tx.clone());
+
     let records =
         start_records(&base, options.records, dialer, &follower.directory_cache, folder, follower_view.clone());
     records.publish_events(events.clone(), &tasks);
     let context =
         base.context(events.clone(), Arc::new(FollowerPart { view: follower_view.clone(), records, metrics }));
+
     tracing::info!(%node, name = config.name, cluster = config.cluster_id, rest = %rest_address, "starting follower");
     let notifications = base.options.notifications.clone();
     let notified = folder.map(|folder| folder.join(net::files::NOTIFIED_FILE));
     let running = base.finish(&context, None)?;
+
     if let Some(sink) = notifications {
         let notifying = notify::run(node, context.name.clone(), notified, follower_view.clone(), sink);
         tasks.spawn("notifications", infallible(run_until(draining.clone(), notifying)));
@@ -102,7 +113,9 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         tasks.spawn("the health command", infallible(run_until(draining.clone(), monitoring)));
     }
     tasks.spawn("events", infallible(publish_status_changes(follower_view, events, draining.clone())));
-    let (following, node_tasks) = (follower.run(view_tx, draining), tasks.clone());
+
+    let following = follower.run(view_tx, draining);
+    let node_tasks = tasks.clone();
     tasks.spawn("the follower", async move {
         match following.await {
             Err(retired @ FollowerError::Retired) => {
@@ -112,6 +125,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
             ended => ended,
         }
     });
+
     Ok(running)
 }
 
@@ -129,6 +143,7 @@ async fn publish_status_changes(
                 return;
             },
         }
+
         let status = follower_view.borrow_and_update().status.clone();
         if let Some(report) = status.filter(|report| last_round != Some(report.status.round)) {
             last_round = Some(report.status.round);

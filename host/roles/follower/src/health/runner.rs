@@ -86,7 +86,9 @@ impl HealthRunner {
             if let Some(killed) = self.killed.take() {
                 let _status = killed.await;
             }
-            let (mut stdout, mut stderr) = (VecDeque::new(), VecDeque::new());
+
+            let mut stdout = VecDeque::new();
+            let mut stderr = VecDeque::new();
             let status = match self.execute(&mut stdout, &mut stderr).await {
                 Ok(Some(status)) => status,
                 Ok(None) => {
@@ -95,11 +97,13 @@ impl HealthRunner {
                 }
                 Err(error) => return Err(HealthFailure::CannotRun(format!("{}: {error}", self.command))),
             };
+
             let [stdout, stderr] =
                 [&mut stdout, &mut stderr].map(|bytes| String::from_utf8_lossy(bytes.make_contiguous()));
             if status.success() {
                 return Ok(parse_number(stdout.trim()));
             }
+
             let line = stdout.lines().chain(stderr.lines()).map(str::trim).rfind(|line| !line.is_empty());
             Err(HealthFailure::Ended { status, last_line: plain::shortened(line.unwrap_or_default(), REASON_BYTES) })
         })
@@ -112,19 +116,23 @@ impl HealthRunner {
         stderr: &mut VecDeque<u8>,
     ) -> io::Result<Option<ExitStatus>> {
         let deadline = Instant::now() + self.time_limit;
-        let ((started_tx, started), (ended_tx, mut ended)) = (oneshot::channel(), oneshot::channel());
+        let (started_tx, started) = oneshot::channel();
+        let (ended_tx, mut ended) = oneshot::channel();
         let command = self.command.clone();
+
         // Starting a program blocks, too. The runtime would wait for a thread of its own pool before the node can exit.
         std::thread::Builder::new().name("health command".into()).spawn(move || {
             let spawned = command.spawn(|it| it.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()));
             let status = spawned.and_then(|(mut child, group)| {
-                let (stdout, stderr) = (child.stdout.take().map(Into::into), child.stderr.take().map(Into::into));
+                let stdout = child.stdout.take().map(Into::into);
+                let stderr = child.stderr.take().map(Into::into);
                 // If the run was abandoned, this kills the program.
                 drop(started_tx.send(Started { stdout, stderr, group }));
                 child.wait()
             });
             let _abandoned = ended_tx.send(status);
         })?;
+
         let status = match timeout_at(deadline, started).await {
             Ok(Ok(started)) => {
                 let mut reading = join(read_end(started.stdout, stdout), read_end(started.stderr, stderr)).boxed();
@@ -134,6 +142,7 @@ impl HealthRunner {
                     status = &mut waiting => (status.ok(), false),
                     _ = &mut reading => (waiting.await.ok(), true),
                 };
+
                 drop(started.group);
                 if status.is_some() && !is_read {
                     let _held_open = timeout(DRAIN_TIMEOUT, reading).await;
@@ -143,6 +152,7 @@ impl HealthRunner {
             Ok(Err(_did_not_start)) => Some((&mut ended).await),
             Err(_) => None,
         };
+
         let Some(status) = status else {
             self.killed = Some(ended);
             return Ok(None);
@@ -208,6 +218,7 @@ mod tests {
             assert_eq!(result(script).await, Err(format!("the health command {why}")));
         }
         assert!(result("head -c 100000 /dev/zero; false").await.unwrap_err().len() < 2 * REASON_BYTES);
+
         let missing = CommandLine::new(&["./missing".into(), "SECRET".into()], Path::new("")).unwrap();
         let why = HealthRunner::new(missing, LONG).run().await.unwrap_err().to_string();
         assert!(why.starts_with("the health command cannot run: ./missing: No such file"), "{why}");
@@ -228,10 +239,12 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             assert_eq!(shell("mkfifo alive", folder.path(), LONG).run().await, Ok(None));
             let alive = folder.path().join("alive");
+
             let mut runner = shell(&format!("exec 3>alive; sleep 600 & echo >&3; {end}"), folder.path(), LONG);
             let running = tokio::spawn(async move { runner.run().await });
             let mut pipe = tokio::fs::File::open(alive).await.unwrap();
             pipe.read_u8().await.unwrap();
+
             if is_abandoned {
                 running.abort();
             } else {

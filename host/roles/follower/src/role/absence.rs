@@ -42,6 +42,7 @@ impl Absence {
             *due = now + interval.after_failure();
             return true;
         }
+
         if self.reasons.len() >= REASONS {
             self.reasons.clear();
         }
@@ -111,8 +112,10 @@ mod tests {
             assert_eq!(absence.is_due("another reason"), logged.last() == Some(&second));
             tokio::time::advance(Duration::from_secs(1)).await;
         }
+
         assert_eq!(logged[..4], [0, 60, 180, 420], "{logged:?}");
         assert!(logged.len() < 16 && logged.windows(2).all(|two| two[1] - two[0] <= 3_600), "{logged:?}");
+
         assert_eq!(absence.end(), Some(Duration::from_secs(8 * 3_600 + 1)));
         assert!(absence.duration().is_none() && absence.end().is_none() && absence.is_due("cannot be reached"));
     }

@@ -80,6 +80,7 @@ impl Backoff {
             }
         };
         self.failures = self.failures.saturating_add(1);
+
         // The random part is added, so that the wait is not shorter than the super requested. Near the upper limit it
         // is subtracted from the limit instead.
         let wait = least.max(BACKOFF_MS).saturating_add(rng.below(least.min(REFUSED_WAIT_MS) / 10 + BACKOFF_MS));
@@ -129,6 +130,7 @@ mod tests {
             let wait = backoff.after_failure(&mut rng).as_millis() as u64;
             assert!((most / 2..=most).contains(&wait), "{wait} of {most}");
         }
+
         backoff.reset(&welcome(1_000, 1_500));
         assert!(backoff.after_failure(&mut rng).as_millis() <= 500);
     }
@@ -143,6 +145,7 @@ mod tests {
             tenths[backoff.after_loss(&mut rng).as_millis() as usize / 1_000] += 1;
         }
         assert!(tenths.iter().all(|n| (50..200).contains(n)), "{tenths:?}");
+
         backoff.reset(&welcome(u64::MAX, u64::MAX));
         assert!(backoff.after_loss(&mut rng) <= Duration::from_secs(60));
     }
@@ -160,6 +163,7 @@ mod tests {
                 assert!((10_000..=20_000).contains(&wait), "{wait}");
             }
         }
+
         for retry_ms in [0, u64::MAX] {
             let refused = RefusalMessage { refusal: HelloRejection::PortTaken, retry_ms: Some(retry_ms) };
             let wait = Backoff::default().after_refusal(&refused, &mut rng);
@@ -169,7 +173,8 @@ mod tests {
 
     #[test]
     fn without_a_requested_wait_retries_slow_down_to_one_a_minute() {
-        let (mut rng, mut backoff) = (Random::new(4), Backoff::default());
+        let mut rng = Random::new(4);
+        let mut backoff = Backoff::default();
         let banned = HelloRejection::Banned { until: RoundId(9), until_ms: u64::MAX, reason: String::new() };
         for most in [5, 10, 20, 40, 60, 60] {
             let wait = backoff.after_refusal(&banned.clone().into(), &mut rng);
@@ -195,6 +200,7 @@ mod tests {
             let wait = backoff.after_refusal(&refusal, &mut rng).as_millis() as u64;
             assert!((100_000..=111_000).contains(&wait), "{wait}");
         }
+
         let without_wait = HelloRejection::Full { what: String::new(), retry_ms: 0 }.into();
         assert!(backoff.after_refusal(&without_wait, &mut rng) >= Duration::from_millis(OPERATOR_WAIT_MS));
     }

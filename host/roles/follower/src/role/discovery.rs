@@ -32,7 +32,8 @@ pub async fn discover_supers(
 ) {
     let mut rng = Random::new(directory_cache.platform().random_seed().unwrap_or_default());
     // A source that drops packets must not delay the next search, so searches overlap. Their timeouts limit how many.
-    let (mut searches, mut searches_in_a_row) = (FuturesUnordered::new(), 0_u32);
+    let mut searches = FuturesUnordered::new();
+    let mut searches_in_a_row = 0_u32;
     loop {
         let waits = || Waits::of(directory_cache.known().timing());
         let searching = async {
@@ -46,6 +47,7 @@ pub async fn discover_supers(
             },
             never = searching => match never {},
         }
+
         let attached = attached_supers(&view.borrow());
         searches.push(fetch_directory(&directory_cache, attached, &sources));
     }
@@ -62,10 +64,12 @@ async fn wait_for_search(
         let Ok(was_urgent) = view.wait_for(needs_search).await.map(|view| is_urgent(&view)) else {
             return false;
         };
+
         let limit = if was_urgent { waits().search().min(MAX_SEARCH_DELAY) } else { MAX_SEARCH_DELAY };
         let longest = doubled(FIRST_SEARCH_DELAY, *searches_in_a_row, limit);
         // Other followers lost the same super at the same moment, so the wait is random.
         let wait = longest - Duration::from_millis(rng.below(millis(longest) / 2 + 1));
+
         let has_become_urgent = async { view.wait_for(|view| !was_urgent && is_urgent(view)).await.is_ok() };
         match timeout(wait, has_become_urgent).await {
             Ok(false) => return false,
@@ -121,17 +125,20 @@ mod tests {
         let supers = vec![KnownSuper { address: "10.0.0.1:7001".into(), key: None, attached: true }];
         let (view_tx, mut view) =
             watch::channel(FollowerView { failed: Some("gone".into()), supers, ..FollowerView::default() });
-        let (mut rng, mut searches) = (Random::new(1), 0);
+        let mut rng = Random::new(1);
+        let mut searches = 0;
         let waits = || Waits::of(Some(RoundTiming { interval_ms: 1_000, backoff_cap_ms: 1_500 }));
         let mut next = async || {
             let began = Instant::now();
             assert!(wait_for_search(&mut view, &mut searches, &mut rng, waits).await);
             began.elapsed().as_millis()
         };
+
         for _ in 0..6 {
             next().await;
         }
         assert!(next().await >= 60_000);
+
         let lose_the_last_super = async {
             sleep(Duration::from_secs(1)).await;
             view_tx.send_modify(|view| view.supers[0].attached = false);

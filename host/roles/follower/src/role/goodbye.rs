@@ -84,10 +84,12 @@ pub async fn finish(shared: &SharedState, stopped: Instant) {
     if is_duplicate || shared.settings.known.is_restarting() || shared.settings.faults.current().offline {
         return;
     }
+
     let mut progress = *shared.goodbye.0.borrow();
     if progress == Progress::Unanswered {
         progress = timeout_at(stopped + shared.waits().goodbye(), retry(shared)).await.unwrap_or(progress);
     }
+
     match progress {
         Progress::Needless => {}
         Progress::Accepted => tracing::info!("said goodbye; this node leaves the queue without a strike"),
@@ -114,15 +116,19 @@ async fn retry(shared: &SharedState) -> Progress {
 }
 
 async fn say_in_hello(shared: &SharedState, to: &PeerAddress) -> Option<Progress> {
-    let (settings, port, within) = (&shared.settings, *shared.port.borrow(), shared.waits().goodbye() / 2);
+    let settings = &shared.settings;
+    let port = *shared.port.borrow();
+    let within = shared.waits().goodbye() / 2;
     let from = LocalEndpoint { address: settings.connect_from, port };
     let (connection, key) = settings.platform.dial_for_stream(&shared.dialer, to, from, within).await.ok()?;
     if settings.known.is_removed(key) {
         return None;
     }
+
     let (out, outbound) = mpsc::channel(2);
     out.try_send(convert::write_follower_message(FromFollower::Hello(hello(shared, port, Intent::Leave)))?).ok()?;
     let mut inbound = Transport::open(connection, outbound, settings.known.time()).await.ok()?;
+
     let first = timeout(within, inbound.message()).await.ok()?.ok()??;
     match convert::read_super_message(first, settings.key.id()).ok()? {
         ToFollower::Goodbye(answer) => Some(answer.into()),
@@ -151,5 +157,5 @@ async fn say(
             return Some(answer.into());
         }
     }
-    (!is_answered).then_some(Progress::Read)
+    if is_answered { None } else { Some(Progress::Read) }
 }

@@ -60,6 +60,7 @@ impl SharedState {
         let changed = change(&mut selector);
         let links = selector.links();
         drop(selector);
+
         self.selector_changes.send_replace(());
         self.view.send_if_modified(|view| {
             let has_changed = view.supers != links;
@@ -75,10 +76,12 @@ impl SharedState {
         let mut policies = self.policies.lock();
         let changes = policies.update(received, interval_ms);
         self.view.send_modify(|view| view.policies = Some(policies.clone()));
+
         for change in changes {
             let event = change.event(self.time_ms());
             self.settings.events.publish(EventKind::Policy, event.time_ms, event);
-            let (slot, round) = (change.slot.name(), change.round.map(|round| round.0));
+            let slot = change.slot.name();
+            let round = change.round.map(|round| round.0);
             tracing::info!(slot, round, what = change.name(), "{}", messages::describe_policy_change(&change));
         }
     }
@@ -172,6 +175,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
         () = shared.stop.cancelled() => return Ok(()),
         () = shared.until_first_pass() => {}
     }
+
     loop {
         let faults = &shared.settings.faults;
         tokio::select! {
@@ -185,6 +189,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
             () = faults.until_offline(true) => continue,
             next = shared.next_super() => next,
         };
+
         let address = dial::host_port(&to);
         let ended = tokio::select! {
             biased;
@@ -194,6 +199,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
         };
         let is_stalled = matches!(ended, StreamEnd::Stalled(_));
         shared.view.send_if_modified(|view| std::mem::replace(&mut view.is_stalled, is_stalled) != is_stalled);
+
         match ended {
             StreamEnd::Stopped => {
                 shared.update_selector(|selector| selector.release(&to));
@@ -228,6 +234,7 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                 if is_own_connection {
                     continue;
                 }
+
                 // If the port was chosen automatically, another one may replace it.
                 let needs_new_port = is_port_taken && shared.settings.connect_port == 0;
                 let why = with_source(&error);
@@ -278,6 +285,7 @@ async fn attempt(shared: &SharedState, to: &PeerAddress) -> StreamEnd {
     let restore_signers = known.restore_signers();
     let from = dial::LocalEndpoint { address: *connect_from, port };
     let stalls = shared.lock_selector().stalls(to);
+
     let dialled = tokio::select! {
         biased;
         () = shared.stop.cancelled() => return StreamEnd::Stopped,
@@ -289,6 +297,7 @@ async fn attempt(shared: &SharedState, to: &PeerAddress) -> StreamEnd {
         Err(error @ dial::DialError::Stalled { .. }) => return StreamEnd::Stalled(error.to_string()),
         Err(error) => return StreamEnd::Unreachable(error),
     };
+
     // The dial may have pinned a new key, which can be that of an attached super or of a removed one.
     let may_send_hello = shared.update_selector(|selector| {
         selector.update_addresses(known);
@@ -297,6 +306,7 @@ async fn attempt(shared: &SharedState, to: &PeerAddress) -> StreamEnd {
     if !may_send_hello {
         return StreamEnd::Needless;
     }
+
     let ended = super_stream::run(shared, to, key, connection, port).await;
     if let StreamEnd::Refused(RefusalMessage { refusal: HelloRejection::WrongCluster { ours, ancestors }, .. }) = &ended
         && restore_signers.contains(&key)
@@ -331,6 +341,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     let explanation = messages::explain_rejection(refusal);
     let code = refusal.code();
     shared.settings.metrics.count_refusal(code);
+
     // A retired node that kept retrying would join as a new member once the cluster has forgotten it.
     if *refusal == HelloRejection::Retired {
         shared.settings.known.set_retired(shared.settings.key.id());
@@ -339,11 +350,13 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     if shared.settings.stop_at_first_failure {
         return Err(FollowerError::Refused { code, what: explanation.what, cure: explanation.remedy });
     }
+
     // A node that is attached elsewhere is still pinged, so an overloaded super is not worth a warning.
     if shared.view.borrow().is_attached() && matches!(refusal, HelloRejection::Busy { .. }) {
         tracing::debug!(code, why = explanation.what, retry_in_s = whole_seconds(wait), "refused");
         return Ok(());
     }
+
     if shared.is_due(&rejection_key(refusal)) {
         let away = shared.update_absence(|absence| absence.duration()).map(|away| format_duration(millis(away)));
         tracing::warn!(
@@ -357,6 +370,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     } else {
         tracing::debug!(code, why = explanation.what, retry_in_s = whole_seconds(wait), "refused again");
     }
+
     let retry_ms = shared.time_ms().saturating_add(millis(wait));
     shared.view.send_modify(|view| {
         view.refused = Some(RejectionInfo { refusal: refusal.clone(), explanation, retry_ms });
@@ -391,6 +405,7 @@ fn report_failure(shared: &SharedState, address: &str, why: String, wait: Durati
     } else {
         tracing::debug!(%address, why, retry_in_s = whole_seconds(wait), "not attached");
     }
+
     shared.view.send_if_modified(|view| {
         let has_changed = view.failed.as_ref() != Some(&why);
         view.failed = Some(why);

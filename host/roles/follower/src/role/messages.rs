@@ -133,6 +133,7 @@ pub fn describe_standing(report: &FollowerStatus) -> String {
         (Some(round), None) => format!("; earliest return after round {round}"),
         (None, _) => String::new(),
     };
+
     match report.status.standing {
         Standing::Good => "in good standing".into(),
         Standing::Warned => format!("warned{why}; no consequences yet"),
@@ -147,6 +148,7 @@ pub fn describe_policy_change(change: &PolicyChange) -> String {
     let PolicyChange { slot, policy, round, kind } = change;
     let rule = policy.as_ref().map_or_else(|| "none, the slot is neutral".into(), policy_text);
     let from = round.map_or_else(String::new, |round| format!(" from round {round} on"));
+
     match kind {
         PolicyChangeKind::Scheduled(scheduled_kind, NoticePeriod { rounds: in_rounds, ms }) => {
             let how = match scheduled_kind {
@@ -199,6 +201,7 @@ mod tests {
             let explanation = explain_rejection(&why);
             assert!(!explanation.what.is_empty() && !explanation.remedy.is_empty(), "{}", why.code());
         }
+
         let banned = HelloRejection::Banned { until: RoundId(7), until_ms: 1_000, reason: "missed 4 in a row".into() };
         assert_eq!(
             explain_rejection(&banned).what,
@@ -228,6 +231,7 @@ mod tests {
         };
         let report =
             FollowerStatus { status, until_ms: Some(0), warning: None, checks: None, maintenance: None, state: None };
+
         assert_eq!(
             describe_standing(&report),
             "suspended: missed 3 in a row; pinged and not paid; earliest return after round 9, about \
@@ -247,6 +251,7 @@ mod tests {
         };
         let scheduled = |kind, rounds| PolicyChangeKind::Scheduled(kind, NoticePeriod { rounds, ms: rounds * 10_000 });
         let some = Some(policy_2);
+
         for (change, line) in [
             (
                 change(some.clone(), Some(40), scheduled(Some(ScheduledKind::Scheduled), 12)),

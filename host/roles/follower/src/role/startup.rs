@@ -42,12 +42,14 @@ impl PreparedFollower {
             if dialer.known.is_retired(dialer.key.id()) {
                 bail!(PermanentFailure(FollowerError::Retired.to_string()));
             }
+
             dialer.known.set_configured(&config.supers);
             let directory_cache =
                 DirectoryCache::open_on(Arc::clone(&platform), dialer.clone(), &config.cluster_id, folder);
             if dialer.known.supers().is_empty() && !config.bootstrap.is_empty() {
                 ask_bootstrap_nodes(&config.bootstrap, &directory_cache, stop).await?;
             }
+
             let settings = FollowerSettings {
                 key: dialer.key,
                 known: dialer.known,
@@ -68,6 +70,7 @@ impl PreparedFollower {
                 metrics: FollowerMetrics::default(),
                 faults: Arc::default(),
             };
+
             let sources = [&config.supers[..], &config.bootstrap].concat();
             Ok(Self { settings, directory_cache, sources })
         })

@@ -89,7 +89,8 @@ pub struct SuperSelector {
 impl SuperSelector {
     /// Starts with the supers that the node knows; the first attempt is due at once.
     pub fn new(me: NodeId, known: &KnownPeers, rng: Random) -> Self {
-        let (backoff, due) = (Backoff::new(known.timing()), Instant::now());
+        let backoff = Backoff::new(known.timing());
+        let due = Instant::now();
         let mut selector =
             Self { me, rows: Vec::new(), backoff, due, rng, observers: OBSERVERS, has_restore_offer: false };
         selector.update_addresses(known);
@@ -98,9 +99,11 @@ impl SuperSelector {
 
     /// Takes over the addresses that the node knows now. A new one is due at once.
     pub fn update_addresses(&mut self, known: &KnownPeers) {
-        let (mut supers, now) = (known.supers(), Instant::now());
+        let mut supers = known.supers();
+        let now = Instant::now();
         // The cluster's own list comes last, and a long config must not displace it.
         supers.drain(..supers.len().saturating_sub(MAX_ADDRESSES));
+
         for to in &supers {
             if self.row(to).is_none() {
                 self.rows.push(DialTarget {
@@ -117,11 +120,13 @@ impl SuperSelector {
                 });
             }
         }
+
         for row in &mut self.rows {
             row.key = known.expected_key(&row.to);
             row.is_current = supers.contains(&row.to);
         }
         self.rows.retain(|row| row.is_current || row.stage != Stage::Idle);
+
         let me = self.me;
         self.rows.sort_by_cached_key(|row| Reverse(rank(me, row.key, &row.to)));
     }
@@ -144,10 +149,12 @@ impl SuperSelector {
         if due > now {
             return Next::WaitUntil(due);
         }
+
         // The address whose failure is longest ago comes first, so that several dead ones cannot starve a live one.
         let next = candidates().filter(|row| row.due <= now).min_by_key(|row| row.failed_at).map(|row| row.to.clone());
         let Some(row) = next.and_then(|to| self.row(&to)) else { return Next::WaitForChange };
-        (row.stage, row.began) = (Stage::Dialing, now);
+        row.stage = Stage::Dialing;
+        row.began = now;
         Next::Dial(row.to.clone())
     }
 
@@ -181,11 +188,14 @@ impl SuperSelector {
         if welcome.observers > 0 {
             self.observers = usize::try_from(welcome.observers).unwrap_or(usize::MAX);
         }
+
         self.has_restore_offer = false;
         for row in &mut self.rows {
-            (row.backoff, row.failed_at) = (self.backoff, None);
+            row.backoff = self.backoff;
+            row.failed_at = None;
             if row.to == *to {
-                (row.stage, row.stalls) = (Stage::Attached, 0);
+                row.stage = Stage::Attached;
+                row.stalls = 0;
             }
         }
     }
@@ -242,6 +252,7 @@ impl SuperSelector {
             return self
                 .release_failed(to, is_gone, |row, rng| Instant::now() + row.backoff.after_refusal(refused, rng));
         }
+
         self.release(to);
         let wait = self.backoff.after_refusal(refused, &mut self.rng);
         self.due = Instant::now() + wait;
@@ -276,6 +287,7 @@ impl SuperSelector {
                 None => shown.push(row),
             }
         }
+
         let link = |row: &DialTarget| KnownSuper {
             address: dial::host_port(&row.to),
             key: row.key,

@@ -81,6 +81,7 @@ pub async fn run(
     let mut stream = SuperStream { shared, to, key, is_welcomed: false, answers_goodbye: false, out };
     let intent = if shared.view.borrow().is_attached() { Intent::Additional } else { Intent::First };
     stream.send(FromFollower::Hello(hello(shared, port, intent)));
+
     let opening = async {
         let mut inbound = Transport::open(connection, outbound, shared.settings.known.time()).await?;
         let first = inbound.message().await?;
@@ -89,6 +90,7 @@ pub async fn run(
     let has_others = shared.lock_selector().has_others();
     let stalls = shared.lock_selector().stalls(to);
     let within = shared.waits().welcome(has_others, stalls);
+
     let opened = tokio::select! {
         biased;
         opened = timeout(within, opening) => opened,
@@ -98,6 +100,7 @@ pub async fn run(
             return StreamEnd::Stopped;
         }
     };
+
     let (mut inbound, first) = match opened {
         Ok(Ok((inbound, Some(first)))) => (inbound, first),
         Ok(Ok((_, None))) => return lost("the super closed the stream without an answer".into()),
@@ -107,6 +110,7 @@ pub async fn run(
     if shared.settings.known.is_removed(key) {
         return StreamEnd::Needless;
     }
+
     match convert::read_super_message(first, shared.settings.key.id()) {
         Ok(ToFollower::Welcome(welcome)) => {
             if let Err(error) = stream.handle_welcome(welcome) {
@@ -125,6 +129,7 @@ pub async fn run(
         }
         Err(malformed) => return lost(format!("the super sent an invalid message: {malformed}")),
     }
+
     stream.serve(&mut inbound).await
 }
 
@@ -133,6 +138,7 @@ pub fn hello(shared: &SharedState, port: u16, intent: Intent) -> Hello {
     let faults = settings.faults.current();
     // If the config names another cluster than the remembered one, the config applies.
     let known = settings.known.cluster().filter(|known| known.id == settings.cluster);
+
     Hello {
         cluster: known.map_or_else(|| settings.cluster.clone(), |known| known.to_string()),
         role: Role::Follower,
@@ -197,6 +203,7 @@ impl SuperStream<'_> {
         known.learn_supers(&super_list(&welcome));
         known.learn_url(self.key, welcome.public_url.as_deref());
         known.learn_timing(RoundTiming { interval_ms: welcome.interval_ms, backoff_cap_ms: welcome.backoff_cap_ms });
+
         let off_ms = welcome
             .time_ms
             .and_then(|theirs_ms| shared.update_absence(|absence| absence.compare_clocks(shared.time_ms(), theirs_ms)));
@@ -204,6 +211,7 @@ impl SuperStream<'_> {
             let cluster_off_ms = kernel::time::offset_ms(shared.settings.known.time().now_ms(), shared.time_ms());
             tracing::warn!("{}", messages::describe_clock(off_ms, cluster_off_ms));
         }
+
         let was_refused = shared.view.borrow().refused.is_some();
         if !shared.view.borrow().is_attached() {
             shared.view.send_modify(|view| view.is_status_old = true);
@@ -212,7 +220,9 @@ impl SuperStream<'_> {
             selector.update_addresses(known);
             selector.handle_welcome(self.to, &welcome);
         });
-        let (address, interval_ms) = (dial::host_port(self.to), welcome.interval_ms);
+
+        let address = dial::host_port(self.to);
+        let interval_ms = welcome.interval_ms;
         if std::mem::replace(&mut self.is_welcomed, true) {
             tracing::debug!(address, interval_ms, "the super sent an update");
         } else {
@@ -225,6 +235,7 @@ impl SuperStream<'_> {
                 .map(|away| format_duration(super::link::millis(away)));
             tracing::info!(address, cluster = %welcome.cluster, interval_ms, away, "attached; pinged once per round");
         }
+
         shared.view.send_modify(|view| {
             view.cluster = Some(welcome.cluster);
             view.leader = welcome.leader;
@@ -239,6 +250,7 @@ impl SuperStream<'_> {
         if let Some(policies) = welcome.policies {
             shared.update_policies(policies, welcome.interval_ms);
         }
+
         // The refusal may have been a ban. `Return` asks to return from it.
         if was_refused {
             self.send(FromFollower::Return);
@@ -248,9 +260,12 @@ impl SuperStream<'_> {
 
     async fn serve(mut self, inbound: &mut Transport) -> StreamEnd {
         let lost = |why: String| StreamEnd::Lost { why, welcomed: true };
-        let (mut last_message, mut probe) = (Instant::now(), Probe::NotSent);
-        let (mut last_ping, mut max_unpinged_rounds) = (Instant::now(), UNPINGED_ROUNDS_AT_START);
+        let mut last_message = Instant::now();
+        let mut probe = Probe::NotSent;
+        let mut last_ping = Instant::now();
+        let mut max_unpinged_rounds = UNPINGED_ROUNDS_AT_START;
         let mut next_ping_within = Duration::ZERO;
+
         loop {
             let waits = self.shared.waits();
             let unpinged_deadline = last_ping + self.shared.ping_timeout(waits.interval * max_unpinged_rounds);
@@ -264,6 +279,7 @@ impl SuperStream<'_> {
                 Probe::Unanswered(at) => (at + waits.heartbeat()).min(silence_deadline),
             };
             let due = due.min(unpinged_deadline);
+
             let pause =
                 PauseDetector::before(&*self.shared.settings.platform, due.saturating_duration_since(Instant::now()));
             let next = tokio::select! {
@@ -275,16 +291,19 @@ impl SuperStream<'_> {
                 next = inbound.message() => Some(next),
                 () = sleep_until(due) => None,
             };
+
             let delay = pause.delay();
             if delay > PAUSE_THRESHOLD {
                 // Waiting messages are as old as the pause, and the super has given up on this stream.
                 return StreamEnd::Paused(delay);
             }
+
             let Some(next) = next else {
                 if Instant::now() >= unpinged_deadline {
                     self.shared.record_missed_ping();
                     return lost(format!("no ping for {}", format_duration(super::link::millis(last_ping.elapsed()))));
                 }
+
                 let now = Instant::now();
                 probe = if probe == Probe::NotSent {
                     self.send(FromFollower::Alive);
@@ -297,15 +316,19 @@ impl SuperStream<'_> {
                 };
                 continue;
             };
-            (last_message, probe) = (Instant::now(), Probe::NotSent);
+
+            last_message = Instant::now();
+            probe = Probe::NotSent;
             let message = match next {
                 Ok(Some(message)) => message,
                 Ok(None) => return lost("the super closed it".into()),
                 Err(why) => return lost(why.to_string()),
             };
+
             match convert::read_super_message(message, self.shared.settings.key.id()) {
                 Ok(ToFollower::Ping(ping)) => {
-                    (last_ping, max_unpinged_rounds) = (Instant::now(), UNPINGED_ROUNDS);
+                    last_ping = Instant::now();
+                    max_unpinged_rounds = UNPINGED_ROUNDS;
                     next_ping_within = Duration::from_millis(ping.next_within_ms);
                     self.shared.record_ping();
                     self.answer(ping);
@@ -331,7 +354,11 @@ impl SuperStream<'_> {
     fn answer(&self, ping: Ping) {
         let settings = &self.shared.settings;
         let faults = settings.faults.current();
-        let Some(data) = self.shared.pong_data().filter(|_| !faults.mute) else { return };
+        let Some(data) = self.shared.pong_data() else { return };
+        if faults.mute {
+            return;
+        }
+
         let is_answered = self.send(FromFollower::Pong(Pong {
             round: ping.round,
             term: ping.term,
@@ -361,7 +388,10 @@ impl SuperStream<'_> {
         if status.round < round {
             return;
         }
-        let (at, earned, wallet) = (status.round.0, status.earned.0, status.wallet.0);
+
+        let at = status.round.0;
+        let earned = status.earned.0;
+        let wallet = status.wallet.0;
         self.shared.check_log.lock().report(status.round, report.checks.as_ref());
         if status.standing != last_standing {
             let text = messages::describe_standing(&report);
@@ -371,15 +401,18 @@ impl SuperStream<'_> {
                 tracing::info!(round = at, standing = %status.standing, earned, "{text}");
             }
         }
+
         if let Some(warning) = report.warning.as_ref().filter(|warning| Some(*warning) != last_warning.as_ref()) {
             tracing::warn!(round = at, "{}", warning.text);
         }
-        if status.round != round && at % POINTS_EVERY_ROUNDS == 0 {
+        if status.round != round && at.is_multiple_of(POINTS_EVERY_ROUNDS) {
             tracing::info!(round = at, standing = %status.standing, earned, wallet, "points");
         }
+
         if status.standing == Standing::Suspended && status.until.is_none_or(|until| until <= status.round) {
             self.send(FromFollower::Return);
         }
+
         self.shared.view.send_modify(|view| {
             // Each attached super reports the same round, so count it only once.
             let last = view.status.as_ref().map(|last| last.status.round);
@@ -391,6 +424,7 @@ impl SuperStream<'_> {
             {
                 self.shared.settings.metrics.rounds_missed.inc();
             }
+
             view.status = Some(report);
             view.is_status_old = false;
         });

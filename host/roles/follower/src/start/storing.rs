@@ -42,22 +42,27 @@ pub(super) fn start_records(
     folder: Option<&Path>,
     follower_view: watch::Receiver<FollowerView>,
 ) -> RecordsPart {
-    let (config, tasks) = (&base.config, &base.tasks);
+    let config = &base.config;
+    let tasks = &base.tasks;
     let draining = tasks.draining();
     let supers = watch_supers(directory_cache.known(), Some(follower_view.clone()), tasks);
+
     let (ingress, forwarding) = Ingress::paced(dialer.clone(), supers.clone(), draining.clone());
     tasks.spawn("forwarding records", infallible(forwarding));
     let following = follow_fee(follower_view.clone(), directory_cache.clone(), dialer.key.id(), draining.clone());
     tasks.spawn("following the fee", infallible(following));
+
     // Without validators there are no records, and no directory is needed.
     let (is_needed_tx, is_needed) = watch::channel(false);
     let refreshing =
         directory_cache.clone().run(supers, config.bootstrap.clone(), REFRESH_INTERVAL, is_needed, draining.clone());
     tasks.spawn("the directory", infallible(refreshing));
+
     let (no_validators_tx, has_no_validators) = watch::channel(false);
     let following =
         follow_validators(follower_view.clone(), directory_cache.clone(), no_validators_tx, draining.clone());
     tasks.spawn("the set of validators", infallible(following));
+
     let (cluster_tx, cluster) = watch::channel(None);
     let (sync_tx, sync) = watch::channel(None);
     let (open_failure_tx, open_failure) = watch::channel(None);
@@ -75,6 +80,7 @@ pub(super) fn start_records(
         has_no_validators,
         keys: Arc::default(),
     };
+
     // Its records may be the last copy, so they must be readable without a super, and after a restore.
     let stored_for = dialer.known.cluster().filter(|_| folder.is_some_and(stores::has_files));
     let folder = folder.map(Path::to_path_buf);
@@ -83,6 +89,7 @@ pub(super) fn start_records(
     let retention = Retention::new(budget, config.records.keep_days, directory_cache.directory());
     let directory = (directory_cache.directory(), directory_cache.stale());
     let stop = draining.clone();
+
     let storing = async move {
         if !stores_all && let Some(folder) = &folder {
             delete_records(folder, "records.keep is none").await;
@@ -120,6 +127,7 @@ pub(super) fn start_records(
             delete_records(full, DISK_IS_FULL).await;
         }
     };
+
     tasks.spawn("storing records", infallible(run_until(stop, Box::pin(storing))));
     part
 }
@@ -187,10 +195,12 @@ async fn open_records(
             }
             (None, None) => RecordStores::on_disk(&Disk::memory(), genesis),
         };
+
         let error = match opened.and_then(|stores| stores.current().complete_to().map(|at| (stores, at))) {
             Ok((stores, complete_to)) => return (stores.with_retention(retention), complete_to),
             Err(error) => error,
         };
+
         // A full disk can have free space again soon.
         let is_disk_error = matches!(error, StoreError::MustReopen { .. });
         let delay = if is_disk_error { recovery::MAX_RETRY_DELAY } else { OPEN_RETRY_DELAY };
@@ -200,6 +210,7 @@ async fn open_records(
                 "cannot open the records; this node answers pings, but stores no records"
             );
         }
+
         if is_disk_error
             && let Some(folder) = folder
             && is_full(folder)
@@ -261,6 +272,7 @@ async fn follow_validators(
         if announced > known {
             directory_cache.stale().notify_one();
         }
+
         tokio::select! {
             () = draining.cancelled() => return,
             changed = follower_view.changed() => if changed.is_err() {

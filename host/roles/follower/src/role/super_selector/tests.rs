@@ -89,12 +89,14 @@ async fn a_super_that_drops_packets_delays_the_next_one_by_250_ms() {
     assert_eq!(waited, 250);
     let (third, waited) = next(&mut selector).await;
     assert_eq!(waited, 250);
+
     assert!(selector.begin_hello(&third));
     selector.handle_welcome(&third, &welcome(2));
     let (fourth, waited) = next(&mut selector).await;
     assert_eq!(waited, 0);
     assert!(selector.begin_hello(&fourth) && !selector.begin_hello(&slow), "only two supers get a hello");
     assert!(selector.is_dial_needed(&silent), "that hello may fail");
+
     selector.handle_welcome(&fourth, &welcome(2));
     assert!(!selector.is_dial_needed(&silent));
 }
@@ -116,9 +118,11 @@ async fn after_a_restart_no_address_waits_longer_than_half_the_stored_grace() {
     let known = known(&[1, 2].map(at));
     known.learn_timing(RoundTiming { interval_ms: 500, backoff_cap_ms: 1_000 });
     let mut selector = SuperSelector::new(id(99), &known, Random::new(1));
+
     let (other_cluster, _) = next(&mut selector).await;
     let refusal = HelloRejection::WrongCluster { ours: String::new(), ancestors: Vec::new() };
     selector.handle_rejection(&other_cluster, &RefusalMessage { refusal, retry_ms: Some(600_000) });
+
     for attempt_ms in [0, 700].repeat(20) {
         let (to, _) = next(&mut selector).await;
         let attempt = Duration::from_millis(attempt_ms);
@@ -148,9 +152,11 @@ async fn a_refusal_of_the_follower_causes_a_wait_and_one_that_concerns_the_super
     selector.handle_rejection(&first, &busy);
     let (second, waited) = next(&mut selector).await;
     assert!(second != first && waited == 0);
+
     selector.handle_rejection(&second, &busy);
     let (to, waited) = next(&mut selector).await;
     assert!(waited >= 5_000);
+
     let why = HelloRejection::Banned { until: RoundId(9), until_ms: 7_000, reason: String::new() };
     selector.handle_rejection(&to, &RefusalMessage { refusal: why, retry_ms: Some(14_000) });
     assert!(next(&mut selector).await.1 >= 7_000, "every super would answer the same");
@@ -172,11 +178,13 @@ async fn a_super_that_moved_is_dialled_at_both_addresses_and_attached_at_one() {
     let known = known(&[at(1)]);
     let mut selector = SuperSelector::new(id(99), &known, Random::new(1));
     let (old, _) = next(&mut selector).await;
+
     let moved = PeerAddress { host: "10.0.1.1".into(), ..at(1) };
     learn(&mut selector, &known, std::slice::from_ref(&moved));
     assert_eq!(next(&mut selector).await, (moved.clone(), 250));
     assert!(selector.may_have_alias_in_use(&moved));
     assert!(selector.begin_hello(&moved) && !selector.begin_hello(&old));
+
     selector.release(&old);
     selector.handle_welcome(&moved, &welcome(2));
     assert!(selector.take_next() == Next::WaitForChange && !selector.has_others());
@@ -188,9 +196,11 @@ async fn a_removed_super_loses_its_place_although_the_config_names_it() {
     let known = known(&[PeerAddress { key: None, ..at(1) }]);
     let mut selector = SuperSelector::new(id(99), &known, Random::new(1));
     let first = attach(&mut selector, 1).await;
+
     known.pin_key("10.0.0.1:7001", id(1)).unwrap();
     learn(&mut selector, &known, &[1, 2].map(at));
     assert_eq!((selector.links().len(), selector.take_next()), (2, Next::WaitForChange));
+
     learn(&mut selector, &known, &[at(2)]);
     assert_eq!(attach(&mut selector, 1).await, at(2));
     selector.handle_loss(&first);
@@ -203,9 +213,11 @@ async fn a_restore_is_followed_only_when_the_other_supers_are_gone() {
     selector.handle_failure(&at(2));
     selector.handle_failure(&at(3));
     assert!(!selector.handle_restore_offer(&at(1)), "this node's own network may have caused those failures");
+
     selector.handle_failure(&at(2));
     selector.handle_rejection(&at(3), &HelloRejection::Busy { retry_ms: 1 }.into());
     assert!(!selector.handle_restore_offer(&at(1)), "one super still answers");
+
     selector.handle_failure(&at(3));
     assert!(selector.handle_restore_offer(&at(1)));
 }
@@ -219,6 +231,7 @@ async fn a_super_that_stalls_gets_growing_pauses_however_long_the_attempts_take(
         assert!((most_ms / 2..=most_ms).contains(&selector.handle_stall(&to).as_millis()));
     }
     assert_eq!(selector.stalls(&at(1)), 4);
+
     let to = attach(&mut selector, 1).await;
     assert_eq!(selector.stalls(&to), 0);
 }
