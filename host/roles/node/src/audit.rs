@@ -57,6 +57,7 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
     let stored = store.load()?;
     let mut keyframes = VecDeque::from(store.replay_starts()?);
     let start = keyframe(store, keyframes.pop_front().ok_or(AuditError::NoStart)?)?;
+
     let mut policies = ReplayPolicies::new(engine);
     // Later components are in the commands that uploaded them.
     for digest in start.components.keys() {
@@ -64,6 +65,7 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
             policies.add_component(bytes);
         }
     }
+
     let rows = store.history_rows(start.meta.applied)?;
     let mut replay = Replay { store, auditor: Auditor::new(start), policies, rows, keyframes, first_skipped: None };
     let difference = match replay.run(&stored, progress) {
@@ -71,6 +73,7 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
         Err(AuditError::Stopped(Stop::Difference(difference))) => Some(difference),
         Err(error) => return Err(error),
     };
+
     let derived = replay.auditor.state();
     Ok(AuditResult {
         cluster: stored.meta.cluster,
@@ -105,10 +108,12 @@ impl Replay<'_> {
         loop {
             let meta = &self.auditor.state().meta;
             progress(meta.settled.since(first), stored.meta.settled.since(first));
+
             let round = meta.settled.next();
             let packed = self.store.packed_round(meta.applied, round, READ_BYTES)?.ok_or(AuditError::NoStart)?;
             let settlement =
                 packed.settlement.map(|row| unpack_command(&row).map(|command| (row.0, command))).transpose()?;
+
             if let Some((index, command)) = &settlement {
                 self.auditor.announce(*index, command)?;
             }
@@ -138,6 +143,7 @@ impl Replay<'_> {
             self.auditor.skip_policies();
             outcome = self.auditor.apply(index, command, &mut self.policies);
         }
+
         let outcome = outcome?;
         self.auditor.compare_rows(self.rows.take(index, settled)?, outcome)?;
         if let Some(index) = self.keyframes.pop_front_if(|next| *next <= index) {

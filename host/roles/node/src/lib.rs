@@ -70,6 +70,7 @@ pub fn start(config: Config, options: StartOptions) -> Starting {
         validator: ValidatorOptions { records, compiler, faults: options.validator_faults },
         local_validators: options.local_validators,
     };
+
     let common =
         Options { key, has_own_disks, network_faults, restart, notifications, admin_token, ..Options::default() };
     Node::start(config, common, roles.start())

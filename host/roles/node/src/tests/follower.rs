@@ -65,7 +65,8 @@ fn settings(seed: u8, to: PeerAddress) -> FollowerSettings {
 }
 
 fn start(settings: FollowerSettings) -> RunningFollower {
-    let (id, faults) = (settings.key.id(), Arc::clone(&settings.faults));
+    let id = settings.key.id();
+    let faults = Arc::clone(&settings.faults);
     let (sender, view) = watch::channel(FollowerView::default());
     let stop = CancellationToken::new();
     let task = tokio::spawn(run(settings, sender, stop.clone()));
@@ -111,6 +112,7 @@ async fn attach_answer_and_say_goodbye(mut stub: StubSuper) {
     let settings = settings(2, stub.peer(Some(stub.key.id())));
     let time = settings.known.time().clone();
     let mut follower = start(settings);
+
     let attach = stub.hello().await;
     let hello = attach.hello;
     assert_eq!(
@@ -125,6 +127,7 @@ async fn attach_answer_and_say_goodbye(mut stub: StubSuper) {
     let FromFollower::Pong(pong) = stub.message().await else { panic!("no pong") };
     assert_eq!((pong.round, pong.term, pong.nonce), (ping(41).round, ping(41).term, 41));
     assert_eq!((pong.version, pong.address.as_str()), (version::OURS, "here:1"));
+
     attach.out.send(ToFollower::Status(status(7, Standing::Good, None))).unwrap();
     let view = follower.wait_for_view(|view| view.status.is_some()).await;
     assert!(view.is_attached() && view.cluster == Some(welcome().cluster) && view.refused.is_none());
@@ -146,6 +149,7 @@ async fn a_goodbye_without_an_answer_is_retried_in_a_hello() {
     let attach = stub.hello().await;
     attach.answer.send(Ok(Welcome { answers_goodbye: true, backoff_cap_ms: 15_000, ..welcome() })).unwrap();
     follower.wait_for_view(FollowerView::is_attached).await;
+
     follower.stop.cancel();
     assert_eq!(stub.message().await, FromFollower::Goodbye);
     drop(attach.out);
@@ -167,8 +171,10 @@ async fn answered_pings_and_missed_rounds_are_counted_once() {
     let metrics = settings.metrics.clone();
     let mut follower = start(settings);
     let attached = stub.welcome().await;
+
     attached.out.send(ToFollower::Ping(ping(41))).unwrap();
     assert!(matches!(stub.message().await, FromFollower::Pong(_)));
+
     // Each attached super reports the same round.
     for (round, presence) in [(7, Presence::Down), (7, Presence::Down), (8, Presence::Down), (9, Presence::Up)] {
         let mut report = status(round, Standing::Good, None);
@@ -183,13 +189,16 @@ async fn answered_pings_and_missed_rounds_are_counted_once() {
 async fn a_follower_connects_once_it_is_healthy_and_then_stays_connected() {
     let mut stub = start_stub().await;
     let failing = Health::Failing(HealthFailure::TimedOut { limit_ms: 1 });
-    let ((health, receiver), service) = (watch::channel(Health::Pending), Service::new(80, "/debian", "").ok());
+    let (health, receiver) = watch::channel(Health::Pending);
+    let service = Service::new(80, "/debian", "").ok();
     let settings =
         FollowerSettings { health: Some(receiver), service: service.clone(), ..settings(2, stub.peer(None)) };
     let metrics = settings.metrics.clone();
     let mut follower = start(settings);
+
     health.send_replace(failing.clone());
     follower.wait_for_view(|view| view.health.as_ref() == Some(&failing)).await;
+
     health.send_replace(Health::Passing { data: Some(812) });
     let attach = stub.hello().await;
     assert_eq!(attach.hello.service, service);
@@ -215,6 +224,7 @@ async fn a_follower_that_has_never_been_healthy_dials_nobody_and_can_stop() {
     let settings =
         FollowerSettings { health: Some(receiver), stop_at_first_failure: true, ..settings(2, stub.peer(None)) };
     let follower = start(settings);
+
     // The stub welcomes nobody, so an attempt would have failed and ended the follower in this time.
     tokio::time::sleep(std::time::Duration::from_secs(3_600)).await;
     follower.stop.cancel();
@@ -238,10 +248,12 @@ async fn the_first_key_seen_at_an_address_stays_pinned() {
     let peer = first.peer(None);
     let persistent_settings =
         || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
+
     let mut follower = start(persistent_settings());
     let attached = first.welcome().await;
     let view = follower.wait_for_view(FollowerView::is_attached).await;
     assert_eq!(view.supers[0].key, Some(first.key.id()));
+
     follower.stop.cancel();
     first.message().await;
     first.detached().await;
@@ -266,6 +278,7 @@ async fn the_follower_rejects_another_incarnation_of_the_cluster() {
     let other = ClusterId { id: "lab".into(), genesis: Genesis([8; 16]) };
     settings.known.pin_cluster(&other).unwrap();
     let follower = start(settings);
+
     let attach = stub.hello().await;
     assert_eq!(attach.hello.cluster, other.to_string());
     attach.answer.send(Ok(welcome())).unwrap();
@@ -285,6 +298,7 @@ async fn a_follower_joins_a_restored_cluster_if_a_known_super_names_it() {
         let known = settings.known.clone();
         known.pin_cluster(&of(8)).unwrap();
         let mut follower = start(settings);
+
         stub.refuse(restored()).await;
         if !is_known {
             // Any super could claim this. The node stored its key only during this connection.
@@ -292,6 +306,7 @@ async fn a_follower_joins_a_restored_cluster_if_a_known_super_names_it() {
             assert_eq!((refused.refusal.code(), known.cluster()), ("wrong_cluster", Some(of(8))));
             continue;
         }
+
         let again = stub.hello().await;
         assert_eq!(again.hello.cluster, of(9).to_string());
         again.answer.send(Ok(Welcome { cluster: of(9), ..welcome() })).unwrap();
@@ -317,20 +332,25 @@ async fn run_until_welcome(settings: FollowerSettings, stub: &mut StubSuper, wel
 
 #[tokio::test]
 async fn a_restarted_follower_dials_the_supers_that_it_has_learned() {
-    let (mut first, mut added) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
-    let (dir, peer) = (tempfile::tempdir().unwrap(), first.peer(Some(first.key.id())));
+    let mut first = start_stub().await;
+    let mut added = StubSuper::start(3, Limits::GRPC).await;
+    let dir = tempfile::tempdir().unwrap();
+    let peer = first.peer(Some(first.key.id()));
     let from_disk = || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
     let both = welcome_with_supers(&[&first, &added]);
     run_until_welcome(from_disk(), &mut first, both).await;
     first.stop_without_events().await;
+
     let _follower = start(from_disk());
     assert_eq!(added.hello().await.hello.cluster, welcome().cluster.to_string());
 }
 
 #[tokio::test]
 async fn a_follower_stores_the_url_of_each_super_and_prefers_that_of_a_connected_one() {
-    let (mut first, mut second) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
-    let (dir, peer) = (tempfile::tempdir().unwrap(), first.peer(Some(first.key.id())));
+    let mut first = start_stub().await;
+    let mut second = StubSuper::start(3, Limits::GRPC).await;
+    let dir = tempfile::tempdir().unwrap();
+    let peer = first.peer(Some(first.key.id()));
     let from_disk = || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
     let both = welcome_with_supers(&[&first, &second]);
     let announcing = |url: &str| Welcome { public_url: Some(url.into()), ..both.clone() };
@@ -340,6 +360,7 @@ async fn a_follower_stores_the_url_of_each_super_and_prefers_that_of_a_connected
     let mut follower = start(from_disk());
     let attach = second.hello().await;
     assert_eq!(follower.view.borrow().super_url(), Some("https://first.test"));
+
     attach.answer.send(Ok(announcing("https://second.test"))).unwrap();
     follower.wait_for_view(|view| view.super_url() == Some("https://second.test")).await;
     assert_eq!(KnownPeers::read_only(dir.path()).super_urls().len(), 2);
@@ -347,19 +368,24 @@ async fn a_follower_stores_the_url_of_each_super_and_prefers_that_of_a_connected
 
 #[tokio::test]
 async fn a_super_that_was_removed_while_the_follower_was_away_cannot_take_it_to_a_restored_cluster() {
-    let (mut removed, mut live) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
-    let (dir, peer) = (tempfile::tempdir().unwrap(), removed.peer(Some(removed.key.id())));
+    let mut removed = start_stub().await;
+    let mut live = StubSuper::start(3, Limits::GRPC).await;
+    let dir = tempfile::tempdir().unwrap();
+    let peer = removed.peer(Some(removed.key.id()));
     let from_disk = || FollowerSettings { known: KnownPeers::open(dir.path()).unwrap(), ..settings(2, peer.clone()) };
     let both = welcome_with_supers(&[&removed, &live]);
     run_until_welcome(from_disk(), &mut removed, both).await;
 
     let mut follower = start(from_disk());
-    let (ours, restored) = (welcome().cluster, ClusterId { id: "lab".into(), genesis: Genesis([9; 16]) });
+    let ours = welcome().cluster;
+    let restored = ClusterId { id: "lab".into(), genesis: Genesis([9; 16]) };
     removed.refuse(HelloRejection::WrongCluster { ours: restored.to_string(), ancestors: vec![ours.genesis] }).await;
     follower.wait_for_view(|view| view.failed.as_ref().is_some_and(|why| why.contains("restored a backup"))).await;
+
     let attach = live.hello().await;
     attach.answer.send(Ok(welcome_with_supers(&[&live]))).unwrap();
     follower.wait_for_view(FollowerView::is_attached).await;
+
     let known = KnownPeers::read_only(dir.path());
     known.set_configured(std::slice::from_ref(&peer));
     assert_eq!((known.cluster(), known.supers()), (Some(ours), vec![live.peer(Some(live.key.id()))]));
@@ -383,6 +409,7 @@ async fn a_follower_without_pings_reconnects() {
     let attach = stub.hello().await;
     attach.answer.send(Ok(Welcome { interval_ms: 100, ..welcome() })).unwrap();
     follower.wait_for_view(FollowerView::is_attached).await;
+
     // The stream stays open and the super answers, but no ping arrives.
     loop {
         match stub.next_event().await {
@@ -433,7 +460,8 @@ async fn a_follower_that_stops_at_the_first_failure_reports_a_remedy() {
 
 #[tokio::test]
 async fn a_waiting_follower_sends_the_invitation_for_its_cluster_and_deletes_it_once_it_has_joined() {
-    let (mut stub, folder) = (start_stub().await, tempfile::tempdir().unwrap());
+    let mut stub = start_stub().await;
+    let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("join.token");
     let supers = vec![stub.peer(Some(NodeKey::from_seed(&[9; 32]).id()))];
     let token = JoinToken {
@@ -443,6 +471,7 @@ async fn a_waiting_follower_sends_the_invitation_for_its_cluster_and_deletes_it_
         secret: vec![7; 24],
         expires_ms: None,
     };
+
     let mut foreign = token.clone();
     foreign.cluster.id = "other".into();
     std::fs::write(&file, foreign.to_string()).unwrap();
@@ -468,6 +497,7 @@ async fn a_banned_follower_shows_the_ban_waits_and_asks_to_return() {
     let mut follower = start(settings(2, stub.peer(None)));
     let attached = stub.welcome().await;
     follower.wait_for_view(FollowerView::is_attached).await;
+
     // By the super's clock the ban lasts another hour. It may be lifted earlier, so the follower retries when the super
     // allows.
     let why = HelloRejection::Banned {
@@ -477,6 +507,7 @@ async fn a_banned_follower_shows_the_ban_waits_and_asks_to_return() {
     };
     attached.out.refuse(RefusalMessage { refusal: why, retry_ms: Some(600) });
     assert_eq!(stub.detached().await, attached.stream);
+
     let view = follower.wait_for_view(|view| view.refused.is_some()).await;
     assert!(!view.is_attached());
     let refused = view.refused.unwrap();
@@ -494,6 +525,7 @@ async fn a_lost_stream_is_reopened_and_names_the_cluster_incarnation() {
     let mut follower = start(settings(2, stub.peer(None)));
     let attached = stub.welcome().await;
     follower.wait_for_view(FollowerView::is_attached).await;
+
     drop(attached.out);
     assert_eq!(stub.detached().await, attached.stream);
     let again = stub.hello().await;
@@ -511,6 +543,7 @@ async fn a_super_that_is_not_running_yet_is_dialled_until_it_is() {
     let mut follower = start(settings(2, to));
     let view = follower.wait_for_view(|view| view.failed.is_some()).await;
     assert!(view.failed.unwrap().contains("is that node running"));
+
     let mut stub = StubSuper::on(TcpListener::bind(address).await.unwrap(), 1, Limits::GRPC);
     stub.welcome().await;
 }
@@ -520,11 +553,13 @@ async fn a_mute_follower_receives_pings_and_does_not_answer() {
     let mut stub = start_stub().await;
     let mut follower = start(settings(2, stub.peer(None)));
     let attached = stub.welcome().await;
+
     follower.faults.change(|faults| faults.mute = true);
     attached.out.send(ToFollower::Ping(ping(1))).unwrap();
     // Messages are read in order: once this report has arrived, the ping was ignored.
     attached.out.send(ToFollower::Status(status(7, Standing::Warned, None))).unwrap();
     follower.wait_for_view(|view| view.status.is_some()).await;
+
     follower.faults.change(|faults| faults.mute = false);
     attached.out.send(ToFollower::Ping(ping(2))).unwrap();
     assert!(matches!(stub.message().await, FromFollower::Pong(pong) if pong.nonce == 2));
@@ -536,9 +571,11 @@ async fn an_offline_follower_disconnects_without_a_goodbye() {
     let mut follower = start(settings(2, stub.peer(None)));
     let attached = stub.welcome().await;
     follower.wait_for_view(FollowerView::is_attached).await;
+
     follower.faults.change(|faults| faults.offline = true);
     assert_eq!(stub.detached().await, attached.stream);
     follower.wait_for_view(|view| !view.is_attached()).await;
+
     follower.faults.change(|faults| faults.offline = false);
     stub.welcome().await;
 }
@@ -553,9 +590,11 @@ async fn faults_change_the_hello_and_the_pongs() {
         faults.port = Some(1);
     });
     let _follower = start(settings);
+
     let attach = stub.hello().await;
     assert_eq!((attach.hello.version, attach.hello.port), (old, 1));
     assert_ne!(attach.source_port, 1);
+
     attach.answer.send(Ok(welcome())).unwrap();
     attach.out.send(ToFollower::Ping(ping(1))).unwrap();
     assert!(matches!(stub.message().await, FromFollower::Pong(pong) if pong.version == old));
@@ -566,9 +605,11 @@ async fn a_suspended_follower_asks_to_return_when_allowed() {
     let mut stub = start_stub().await;
     let mut follower = start(settings(2, stub.peer(None)));
     let attached = stub.welcome().await;
+
     attached.out.send(ToFollower::Status(status(7, Standing::Suspended, Some(9)))).unwrap();
     attached.out.send(ToFollower::Status(status(9, Standing::Suspended, Some(9)))).unwrap();
     assert_eq!(stub.message().await, FromFollower::Return);
+
     // An older report, from a slower super, changes nothing.
     attached.out.send(ToFollower::Status(status(8, Standing::Good, None))).unwrap();
     attached.out.send(ToFollower::Status(status(10, Standing::Good, None))).unwrap();
@@ -585,6 +626,7 @@ async fn two_followers_cannot_share_a_port() {
     let _first = start(FollowerSettings { connect_port: port, ..settings(2, stub.peer(None)) });
     let attach = stub.hello().await;
     assert_eq!(attach.source_port, port);
+
     let second =
         start(FollowerSettings { connect_port: port, stop_at_first_failure: true, ..settings(3, stub.peer(None)) });
     let error = in_time(second.task).await.unwrap().unwrap_err().to_string();
@@ -593,10 +635,12 @@ async fn two_followers_cannot_share_a_port() {
 
 #[tokio::test]
 async fn a_follower_attaches_to_two_supers_at_once_from_one_port() {
-    let (mut a, mut b, mut c) =
-        (start_stub().await, StubSuper::start(3, Limits::GRPC).await, StubSuper::start(4, Limits::GRPC).await);
+    let mut a = start_stub().await;
+    let mut b = StubSuper::start(3, Limits::GRPC).await;
+    let mut c = StubSuper::start(4, Limits::GRPC).await;
     let peers = [a.peer(Some(a.key.id())), b.peer(Some(b.key.id())), c.peer(Some(c.key.id()))];
     let mut follower = start(FollowerSettings { supers: peers.to_vec(), ..settings(2, a.peer(None)) });
+
     let mut ports = Vec::new();
     for _ in 0..OBSERVERS {
         // The keys determine which two.
@@ -610,6 +654,7 @@ async fn a_follower_attaches_to_two_supers_at_once_from_one_port() {
         // Keeps the stream open until the test ends.
         std::mem::forget(attach.out);
     }
+
     assert_eq!(ports[0], ports[1]);
     let attached = |view: &FollowerView| view.supers.iter().filter(|link| link.attached).count();
     follower.wait_for_view(|view| view.supers.len() == 3 && attached(view) == OBSERVERS).await;
@@ -617,11 +662,13 @@ async fn a_follower_attaches_to_two_supers_at_once_from_one_port() {
 
 #[tokio::test]
 async fn a_policy_change_from_two_supers_is_reported_once() {
-    let (mut a, mut b) = (start_stub().await, StubSuper::start(3, Limits::GRPC).await);
+    let mut a = start_stub().await;
+    let mut b = StubSuper::start(3, Limits::GRPC).await;
     let peers = [a.peer(Some(a.key.id())), b.peer(Some(b.key.id()))];
     let settings = FollowerSettings { supers: peers.to_vec(), ..settings(2, a.peer(None)) };
     let events = settings.events.clone();
     let mut follower = start(settings);
+
     // The policies as of a log index: the active one, and one scheduled for a round.
     let welcome_with = |as_of: u64, settled: u64, active: u8, scheduled_for: Option<(u8, u64)>| {
         let policy = |seed| PolicyName { digest: Digest([seed; 32]), name: format!("r{seed}"), version: "1".into() };
@@ -634,6 +681,7 @@ async fn a_policy_change_from_two_supers_is_reported_once() {
         let policies = Policies { as_of: LogIndex(as_of), settled: RoundId(settled), slots };
         Welcome { policies: Some(policies), ..welcome() }
     };
+
     let greet = async |stub: &mut StubSuper| {
         let attach = stub.hello().await;
         attach.answer.send(Ok(welcome_with(1, 10, 1, None))).unwrap();
@@ -643,6 +691,7 @@ async fn a_policy_change_from_two_supers_is_reported_once() {
     let (to_a, to_b) = tokio::join!(greet(&mut a), greet(&mut b));
     let supers = [to_a, to_b];
     follower.wait_for_view(|view| view.policies.is_some() && view.supers.iter().all(|link| link.attached)).await;
+
     for (at, (sender, update)) in (0..).zip([
         (0, welcome_with(5, 10, 1, Some((2, 22)))),
         (1, welcome_with(5, 10, 1, Some((2, 22)))),
@@ -659,6 +708,7 @@ async fn a_policy_change_from_two_supers_is_reported_once() {
         let received = if sender == 0 { a.message().await } else { b.message().await };
         assert!(matches!(received, FromFollower::Pong(pong) if pong.nonce == at));
     }
+
     let stored = events.stored();
     let changes: Vec<_> =
         stored.iter().map(|event| serde_json::from_str::<serde_json::Value>(event.data()).unwrap()).collect();
@@ -675,6 +725,7 @@ async fn a_policy_change_from_two_supers_is_reported_once() {
             ["active", "r3", 13, null],
         ])
     );
+
     let view = follower.view.borrow().clone();
     let slot = view.policies.as_ref().unwrap().slot(Slot::Ban).unwrap();
     assert_eq!((slot.active.as_ref().unwrap().name.as_str(), &slot.change), ("r3", &None));
@@ -682,10 +733,12 @@ async fn a_policy_change_from_two_supers_is_reported_once() {
 
 #[tokio::test]
 async fn a_follower_leaves_a_silent_super_for_the_next_one() {
-    let (mut a, mut b, mut c) =
-        (start_stub().await, StubSuper::start(3, Limits::GRPC).await, StubSuper::start(4, Limits::GRPC).await);
+    let mut a = start_stub().await;
+    let mut b = StubSuper::start(3, Limits::GRPC).await;
+    let mut c = StubSuper::start(4, Limits::GRPC).await;
     let peers = [a.peer(Some(a.key.id())), b.peer(Some(b.key.id())), c.peer(Some(c.key.id()))];
     let follower = start(FollowerSettings { supers: peers.to_vec(), ..settings(2, a.peer(None)) });
+
     let short_rounds = Welcome { interval_ms: 400, ..welcome() };
     let mut seen = std::collections::BTreeSet::new();
     // After the first welcome no super sends anything. The follower attaches to two supers, and then replaces one by
@@ -705,6 +758,7 @@ async fn a_follower_leaves_a_silent_super_for_the_next_one() {
             }
         }
     }
+
     follower.stop.cancel();
     in_time(follower.task).await.unwrap().unwrap();
 }

@@ -115,8 +115,12 @@ struct Client {
 impl Client {
     async fn open(stub: &StubSuper, transport: Transport, seed: u8) -> Self {
         let key = NodeKey::from_seed(&[seed; 32]);
-        let (known, network_faults, peer) = (KnownPeers::in_memory(), NetworkFaults::default(), stub.peer(None));
-        let (local, within) = (dial::LocalEndpoint::ANY, Duration::from_secs(5));
+        let known = KnownPeers::in_memory();
+        let network_faults = NetworkFaults::default();
+        let peer = stub.peer(None);
+        let local = dial::LocalEndpoint::ANY;
+        let within = Duration::from_secs(5);
+
         match transport {
             Transport::Grpc => {
                 let dialled = dial::dial(&key, &known, &network_faults, &peer, local, within);
@@ -128,7 +132,9 @@ impl Client {
                 let dialled = dial::dial_for_stream(&key, &known, &network_faults, &peer, local, within);
                 let (connection, _) = in_time(Box::pin(dialled)).await.unwrap();
                 let dial::SuperConnection::Direct(tls) = connection else { panic!("no direct connection") };
-                let ((reads, writes), (to, messages)) = (tokio::io::split(tls), mpsc::channel(4));
+
+                let (reads, writes) = tokio::io::split(tls);
+                let (to, messages) = mpsc::channel(4);
                 tokio::spawn(write_frames(messages, writes));
                 let reader = FrameConnection::<_, pb::SuperFrame>::new(tokio::io::join(reads, tokio::io::sink()));
                 let from = try_unfold(reader, |mut reader| async move {
@@ -178,6 +184,7 @@ async fn write_frames(
                 frame.extend([0x0a, bytes.len() as u8].into_iter().chain(bytes));
             }
         }
+
         io.write_all(&frame).await?;
         io.flush().await?;
     }
@@ -230,13 +237,16 @@ async fn a_stream_from_hello_to_end(transport: Transport) {
     let attach = stub.hello().await;
     assert_eq!((attach.node, attach.ip), (client.key.id(), stub.address.ip()));
     assert!(attach.source_port != 0 && FromFollower::Hello(attach.hello) == hello());
+
     // Messages that the super sends before its answer arrive after the welcome.
     attach.out.send(ToFollower::Ping(ping(1))).unwrap();
     attach.answer.send(Ok(welcome())).unwrap();
     assert_eq!(client.receive().await, Some(ToFollower::Welcome(welcome())));
     assert_eq!(client.receive().await, Some(ToFollower::Ping(ping(1))));
+
     client.send(pong(1)).await;
     assert_eq!(stub.message().await, pong(1));
+
     client.send(FromFollower::Goodbye).await;
     let Client { to, mut from, .. } = client;
     drop(to);
@@ -258,6 +268,7 @@ async fn a_refusal_arrives_before_the_stream_ends(transport: Transport) {
     let mut client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
+
     attached.out.send(ToFollower::Ping(ping(1))).unwrap();
     attached.out.refuse(HelloRejection::WrongRole);
     assert_eq!(stub.detached().await, attached.stream);
@@ -270,16 +281,20 @@ async fn a_refusal_arrives_before_the_stream_ends(transport: Transport) {
 
 async fn the_super_ends_a_stream_by_dropping_its_sender(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let (mut old, mut new) = (Client::open(&stub, transport, 2).await, Client::open(&stub, transport, 2).await);
+    let mut old = Client::open(&stub, transport, 2).await;
+    let mut new = Client::open(&stub, transport, 2).await;
     old.send(hello()).await;
     let first = stub.welcome().await;
     old.receive().await.unwrap();
+
     new.send(hello()).await;
     let second = stub.welcome().await;
     assert!(first.node == second.node && first.stream != second.stream);
+
     drop(first.out);
     old.expect_end().await;
     assert_eq!(stub.detached().await, first.stream);
+
     new.receive().await.unwrap();
     new.send(pong(2)).await;
     assert_eq!(stub.message().await, pong(2), "the newer stream stays open");
@@ -290,10 +305,12 @@ async fn an_invalid_message_is_reported_and_the_stream_stays_open(transport: Tra
     let client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let _attached = stub.welcome().await;
+
     for bytes in [vec![0xff; 40], vec![], vec![0x12, 0x7f, 1], vec![0xf8, 0x07, 1]] {
         client.send_bytes(bytes).await;
         assert!(matches!(stub.message().await, FromFollower::Malformed(_)));
     }
+
     client.send(pong(1)).await;
     assert_eq!(stub.message().await, pong(1));
 }
@@ -314,15 +331,18 @@ async fn a_stream_that_begins_without_a_hello_is_refused(transport: Transport) {
 
 async fn a_message_over_the_size_limit_ends_only_its_own_stream(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let (mut long, other) = (Client::open(&stub, transport, 2).await, Client::open(&stub, transport, 3).await);
+    let mut long = Client::open(&stub, transport, 2).await;
+    let other = Client::open(&stub, transport, 3).await;
     long.send(hello()).await;
     let long_stream = stub.welcome().await;
     other.send(hello()).await;
     let _other_stream = stub.welcome().await;
     long.receive().await.unwrap();
+
     long.send_bytes(vec![0; 1 << 20]).await;
     assert_eq!(stub.detached().await, long_stream.stream);
     long.expect_end().await;
+
     other.send(pong(1)).await;
     assert_eq!(stub.message().await, pong(1));
 }
@@ -332,6 +352,7 @@ async fn a_node_that_does_not_read_loses_its_stream_and_its_connection(transport
     let client = Client::open(&stub, transport, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
+
     let status = MemberStatus {
         node: client.key.id(),
         round: RoundId(1),
@@ -350,11 +371,13 @@ async fn a_node_that_does_not_read_loses_its_stream_and_its_connection(transport
         maintenance: None,
         state: None,
     });
+
     while attached.out.send(message.clone()).is_ok() {
         tokio::task::yield_now().await;
     }
     assert_eq!(stub.detached().await, attached.stream);
     assert!(attached.out.send(message).is_err());
+
     // The server closes the connection although the client keeps it open and reads nothing.
     in_time(async {
         while stub.gate.open_connections() != 0 {
@@ -371,12 +394,14 @@ async fn a_connection_carries_one_stream() {
     let client = Client::open(&stub, Transport::Grpc, 2).await;
     client.send(hello()).await;
     let attached = stub.welcome().await;
+
     let second = tokio::spawn({
         let channel = client.channel.clone().unwrap();
         async move { open_stream(&channel).await.is_err() }
     });
     client.send(pong(1)).await;
     assert_eq!(stub.message().await, pong(1));
+
     drop(attached.out);
     assert_eq!(stub.detached().await, attached.stream);
     assert!(in_time(second).await.unwrap(), "no second stream after the first has ended");
@@ -385,16 +410,19 @@ async fn a_connection_carries_one_stream() {
 
 async fn a_flood_fills_only_the_window_of_its_sender(transport: Transport) {
     let mut stub = StubSuper::start(1, Limits::GRPC).await;
-    let (loud, calm) = (Client::open(&stub, transport, 2).await, Client::open(&stub, transport, 3).await);
+    let loud = Client::open(&stub, transport, 2).await;
+    let calm = Client::open(&stub, transport, 3).await;
     loud.send(hello()).await;
     let _loud_stream = stub.welcome().await;
     calm.send(hello()).await;
     let calm_stream = stub.welcome().await;
+
     let flood = tokio::spawn({
         let to = loud.to.clone();
         async move { while to.send(ClientMessage::Message(pong(9))).await.is_ok() {} }
     });
     calm.send(pong(1)).await;
+
     // The calm node's message must not wait until the flood ends. The limit is high, because the flood continues while
     // the message is in flight.
     let before = async {
@@ -449,6 +477,7 @@ async fn a_stopping_super_can_still_send_its_last_messages(transport: Transport)
     client.send(hello()).await;
     let attached = stub.welcome().await;
     client.receive().await.unwrap();
+
     stub.stop.cancel();
     attached.out.send(ToFollower::Ping(ping(1))).unwrap();
     drop(attached.out);

@@ -49,6 +49,7 @@ fn counted_values_are_in_the_text() {
     metrics.count_shadow_round(Slot::Reward, 4, 0, true);
     metrics.loop_lag_ms.set(1_500);
     node.count_request("GET", "/v1/nodes/{node}", 404);
+
     let mut series = node.common_series(Role::Super);
     metrics.add_counts(&mut series);
     let policies = vec![(Slot::Ban, "active", 3, true), (Slot::Ban, "scheduled", 2, false)];
@@ -60,6 +61,7 @@ fn counted_values_are_in_the_text() {
         ..StateFigures::default()
     };
     figures.add_to(&mut series);
+
     assert_lines(
         &series,
         &[
@@ -127,6 +129,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         let problem = problem.map(str::to_owned);
         (String::new(), AuditReport { checked: RoundId(1), problem, is_difference, signatures: Vec::new() })
     };
+
     let health = Health {
         leader: Some(member.key),
         interval: Duration::from_millis(500),
@@ -139,6 +142,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         clock_off_ms: Some(-90_000),
         ..Health::default()
     };
+
     let mut follows = series();
     health.add_to(&mut follows);
     assert_lines(
@@ -156,6 +160,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
             "pingward_clock_offset_seconds -90.0",
         ],
     );
+
     let text = follows.text(Format::Classic);
     for unknown in ["voters_answering", "group_lag", "group_answers", "stuck", "diverged", "statement_problems"] {
         assert!(!text.contains(unknown), "{unknown} is unknown to this super: {text}");
@@ -163,6 +168,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
 
     let member = Member { leader: true, lag: Some(4), reachable: Some(false), ..member };
     let health = Health { members: vec![member], leads: true, stuck_batches: vec![7], diverged: 1, ..health };
+
     let mut leads = series();
     health.add_to(&mut leads);
     let label = format!("{{node=\"{}\",name=\"super-1\"}}", "01".repeat(32));
@@ -190,7 +196,9 @@ fn a_refused_follower_is_banned_until_the_end_that_the_refusal_names() {
     let refusal = HelloRejection::Banned { until: RoundId(9), until_ms: 1_700_000_000_500, reason: "missed".into() };
     let explanation = explain_rejection(&refusal);
     let refused = Some(RejectionInfo { refusal, explanation, retry_ms: 0 });
-    let (metrics, mut series) = (FollowerMetrics::default(), series());
+
+    let metrics = FollowerMetrics::default();
+    let mut series = series();
     metrics.count_refusal("banned");
     metrics.add_to(&mut series, &FollowerView { refused, ..FollowerView::default() }, Instant::now());
     assert_lines(
@@ -203,6 +211,7 @@ fn a_refused_follower_is_banned_until_the_end_that_the_refusal_names() {
             "pingward_follower_refusals_total{code=\"banned\"} 1",
         ],
     );
+
     let text = series.text(Format::Classic);
     assert!(!text.contains("points") && !text.contains("since_ping"), "unknown values have no series: {text}");
 }

@@ -123,21 +123,25 @@ async fn followers_attach_and_are_paid_by_policies_from_the_first_round_on() {
     let super_1 = lab.start().await;
     let followers = lab.followers(3, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
+
     let context = super_1.context();
     let part = context.part::<SuperPart>().unwrap();
     let first = part.store.round(RoundId(1)).unwrap().unwrap();
     assert!(first.slots.iter().all(|slot| slot.policy.is_some()), "the first round has a policy in each slot");
     group(&super_1).read(assert_no_strikes);
     assert_eq!(part.streams.count(), 3);
+
     let settled = group(&super_1).read(|state| state.meta.settled);
     let mut order = part.order.clone();
     let order = timeout(HANG, order.wait_for(|order| order.round > settled)).await.unwrap().unwrap().clone();
     assert_eq!(order.nodes.len(), 3, "the order of a settled round is public");
+
     for follower in &followers {
         let mut view = follower.context().part::<FollowerPart>().unwrap().view.clone();
         let view = timeout(HANG, view.wait_for(|view| view.status.is_some())).await.unwrap().unwrap().clone();
         assert!(view.status.unwrap().status.earned.0 >= 0 && view.cluster.is_some());
     }
+
     end(followers).await;
     until(&super_1, "the goodbyes of all followers", |state| state.queue.is_empty().then_some(())).await;
     super_1.stop().await.unwrap();
@@ -152,6 +156,7 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
     config.grpc = super_1.grpc_address().unwrap();
     let followers = lab.followers(3, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
+
     let (cluster, before, balances) = group(&super_1).read(|state| {
         let earned: Vec<_> = state.members.iter().map(|(node, member)| (*node, member.hot.earned)).collect();
         (state.meta.cluster.clone(), state.meta.settled, earned)
@@ -166,6 +171,7 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
             assert!(state.members[node].hot.earned >= *earned);
         }
     });
+
     let settled = group(&super_1).read(|state| state.meta.settled);
     let context = super_1.context();
     until(&super_1, "four rounds after the start", |state| {
@@ -173,9 +179,11 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
         (state.meta.settled >= settled.plus(4)).then_some(())
     })
     .await;
+
     let reopened = context.part::<SuperPart>().unwrap().store.round(settled.next()).unwrap().unwrap();
     assert!(reopened.guard_result.is_suspect(), "the interrupted round is opened again and marked as suspect");
     all_earn(&super_1, &followers, balances.iter().map(|(_, earned)| earned.0).max().unwrap()).await;
+
     end(followers).await;
     super_1.stop().await.unwrap();
 }
@@ -186,6 +194,7 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
     let super_1 = lab.start().await;
     let followers = lab.followers(2, &super_1).await;
     all_earn(&super_1, &followers, 5).await;
+
     let node = followers[0].context().node;
     let mut claims = JoinSet::new();
     let super_group = group(&super_1);
@@ -196,7 +205,9 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
             (sequence, group.propose(claim).await)
         });
     }
-    let (mut last_paid, mut answered) = (0, 0);
+
+    let mut last_paid = 0;
+    let mut answered = 0;
     let mut super_1 = Some(super_1);
     while let Some(done) = claims.join_next().await {
         let (sequence, reply) = done.unwrap();
@@ -212,6 +223,7 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
         }
     }
     assert!(answered >= 100 && last_paid > 0);
+
     let super_1 = lab.start().await;
     group(&super_1).read(|state| {
         let member = &state.members[&node];
@@ -220,6 +232,7 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
         assert_eq!(state.wallets[&node].balance, member.hot.claimed, "each point was paid once");
         assert_eq!(state.sum(), 0);
     });
+
     end(followers).await;
     super_1.stop().await.unwrap();
 }
@@ -241,6 +254,7 @@ async fn a_policy_change_applies_from_a_round_boundary_and_no_stream_drops() {
         config: r#"{"points_per_round":25}"#.into(),
     };
     config.policies.insert(Slot::Reward, source);
+
     let reload = reload_config(&super_1, &config).await.unwrap();
     let (_, outcome) = reload.slots.iter().find(|(slot, _)| *slot == Slot::Reward).unwrap();
     let ProposalResult::Scheduled(Scheduled { policy, first_round, .. }) = outcome else { panic!("{outcome:?}") };
@@ -259,18 +273,21 @@ async fn a_policy_change_applies_from_a_round_boundary_and_no_stream_drops() {
     // applies.
     let again = reload_config(&super_1, &config).await.unwrap();
     assert!(again.slots.iter().all(|(_, outcome)| matches!(outcome, ProposalResult::Unchanged { .. })), "{again:?}");
+
     let previous = lab.config().policies[&Slot::Reward].clone();
     assert!(matches!(swap(&super_1, Slot::Reward, &previous).await.unwrap(), ProposalResult::Scheduled(_)));
     until(&super_1, "the return to the previous policy", |state| {
         (state.active(Slot::Reward)?.0 == before).then_some(())
     })
     .await;
+
     let again = reload_config(&super_1, &config).await.unwrap();
     let (_, outcome) = again.slots.iter().find(|(slot, _)| *slot == Slot::Reward).unwrap();
     assert!(
         matches!(outcome, ProposalResult::OverriddenByCluster { active: Some(active), .. } if *active == before),
         "{outcome:?}"
     );
+
     end(followers).await;
     super_1.stop().await.unwrap();
 }
@@ -282,6 +299,7 @@ async fn a_policy_that_fails_three_times_is_replaced_automatically() {
     let followers = lab.followers(2, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
     let before = group(&super_1).read(|state| state.active(Slot::Reward).unwrap().0);
+
     // More points than a round may issue, which is a fault each time.
     let source = PolicySource {
         component: Component::Builtin("reward-flat".into()),
@@ -293,6 +311,7 @@ async fn a_policy_that_fails_three_times_is_replaced_automatically() {
         (state.meta.settled >= first_round && state.active(Slot::Reward)?.0 == before).then_some(())
     })
     .await;
+
     let context = super_1.context();
     let store = &context.part::<SuperPart>().unwrap().store;
     let settled = group(&super_1).read(|state| state.meta.settled);
@@ -304,9 +323,11 @@ async fn a_policy_that_fails_three_times_is_replaced_automatically() {
         })
         .collect();
     assert!(failed.len() >= 3, "{failed:?}");
+
     let earned_before = group(&super_1).read(|state| earned(state, followers[0].context().node));
     all_earn(&super_1, &followers, earned_before).await;
     group(&super_1).read(assert_no_strikes);
+
     end(followers).await;
     super_1.stop().await.unwrap();
 }
@@ -318,12 +339,14 @@ async fn a_pause_of_the_whole_process_causes_no_strikes() {
     let followers = lab.followers(3, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
     let before = group(&super_1).read(|state| state.meta.settled);
+
     // All worker threads sleep for more than two rounds, as if the process had received SIGSTOP.
     let pause = Duration::from_millis(lab.settings.interval_ms * 5 / 2);
     let pauses: Vec<_> = (0..2).map(|_| tokio::spawn(async move { std::thread::sleep(pause) })).collect();
     for pause in pauses {
         pause.await.unwrap();
     }
+
     until(&super_1, "rounds after the pause", |state| {
         assert_no_strikes(state);
         (state.meta.settled >= before.plus(5)).then_some(())
@@ -338,6 +361,7 @@ async fn an_invalid_component_is_rejected_with_reasons_and_the_active_policy_sta
     let lab = Lab::new();
     let super_1 = lab.start().await;
     let before = until(&super_1, "a round", |state| Some(state.active(Slot::Ban)?.0)).await;
+
     let file = lab.dir.path().join("bad.wasm");
     std::fs::write(&file, b"\0asm\x01\0\0\0").unwrap();
     let missing = lab.dir.path().join("missing.wasm");
@@ -347,6 +371,7 @@ async fn an_invalid_component_is_rejected_with_reasons_and_the_active_policy_sta
         let ProposalResult::Refused { findings, .. } = outcome else { panic!("{component}: {outcome:?}") };
         assert!(!findings.is_empty() && findings.iter().all(|finding| !finding.is_empty()));
     }
+
     let row = group(&super_1).read(|state| state.slot(Slot::Ban).row.clone());
     assert_eq!((row.active, row.scheduled), (Some(before), None));
     super_1.stop().await.unwrap();
@@ -375,6 +400,7 @@ async fn a_founder_with_rejected_policies_or_other_supers_creates_no_cluster() {
         message: "there is no file".into(),
         hint: "x".into(),
     };
+
     let mut config = Config { missing_components: vec![problem], ..lab.config() };
     config.policies.insert(Slot::Ban, PolicySource { component: missing, config: "{}".into() });
     let error = lab.start_with(config.clone()).await.err().unwrap().to_string();
@@ -431,6 +457,7 @@ async fn cluster_events_are_published_and_counted() {
     let context = super_1.context();
     let mut cluster_events = group(&super_1).events();
     let mut events = context.events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
+
     timeout(HANG, async {
         while !matches!(*cluster_events.recv().await.unwrap(), ClusterEvent::Round(_)) {}
         assert!(matches!(events.next().await, Some(Update::Event(_))));
@@ -438,6 +465,7 @@ async fn cluster_events_are_published_and_counted() {
     .await
     .unwrap();
     assert!(context.part::<SuperPart>().unwrap().metrics.rounds.get() > 0);
+
     let metrics = Arc::clone(&context.part::<SuperPart>().unwrap().metrics);
     super_1.stop().await.unwrap();
     assert_eq!(metrics.streams.get(), 0);

@@ -46,6 +46,7 @@ fn a_silent_node_is_reported_once_unless_it_is_in_maintenance_or_retired() {
         condition = next;
         changes.iter().map(|notification| notification.kind).collect::<Vec<_>>()
     };
+
     assert_eq!(update("last_answer_ago_ms", json!(59_000)), []);
     assert_eq!(update("maintenance", json!({ "start_ms": 0, "end_ms": 9, "status": "active" })), []);
     assert_eq!(update("maintenance", Value::Null), [Kind::Offline]);
@@ -77,6 +78,7 @@ fn attached(standing: Standing, warning: Option<&str>) -> FollowerView {
         wallet: Points::ZERO,
         until: None,
     };
+
     FollowerView {
         supers: vec![KnownSuper { address: "super:1".into(), key: None, attached: true }],
         status: Some(FollowerStatus {
@@ -95,10 +97,11 @@ fn attached(standing: Standing, warning: Option<&str>) -> FollowerView {
 async fn a_follower_reports_each_kind() {
     let (sink, mut received) = sink();
     let (views, view) = watch::channel(unreachable());
-    let (_running, start) =
-        (tokio::spawn(follower::notify::run(node(), "attic".into(), None, view, sink)), Instant::now());
+    let _running = tokio::spawn(follower::notify::run(node(), "attic".into(), None, view, sink));
+    let start = Instant::now();
     assert_eq!(received.recv().await.unwrap().text, "attic (8a88e3dd) is offline: no route");
     assert_eq!(start.elapsed().as_secs(), 60);
+
     for (view, kind) in [
         (attached(Standing::Good, None), Kind::Online),
         (attached(Standing::Good, Some("1 of 5 misses")), Kind::Warning),
@@ -120,15 +123,18 @@ async fn a_follower_reports_each_kind() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_restarts_repeats_nothing_and_reports_the_end_of_its_problems() {
-    let (folder, (sink, mut received)) = (tempfile::tempdir().unwrap(), sink());
+    let folder = tempfile::tempdir().unwrap();
+    let (sink, mut received) = sink();
     let mut run_for_two_minutes = async |view| {
-        let (file, (views, view)) = (folder.path().join("notified.json"), watch::channel(view));
+        let file = folder.path().join("notified.json");
+        let (views, view) = watch::channel(view);
         let running = tokio::spawn(follower::notify::run(node(), "attic".into(), Some(file), view, sink.clone()));
         tokio::time::sleep(Duration::from_secs(120)).await;
         drop(views);
         running.await.unwrap();
         kinds(&mut received)
     };
+
     assert_eq!(run_for_two_minutes(banned()).await, [Kind::Banned]);
     assert_eq!(run_for_two_minutes(banned()).await, []);
     assert_eq!(run_for_two_minutes(unreachable()).await, [Kind::Offline]);

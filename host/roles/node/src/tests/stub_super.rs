@@ -65,6 +65,7 @@ impl StubSuper {
         let gate = Gate::new(limits, rejected.clone());
         let (mailbox, events) = mpsc::channel(4);
         let stop = CancellationToken::new();
+
         let tls = tls_config(&key).unwrap();
         let nodes = NodeServices::default().with_time(|| CLUSTER_TIME_MS);
         let services = Services { followers: AttachService::new(mailbox), nodes, supers: None };

@@ -82,12 +82,14 @@ impl Table {
         self.edits += 1;
         // Three builds in rotation make each policy a new one, and keep the number of compilations small.
         self.builds = (self.builds + u8::from(matches!(edit, Edit::Component | Edit::Rebuild))) % 3;
+
         let mut policies = self.policies.clone();
         for (slot, policy) in &mut policies {
             let fresh = source(*slot, self.edits);
             // An empty custom section changes the digest and nothing else.
             let build = [bytes(&fresh.component), vec![0, 2, 1, b'a' + self.builds]].concat();
             let new_path = self.cluster.folder(&format!("{slot}-{}.wasm", self.edits));
+
             let (path, content) = match (edit, &policy.component) {
                 (Edit::Config, _) => {
                     policy.config = fresh.config;
@@ -101,6 +103,7 @@ impl Table {
             std::fs::write(&path, content).unwrap();
             policy.component = Component::File(path);
         }
+
         if edit != Edit::Invalid {
             self.policies = policies.clone();
         }
@@ -114,6 +117,7 @@ impl Table {
             self.cluster.kill(0).await;
             return self.cluster.start(0).await;
         }
+
         let config = self.cluster.config_mut(0).clone();
         let contexts: Vec<_> = self.cluster.supers().into_iter().map(|node| node.context()).collect();
         let reloads = contexts.iter().map(|context| context.part::<SuperPart>().unwrap().reload(&config));
@@ -125,6 +129,7 @@ impl Table {
         // The new list would cancel scheduled policies, because they lack approvals.
         let is_idle = |state: &State| Slot::ALL.into_iter().all(|slot| state.slot(slot).row.scheduled.is_none());
         until(self.first(), "the scheduled policies", |state| is_idle(state).then_some(())).await;
+
         let key = follower_key(9);
         let list = json!({ "version": 1, "threshold": 1, "keys": [{ "name": "ada", "key": key.id().to_string() }] });
         let proof = sign(&group(self.first()), APPROVERS_TYPE, list, &[&key]);
@@ -156,7 +161,9 @@ impl Table {
             if approver.is_some() {
                 self.stop_validator().await;
             }
-            let (before, policies) = (self.targets().await, self.edit(edit));
+
+            let before = self.targets().await;
+            let policies = self.edit(edit);
             self.load(&policies, trigger).await;
             if !applies {
                 let names_all = |alert: &api::view::Alert| alert.summary.matches("is rejected:").count() == 4;
@@ -164,26 +171,31 @@ impl Table {
                 assert_eq!((self.targets().await, waiting(self.first())), (before, vec![]), "{cell}");
                 continue;
             }
+
             if let Some(approver) = approver {
                 let lacks_approval = |change: &Waiting| matches!(change.obstacle, Obstacle::Approvers { .. });
                 until_waiting(self.first(), &cell, |all| all.len() == 4 && all.iter().all(lacks_approval)).await;
                 assert_eq!(self.targets().await, before, "{cell}");
+
                 let leader = self.cluster.leader().await;
                 for (slot, source) in &policies {
                     let payload = json!({ "slot": slot.name(), "policy": digest(source).to_string() });
                     propose(&leader, signed(&leader, APPROVAL_TYPE, payload, &[&approver])).await.unwrap();
                 }
+
                 let obstacle = Obstacle::Validators { ready: 0, needed: 1 };
                 let expected = [Waiting { slot: Slot::Signing, policy: digest(&policies[&Slot::Signing]), obstacle }];
                 until_waiting(self.first(), &cell, |all| all == expected).await;
                 self.validator.start().await;
             }
+
             self.until_applied(&policies, &cell).await;
         }
     }
 
     async fn stage_signing(&self, number: u32) -> Digest {
-        let (source, context) = (source(Slot::Signing, number), self.first().context());
+        let source = source(Slot::Signing, number);
+        let context = self.first().context();
         let manager = &context.part::<SuperPart>().unwrap().policies;
         let component = bytes(&source.component).into();
         let staged = manager.stage_candidate(Slot::Signing, component, &source.config, AuthMethod::Socket, None);
@@ -211,6 +223,7 @@ impl Table {
         let chosen = self.stage_signing(100).await;
         until(self.first(), "the validator", |state| state.policies[&chosen].ready_validators.first().copied()).await;
         self.stop_validator().await;
+
         let [first, second, third] = [101, 102, 103].map(|number| source(Slot::Signing, number));
         assert_eq!(self.reload_signing(first.clone()).await, [digest(&first)]);
         assert_eq!(self.reload_signing(original).await, [], "the edit was taken back");
@@ -231,6 +244,7 @@ impl Table {
         for number in 104..108 {
             self.stage_signing(number).await;
         }
+
         self.validator.start().await;
         self.until_applied(&self.policies, "the displaced candidate").await;
     }

@@ -11,6 +11,7 @@ async fn kills_under_load_lose_no_sealed_record_and_seal_none_twice() {
     let (mut cluster, mut validators) = start_cluster(3, 4).await;
     let steady = cluster.follower(1).await;
     wait_until_stored(&steady, submit(&steady, "before").await.0).await;
+
     let mut all = Vec::new();
     for kill in 0..8 {
         for number in 0..3 {
@@ -29,6 +30,7 @@ async fn kills_under_load_lose_no_sealed_record_and_seal_none_twice() {
             cluster.start(at).await;
         }
     }
+
     let mut by_sequence = BTreeMap::new();
     for (digest, sequence) in &all {
         assert_eq!(by_sequence.insert(*sequence, *digest), None, "two records have one number");
@@ -36,6 +38,7 @@ async fn kills_under_load_lose_no_sealed_record_and_seal_none_twice() {
             assert_eq!(wait_until_stored(node, *digest).await.proof.sequence(), *sequence);
         }
     }
+
     // A node that has stored all batches up to the last one has every record.
     let leader = cluster.leader().await;
     let ordered = leader.read(|state| state.meta.records.sequence);

@@ -62,10 +62,12 @@ impl TestCluster {
         config.settings = self.settings.clone();
         config.configured_settings = vec![("round.interval_ms".into(), self.settings.interval_ms.to_string())];
         config.supers = self.supers.iter().map(Super::at).collect();
+
         let key = NodeKey::from_seed(&[number; 32]);
         self.supers.push(Super { key, config, disks: Disks::memory(), node: None });
         let at = self.supers.len() - 1;
         self.start(at).await;
+
         // A restarted super must listen on the same address.
         let supernode = &mut self.supers[at];
         supernode.config.grpc = supernode.node().grpc_address().unwrap();
@@ -88,7 +90,8 @@ impl TestCluster {
 
     /// Adds a waiting super, and makes it a voter.
     pub async fn add(&self, at: usize) {
-        let (key, address) = (self.supers[at].key.id(), self.supers[at].config.grpc.to_string());
+        let key = self.supers[at].key.id();
+        let address = self.supers[at].config.grpc.to_string();
         let add = async || {
             let leader = self.leader().await;
             if leader.has_member(&key) { Ok(()) } else { leader.add(key, address.clone()).await.map(drop) }
@@ -179,6 +182,7 @@ impl TestCluster {
         let nodes = self.supers.into_iter().filter_map(|supernode| supernode.node);
         let (leaders, others): (Vec<_>, Vec<_>) =
             nodes.partition(|node| is_group && group(node).leadership().borrow().leader == Some(node.context().node));
+
         end(others).await;
         for leader in leaders {
             assert_eq!(leader.tasks().failure(), None);

@@ -77,6 +77,7 @@ pub async fn until<T>(node: &Node, what: &str, condition: impl Fn(&State) -> Opt
             }
         }
     });
+
     match value.await {
         Ok(value) => value,
         Err(_) => panic!(

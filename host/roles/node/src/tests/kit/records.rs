@@ -44,10 +44,12 @@ impl TestValidator {
         let name = format!("validator-{number}");
         let mut config = Config::in_memory(Role::Validator, &name, &cluster.folder(&name));
         config.supers = cluster.addresses();
+
         let key = NodeKey::from_seed(&[200 + number; 32]);
         let mut validator = Self { key, config, disk, faults: Arc::default(), node: None };
         validator.start().await;
         validator.config.grpc = validator.node().grpc_address().unwrap();
+
         let address = validator.config.grpc.to_string();
         let entry = Validator { node: validator.key.id(), name, address, has_connected: false };
         operate(cluster, Operation::AddValidator(entry)).await;
@@ -76,6 +78,7 @@ pub async fn start_cluster(supers: usize, validators: u8) -> (TestCluster, Vec<T
     for number in 1..=validators {
         all.push(TestValidator::start_new(number, &cluster).await);
     }
+
     for validator in &all {
         wait_until_attached(validator, supers).await;
     }
@@ -100,12 +103,14 @@ pub async fn wait_for_value<T: Clone>(mut value: watch::Receiver<Option<T>>) -> 
 pub async fn submit(node: &Node, body: &str) -> (Digest, u64) {
     let part = part(node);
     let cluster = wait_for_value(part.cluster.clone()).await;
+
     let author = NodeKey::from_seed(&[50; 32]);
     let header =
         Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: system_time_ms() + 60_000 };
     let payload = header.payload(body.as_bytes());
     let signature = author.sign(RECORD_TYPE, &payload);
     let record = Record::new(author.id(), payload, Some(signature));
+
     let digest = record.digest();
     match repeat(async || part.ingress.submit(record.clone()).await).await.unwrap() {
         OrderResult::At { sequence, .. } => (digest, sequence),
@@ -118,6 +123,7 @@ pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     let part = part(node);
     let store = Arc::clone(wait_for_value(part.sync.clone()).await.stores().current());
     let mut sealed = part.feed.complete_to();
+
     let record = timeout(HANG, async {
         loop {
             sealed.mark_unchanged();
@@ -128,6 +134,7 @@ pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
         }
     });
     let Ok(record) = record.await else { panic!("{} did not store {digest}", node.context().name) };
+
     record.proof.check(digest).unwrap();
     let directory = part.directory.borrow().clone();
     let version = record.proof.certificate.attestation.set_version;

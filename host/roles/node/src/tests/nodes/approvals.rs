@@ -34,11 +34,13 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     let lab = Lab::new();
     let super_1 = lab.start().await;
     until(&super_1, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+
     let [ada, bob] = [8, 9].map(follower_key);
     let keys = json!([{ "name": "ada", "key": ada.id().to_string() }, { "name": "bob", "key": bob.id().to_string() }]);
     let list = json!({ "version": 1, "threshold": 2, "keys": keys });
     let operation = Operation::SetApprovers(sign(&group(&super_1), APPROVERS_TYPE, list, &[&ada, &bob]));
     decide(&group(&super_1), operation).await.unwrap();
+
     let approve = async |node: &Node, policy: Digest, signers: &[&NodeKey]| {
         let payload = json!({ "slot": "ban", "policy": policy.to_string() });
         propose(&group(node), signed(&group(node), APPROVAL_TYPE, payload, signers)).await.unwrap();
@@ -53,6 +55,7 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     let config = with_ban_rounds(lab.config(), 78);
     let policy = reload_unapproved(&super_1, &config).await;
     approve(&super_1, policy, &[&ada]).await;
+
     super_1.stop().await.unwrap();
     let super_1 = lab.start_with(config).await.unwrap();
     let [alert] = approval_alerts(&super_1).try_into().unwrap();
@@ -63,8 +66,10 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     approve(&super_1, policy, &[&bob]).await;
     until(&super_1, "the activation", |state| (state.slot(Slot::Ban).row.active == Some(policy)).then_some(())).await;
     assert_eq!(approval_alerts(&super_1), []);
+
     let store = Arc::clone(&super_1.context().part::<SuperPart>().unwrap().store);
-    let (mut stagings, mut activations) = (0, Vec::new());
+    let mut stagings = 0;
+    let mut activations = Vec::new();
     let count = |_, command: Command| {
         stagings += u32::from(matches!(&command, Command::Stage(stage) if stage.config.contains(":78")));
         if let Some(Operation::Activate { policy, .. }) = command.operation() {
@@ -75,6 +80,7 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     store.for_each_command(LogIndex(0), LogIndex(u64::MAX), count).unwrap();
     activations.retain(|activated| [withdrawn, policy].contains(activated));
     assert_eq!((stagings, activations), (1, vec![policy]), "waiting adds nothing to the log");
+
     let changes = store.changes(None, 100).unwrap().items;
     let by_file = changes.iter().rfind(|change| change.by == Some(AuthMethod::File)).unwrap();
     assert_eq!((&by_file.operator, by_file.via), (&None, Some(super_1.context().node)));

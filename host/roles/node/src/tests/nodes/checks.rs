@@ -36,11 +36,14 @@ impl Mirror {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let service = Service::new(listener.local_addr().unwrap().port(), "/debian", "").unwrap();
         let mirror = Self { service, status: Arc::new(status.into()), connections: Arc::default() };
-        let (status, connections) = (Arc::clone(&mirror.status), Arc::clone(&mirror.connections));
+
+        let status = Arc::clone(&mirror.status);
+        let connections = Arc::clone(&mirror.connections);
         tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 connections.fetch_add(1, Ordering::SeqCst);
-                let (status, mut lines) = (status.load(Ordering::SeqCst), BufReader::new(socket).lines());
+                let status = status.load(Ordering::SeqCst);
+                let mut lines = BufReader::new(socket).lines();
                 tokio::spawn(async move {
                     while let Ok(Some(line)) = lines.next_line().await {
                         if line.is_empty() && status != HANGS {
@@ -85,7 +88,8 @@ fn address(node: &Node) -> PeerAddress {
 }
 
 pub(super) async fn follower(dir: &Path, number: u8, supers: Vec<PeerAddress>, mirror: Option<&Mirror>) -> Node {
-    let (name, service) = (format!("follower-{number}"), mirror.map(|mirror| mirror.service.clone()));
+    let name = format!("follower-{number}");
+    let service = mirror.map(|mirror| mirror.service.clone());
     let config = Config { supers, service, ..Config::in_memory(Role::Follower, &name, &dir.join(&name)) };
     crate::start(config, StartOptions { key: Some(key(number)), ..StartOptions::default() }).await.unwrap()
 }
@@ -125,8 +129,10 @@ async fn observed_checks_reach_followers_and_the_pool_once_their_network_is_allo
     for (number, mirror) in (0..).zip(mirrors.iter().map(Some).chain([None])) {
         followers.push(follower(lab.dir.path(), number, vec![address(&super_1)], mirror).await);
     }
+
     let text = |reason: HostReason, value| reason.with(value).text(&[]);
     result(&followers[0], CheckOutcome::Unknown, &text(HostReason::AddressNotAllowed, 0)).await;
+
     let context = super_1.context();
     let part = context.part::<SuperPart>().unwrap();
     let names_the_cure =
@@ -146,6 +152,7 @@ async fn observed_checks_reach_followers_and_the_pool_once_their_network_is_allo
     result(&followers[1], CheckOutcome::Failed, "answered 404").await;
     result(&followers[2], CheckOutcome::Failed, &text(HostReason::Timeout, 250_000)).await;
     result(&followers[3], CheckOutcome::Failed, &text(HostReason::NoService, 0)).await;
+
     until(&super_1, "the pool", |state| (pool(state) == [key(0).id()]).then_some(())).await;
     let earned_so_far = part.group.read(|state| state.members.values().map(|member| member.hot.earned.0).max());
     all_earn(&super_1, &followers, earned_so_far.unwrap()).await;
@@ -187,6 +194,7 @@ async fn enforced_checks_decide_who_is_paid_survive_a_faulty_component_and_pass_
     for (number, mirror) in (0..).zip(&mirrors) {
         followers.push(follower(lab.dir.path(), number, vec![address(&super_1)], Some(mirror)).await);
     }
+
     let broken = key(1).id();
     let is_down = |state: &State| (state.members.get(&broken)?.hot.presence == Presence::Down).then_some(());
     until(&super_1, "a failed check", is_down).await;
@@ -195,6 +203,7 @@ async fn enforced_checks_decide_who_is_paid_survive_a_faulty_component_and_pass_
         .await;
     all_earn(&super_1, &followers[..1], 0).await;
     assert_eq!(group(&super_1).read(|state| earned(state, broken)), 0);
+
     mirrors[1].status.store(200, Ordering::SeqCst);
     until(&super_1, "the repaired service", |state| (pool(state).len() == 2).then_some(())).await;
 
@@ -205,9 +214,11 @@ async fn enforced_checks_decide_who_is_paid_survive_a_faulty_component_and_pass_
     let source = check_http("/other");
     let faulty = Digest::of_policy(row.component, Digest::of(source.config.as_bytes()));
     part.checks.set_stand_in(faulty, Arc::new(Faulty(row.description)));
+
     let outcome = swap(&super_1, Slot::Check, &source).await.unwrap();
     let ProposalResult::Scheduled(Scheduled { first_round, .. }) = outcome else { panic!("{outcome:?}") };
     result(&followers[0], CheckOutcome::Unknown, "the check component failed").await;
+
     let is_back =
         |state: &State| (state.meta.settled > first_round && state.active(Slot::Check)?.0 == before).then_some(());
     until(&super_1, "the automatic rollback", is_back).await;
@@ -229,8 +240,11 @@ async fn a_cluster_without_checks_takes_them_from_its_file_and_members_can_ask_f
     let mirror = Mirror::start(404).await;
     let member = follower(lab.dir.path(), 0, vec![address(&super_1)], None).await;
     until(&super_1, "the member", |state| state.members.get(&key(0).id()).map(drop)).await;
+
     let ask = async |super_1: &Node, number, service: &Service| {
-        let (key, known, to) = (key(number), KnownPeers::in_memory(), address(super_1));
+        let key = key(number);
+        let known = KnownPeers::in_memory();
+        let to = address(super_1);
         SetupClient::connect(&key, &known, &to, 0).await?.check_service(Some(service)).await
     };
     assert_eq!(ask(&super_1, 0, &mirror.service).await.unwrap().result, None);
@@ -244,12 +258,15 @@ async fn a_cluster_without_checks_takes_them_from_its_file_and_members_can_ask_f
     until(&super_1, "the component", |state| state.active(Slot::Check).map(drop)).await;
     set(&group(&super_1), "round.interval_ms", "3600000").await;
     until(&super_1, "long rounds", |state| (state.meta.settings.interval_ms == 3_600_000).then_some(())).await;
+
     let refused = ask(&super_1, 0, &mirror.service).await.unwrap();
     assert_eq!((&*refused.mode, refused.reason), ("off", HostReason::AddressNotAllowed.code().into()));
+
     super_1.context().part::<SuperPart>().unwrap().checks.configure(&Config { check_filter: loopback(), ..config });
     let answer = ask(&super_1, 0, &mirror.service).await.unwrap();
     assert_eq!(answer.endpoint, format!("http://127.0.0.1:{}/debian", mirror.service.port));
     assert_eq!(answer.result.unwrap().text, "answered 404");
+
     assert!(matches!(ask(&super_1, 1, &mirror.service).await, Err(SetupError::Refused(_))), "not a member");
     let invalid = Service { path: "/../admin".into(), ..mirror.service.clone() };
     assert!(ask(&super_1, 0, &invalid).await.unwrap_err().to_string().starts_with("the service is invalid: the path"));

@@ -25,6 +25,7 @@ async fn until(group: &Group, condition: impl Fn(&State) -> bool) {
             applied.changed().await.unwrap();
         }
     });
+
     if is_met.await.is_err() {
         let status = group.read(|state| {
             let rows =
@@ -56,12 +57,14 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     let leader = cluster.leader().await;
     until(&leader, |state| all_up(state, 6)).await;
     cluster.rounds(2).await;
+
     // Each follower is attached to two of the three supers, and each super reports.
     for node in &followers {
         let view = node.context().part::<FollowerPart>().unwrap().view.clone();
         let attached = view.borrow().supers.iter().filter(|link| link.attached).count();
         assert_eq!(attached, OBSERVERS);
     }
+
     let seats =
         leader.read(|state| state.meta.seats.iter().map(|row| (row.seat.0, row.reported)).collect::<BTreeMap<_, _>>());
     assert_eq!(seats, BTreeMap::from([(0, true), (1, true), (2, true)]), "{SEATS} seats at most");
@@ -85,6 +88,7 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     let states: Vec<_> =
         cluster.supers.iter().map(|supernode| group(supernode.node()).read(|state| state.members.len())).collect();
     assert_eq!(states, [6, 6, 6]);
+
     for node in followers {
         node.kill().await;
     }
@@ -97,8 +101,10 @@ async fn a_leader_that_stops_transfers_leadership_even_if_a_super_is_dead() {
     let dead = (at + 1) % 3;
     cluster.kill(dead).await;
     cluster.rounds(1).await;
+
     // A round is open, and messages about it to the dead super are retried.
     cluster.supers[at].node.take().unwrap().stop().await.unwrap();
+
     // With two of three supers there is a majority again.
     cluster.start(dead).await;
     let (next, group) = cluster.leading().await;
@@ -115,6 +121,7 @@ async fn a_super_follows_a_leader_that_joined_while_it_was_down() {
     cluster.start_new().await;
     cluster.add(3).await;
     cluster.transfer_leadership(3).await;
+
     cluster.start(away).await;
     until(&group(cluster.supers[away].node()), |state| state.meta.seats.len() == 4).await;
     // The leader is the last, and stops although no super can take over.

@@ -27,22 +27,29 @@ async fn load(cluster: &mut TestCluster, at: usize, file: &PolicySource, trigger
 }
 
 async fn run(size: usize, seed: u64) {
-    let (mut cluster, mut random) = (TestCluster::of(size, 500).await, Random::new(seed));
-    let (mut files, mut reached) = (vec![source(SLOT, 1)], vec![0; size]);
+    let mut cluster = TestCluster::of(size, 500).await;
+    let mut random = Random::new(seed);
+    let mut files = vec![source(SLOT, 1)];
+    let mut reached = vec![0; size];
     for at in 0..size {
         until(cluster.supers()[at], "all seats", |state| (state.meta.seats.len() == size).then_some(())).await;
         load(&mut cluster, at, &files[0], Trigger::Reload).await;
     }
-    let (mut asked, mut settled_file) = (Some(digest(&files[0])), files[0].clone());
+
+    let mut asked = Some(digest(&files[0]));
+    let mut settled_file = files[0].clone();
     until(cluster.supers()[0], "the first edit", |state| (state.slot(SLOT).row.target() == asked).then_some(())).await;
+
     for step in 0..24 {
         let before = target(cluster.supers()[0]).await;
-        let (at, trigger) = (random.index(size), if random.below(3) == 0 { Trigger::Start } else { Trigger::Reload });
+        let at = random.index(size);
+        let trigger = if random.below(3) == 0 { Trigger::Start } else { Trigger::Reload };
         let policy = match random.below(5) {
             0 => PolicySource { config: json!({ "unknown": step }).to_string(), ..source(SLOT, 0) },
             1 | 2 => files[random.index(files.len())].clone(),
             _ => source(SLOT, 2 + step),
         };
+
         match random.below(6) {
             0 | 1 if files.last() != Some(&policy) => {
                 load(&mut cluster, 0, &policy, trigger).await;
@@ -66,17 +73,21 @@ async fn run(size: usize, seed: u64) {
                 load(&mut cluster, at, &files[reached[at]], trigger).await;
             }
         }
-        let (node, what) = (cluster.supers()[0], format!("step {step} on {size} supers"));
+
+        let node = cluster.supers()[0];
+        let what = format!("step {step} on {size} supers");
         target(node).await;
         let valid = files.iter().filter(|file| !file.config.contains("unknown")).map(digest).map(FileValue::Policy);
         let is_done = |state: &State| !valid.clone().any(|file| state.is_pending_edit(&FileKey::Policy(SLOT), &file));
         until(node, &what, |state| is_done(state).then_some(())).await;
+
         let now = target(node).await;
         assert!(now == asked || now == before && file_alerts(node).alerts().count() == 1, "{what}");
         if now == asked {
             settled_file = files[reached[0]].clone();
         }
     }
+
     let last = target(cluster.supers()[0]).await;
     until(cluster.supers()[0], "the activation", |state| (state.slot(SLOT).row.active == last).then_some(())).await;
     cluster.stop().await;

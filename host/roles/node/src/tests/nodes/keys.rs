@@ -13,7 +13,9 @@ async fn a_replaced_key_is_disconnected_and_the_new_key_earns_as_the_same_member
     let mut followers = lab.followers(2, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
     until(&super_1, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
-    let (group, [old, new, owner]) = (group(&super_1), [0, 2, 9].map(follower_key));
+
+    let group = group(&super_1);
+    let [old, new, owner] = [0, 2, 9].map(follower_key);
     let number = group.read(|state| state.members[&old.id()].profile.number);
     let [node, new_key, owner_key] = [&old, &new, &owner].map(|key| key.id().to_string());
     for request in [
@@ -27,6 +29,7 @@ async fn a_replaced_key_is_disconnected_and_the_new_key_earns_as_the_same_member
     ] {
         group.propose(request).await.unwrap().unwrap();
     }
+
     let context = super_1.context();
     let part = context.part::<SuperPart>().unwrap();
     let before = until(&super_1, "the new key", |state| Some(state.members.get(&new.id())?.hot.earned.0)).await;

@@ -18,7 +18,10 @@ async fn a_super_closes_a_connection_when_unfinished_messages_exceed_its_limit()
     let super_1 = lab.start().await;
     let at = super_1.grpc_address().unwrap();
     let to = PeerAddress { key: None, host: at.ip().to_string(), port: at.port() };
-    let (key, known, faults) = (NodeKey::from_seed(&[9; 32]), KnownPeers::in_memory(), NetworkFaults::default());
+    let key = NodeKey::from_seed(&[9; 32]);
+    let known = KnownPeers::in_memory();
+    let faults = NetworkFaults::default();
+
     let mut calls = JoinSet::new();
     // Each call begins a message of 8 MiB, so 16 of them reach the limit.
     for _ in 0..17 {
@@ -29,11 +32,14 @@ async fn a_super_closes_a_connection_when_unfinished_messages_exceed_its_limit()
         let response = channel.clone().oneshot(request.body(body).unwrap()).await.unwrap();
         calls.spawn(async move { (response.into_body().collect().await.is_err(), channel) });
     }
+
     let (is_cut_off, _) = timeout(HANG, calls.join_next()).await.unwrap().unwrap().unwrap();
     assert!(is_cut_off);
+
     let mut nodes = lab.followers(1, &super_1).await;
     all_earn(&super_1, &nodes, 0).await;
     assert!(calls.try_join_next().is_none(), "more connections were closed than necessary");
+
     drop(calls);
     nodes.push(super_1);
     end(nodes).await;

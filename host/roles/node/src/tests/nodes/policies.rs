@@ -19,6 +19,7 @@ async fn stage(node: &Node) -> Digest {
     });
     let upload = PolicyUpload { config: r#"{"points_per_round":25}"#.into(), ..upload };
     propose(&group(node), upload.stage(group(node).now_ms())).await.unwrap();
+
     let policy = upload.digest();
     until(node, "ready", |state| (!state.policies.get(&policy)?.ready_seats.is_empty()).then_some(())).await;
     policy
@@ -45,9 +46,11 @@ async fn a_follower_learns_of_a_scheduled_a_cancelled_and_an_active_policy() {
     let context = follower.context();
     let mut view = context.part::<FollowerPart>().unwrap().view.clone();
     timeout(HANG, view.wait_for(|view| view.policies.is_some() && view.status.is_some())).await.unwrap().unwrap();
+
     let mut events = context.events.subscribe(Start::Now, &[EventKind::Policy]).unwrap();
     let reward = async || http::get(&follower, "/v1/status").await["rules"]["reward"].clone();
     let before = group(&super_1).read(|state| state.active(Slot::Reward).unwrap().0.to_string());
+
     let policy = stage(&super_1).await;
     let digest = policy.to_string();
     let rules = reward().await;
@@ -63,6 +66,7 @@ async fn a_follower_learns_of_a_scheduled_a_cancelled_and_an_active_policy() {
     assert_eq!((&event["round"], &event["name"]), (&round.into(), &"reward-flat".into()));
     let notice = event["notice_rounds"].as_u64().unwrap();
     assert!((1..=1_000).contains(&notice) && event["notice_ms"] == notice * lab.settings.interval_ms, "{event}");
+
     let rules = reward().await;
     assert_eq!(rules["active"]["digest"], before.clone(), "the new policy is not active yet");
     let scheduled = &rules["scheduled"];
@@ -80,6 +84,7 @@ async fn a_follower_learns_of_a_scheduled_a_cancelled_and_an_active_policy() {
     let round = activate(&super_1, policy, 6).await;
     let event = next(&mut events).await;
     assert_eq!((&event["what"], &event["round"]), (&"scheduled".into(), &round.into()));
+
     let event = next(&mut events).await;
     assert_eq!(
         (&event["what"], &event["policy"], &event["round"]),

@@ -28,10 +28,12 @@ mod unsealed;
 async fn a_record_is_signed_by_a_quorum_and_stored_by_every_node() {
     let (cluster, validators) = start_cluster(1, 4).await;
     let followers = cluster.followers(2).await;
+
     let (first, sequence) = submit(&followers[0], "hello").await;
     assert_eq!(sequence, 1);
     let (second, sequence) = submit(validators[1].node(), "world").await;
     assert_eq!(sequence, 2);
+
     for digest in [first, second] {
         for node in validators.iter().map(TestValidator::node).chain(&followers) {
             let found = wait_until_stored(node, digest).await;
@@ -39,11 +41,13 @@ async fn a_record_is_signed_by_a_quorum_and_stored_by_every_node() {
             assert!(found.proof.certificate.signatures.len() >= 3);
         }
     }
+
     // The default policy's limit equals the maximum size of a body, so the longest record is signed too.
     let longest_body = "x".repeat(65_536);
     let (longest, _) = submit(&followers[1], &longest_body).await;
     let found = wait_until_stored(&followers[0], longest).await;
     assert_eq!(found.proof.verdict, Verdict::Signed);
+
     let leader = cluster.leader().await;
     let (signed, pending) = leader.read(|state| (state.meta.records.signed, state.record_index.pending.len()));
     assert_eq!((signed, pending), (3, 0));
@@ -55,6 +59,7 @@ async fn one_validator_of_four_may_be_down_and_catches_up_later() {
     let (cluster, mut validators) = start_cluster(1, 4).await;
     let follower = cluster.follower(1).await;
     wait_until_stored(&follower, submit(&follower, "before").await.0).await;
+
     validators[2].node.take().unwrap().kill().await;
     let mut missed = Vec::new();
     for number in 0..6 {
@@ -62,10 +67,12 @@ async fn one_validator_of_four_may_be_down_and_catches_up_later() {
         wait_until_stored(&follower, digest).await;
         missed.push(digest);
     }
+
     validators[2].start().await;
     for digest in missed {
         wait_until_stored(validators[2].node(), digest).await;
     }
+
     let after = submit(&follower, "after").await.0;
     wait_until_stored(validators[2].node(), after).await;
     stop_all(cluster, validators, vec![follower]).await;
@@ -76,6 +83,7 @@ async fn a_batch_is_sealed_although_its_collector_withholds_the_certificate_or_i
     let (cluster, validators) = start_cluster(1, 4).await;
     let follower = cluster.follower(1).await;
     wait_until_stored(&follower, submit(&follower, "before").await.0).await;
+
     for fault in [0, 1] {
         let faults = &validators[0].faults;
         let kinds = [&faults.withholds_certificate, &faults.mute];
@@ -86,6 +94,7 @@ async fn a_batch_is_sealed_although_its_collector_withholds_the_certificate_or_i
         }
         kinds[fault].store(false, Ordering::Relaxed);
     }
+
     let leader = cluster.leader().await;
     let (set, refused) = leader.read(|state| (state.validators.set.len(), state.meta.records.refused));
     assert_eq!((set, refused), (4, 0), "no validator was reported");
@@ -128,6 +137,7 @@ async fn a_collector_that_signs_conflicting_roots_is_removed() {
     let (cluster, validators) = start_cluster(1, 4).await;
     let follower = cluster.follower(1).await;
     wait_until_stored(&follower, submit(&follower, "before").await.0).await;
+
     let liar = validators[0].key.id();
     validators[0].faults.sends_wrong_root.store(true, Ordering::Relaxed);
     let leader = cluster.leader().await;
@@ -142,6 +152,7 @@ async fn a_collector_that_signs_conflicting_roots_is_removed() {
         }
     });
     reported.await.expect("the equivocation was not reported");
+
     let left: Vec<NodeId> = leader.read(|state| state.validators.set.iter().map(|validator| validator.node).collect());
     assert_eq!(left.len(), 3, "only one validator was removed: {left:?}");
     wait_until_stored(&follower, submit(&follower, "after").await.0).await;
@@ -153,30 +164,36 @@ async fn the_leader_and_the_set_of_validators_may_change_while_batches_are_open(
     let (mut cluster, mut validators) = start_cluster(3, 4).await;
     let followers = cluster.followers(2).await;
     wait_until_stored(&followers[0], submit(&followers[0], "before").await.0).await;
+
     let mut all = Vec::new();
     for number in 0..4 {
         all.push(submit(&followers[0], &format!("first {number}")).await.0);
     }
+
     let (leads, _) = cluster.leading().await;
     cluster.kill(leads).await;
     for number in 0..4 {
         all.push(submit(&followers[1], &format!("second {number}")).await.0);
     }
+
     operate(&cluster, Operation::RemoveValidator(validators[3].key.id())).await;
     for number in 0..4 {
         all.push(submit(&followers[0], &format!("third {number}")).await.0);
     }
+
     cluster.start(leads).await;
     for digest in &all {
         for follower in &followers {
             wait_until_stored(follower, *digest).await;
         }
     }
+
     let mut sequences = BTreeSet::new();
     for digest in &all {
         let sequence = wait_until_stored(&followers[0], *digest).await.proof.sequence();
         assert!(sequences.insert(sequence), "two records have one number");
     }
+
     let removed = validators.remove(3);
     removed.node.unwrap().stop().await.unwrap();
     stop_all(cluster, validators, followers).await;
@@ -186,6 +203,7 @@ async fn the_leader_and_the_set_of_validators_may_change_while_batches_are_open(
 async fn a_validator_that_lost_its_disk_signs_waiting_batches_in_their_next_attempt() {
     let (cluster, mut validators) = start_cluster(3, 3).await;
     let follower = cluster.follower(1).await;
+
     let lost = &mut validators[0];
     for loss in 0..2 {
         lost.node.take().unwrap().kill().await;
@@ -194,6 +212,7 @@ async fn a_validator_that_lost_its_disk_signs_waiting_batches_in_their_next_atte
         for number in 0..10 {
             waiting.push(submit(&follower, &format!("{loss} {number}")).await.0);
         }
+
         lost.disk = Disk::memory();
         lost.start().await;
         for digest in waiting {
@@ -202,6 +221,7 @@ async fn a_validator_that_lost_its_disk_signs_waiting_batches_in_their_next_atte
         let later = wait_until_stored(lost.node(), submit(&follower, "later").await.0).await;
         assert_eq!(later.proof.certificate.attestation.attempt, 0);
     }
+
     stop_all(cluster, validators, vec![follower]).await;
 }
 
@@ -214,6 +234,7 @@ async fn a_new_follower_joins_through_a_bootstrap_node_and_then_works_without_it
     let bootstrap = crate::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap();
     let at = bootstrap.grpc_address().unwrap();
     let to = PeerAddress { key: Some(bootstrap.context().node), host: at.ip().to_string(), port: at.port() };
+
     let mut config = Config::in_memory(Role::Follower, "newcomer", &cluster.folder("newcomer"));
     config.bootstrap = vec![to.clone()];
     let key = Some(NodeKey::from_seed(&[91; 32]));
@@ -221,6 +242,7 @@ async fn a_new_follower_joins_through_a_bootstrap_node_and_then_works_without_it
     let newcomer = newcomer.unwrap().unwrap();
     let mut view = newcomer.context().part::<FollowerPart>().unwrap().view.clone();
     timeout(HANG, view.wait_for(|view| view.is_attached())).await.unwrap().unwrap();
+
     bootstrap.kill().await;
     wait_until_stored(&newcomer, submit(&newcomer, "hello").await.0).await;
     assert!(newcomer.context().part::<FollowerPart>().unwrap().view.borrow().is_attached());
@@ -240,9 +262,11 @@ async fn a_follower_learns_of_validators_that_are_added_later() {
     let (cluster, mut validators) = start_cluster(1, 1).await;
     let follower = cluster.follower(1).await;
     wait_until_stored(&follower, submit(&follower, "one").await.0).await;
+
     for number in 2..=4 {
         validators.push(TestValidator::start_new(number, &cluster).await);
     }
+
     let mut directory = part(&follower).directory;
     let is_complete = |directory: &Option<Arc<Directory>>| {
         directory.as_ref().is_some_and(|directory| directory.validators.set.len() == 4)
@@ -251,6 +275,7 @@ async fn a_follower_learns_of_validators_that_are_added_later() {
     for validator in &validators {
         wait_until_attached(validator, 1).await;
     }
+
     let found = wait_until_stored(&follower, submit(&follower, "four").await.0).await;
     assert_eq!((found.proof.certificate.attestation.set_version, found.proof.certificate.signatures.len()), (4, 3));
     stop_all(cluster, validators, vec![follower]).await;
@@ -308,6 +333,7 @@ async fn a_watch_returns_every_record_as_it_is_sealed() {
             wait_until_stored(node, *digest).await;
         }
     }
+
     let all = watch_records(&follower, "&after=0").await;
     let mut found: Vec<&str> = all.iter().map(|(_, record)| record["digest"].as_str().unwrap()).collect();
     found.sort_unstable();
@@ -315,23 +341,28 @@ async fn a_watch_returns_every_record_as_it_is_sealed() {
     expected.sort_unstable();
     assert_eq!(found, expected);
     assert!(all.iter().all(|(_, record)| record["state"] == "signed" && record["certificate"].is_object()));
+
     // All nodes return the same, except that a super no longer has the bodies.
     assert_eq!(watch_records(validators[0].node(), "&after=0").await, all);
     let from_super = watch_records(cluster.supers()[0], "&after=0").await;
     let ids = |all: &[(String, Value)]| all.iter().map(|(id, _)| id.clone()).collect::<Vec<_>>();
     assert_eq!(ids(&from_super), ids(&all));
     assert!(from_super.iter().all(|(_, record)| record["body"].is_null() && record["certificate"].is_object()));
+
     // A reader that reconnects continues after its last record. A reader without a position starts with new records.
     assert_eq!(watch_records(&follower, &format!("&after={}", all[1].0)).await, all[2..]);
     assert_eq!(watch_records(&follower, "").await, []);
+
     let author = all[0].1["author"].as_str().unwrap();
     assert_eq!(watch_records(&follower, &format!("&after=0&author={author}")).await, all);
     assert_eq!(watch_records(&follower, &format!("&after=0&author={}", follower.context().node)).await, []);
+
     for (node, over_rest) in [(&follower, &all), (validators[0].node(), &all), (cluster.supers()[0], &from_super)] {
         let over_grpc = watch_records_over_grpc(node, "0", author).await.unwrap();
         assert_eq!(&over_grpc, over_rest);
         assert_eq!(watch_records_over_grpc(node, &all[1].0, "").await.unwrap(), over_rest[2..]);
     }
+
     let refused = watch_records_over_grpc(&follower, "soon", "").await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::InvalidArgument);
     assert!(refused.message().contains("`soon` is not the id of a record's event"), "{refused}");
@@ -353,12 +384,14 @@ async fn a_watch_returns_every_record_as_it_is_sealed() {
         });
         assert_eq!(seen.await.unwrap(), digest.to_string());
     }
+
     // A stream begins with its position. A client that loses its connection before the first record resumes from there.
     let mut live = http::open(&follower, "/v1/records/watch").await.into_body();
     let first = live.frame().await.unwrap().unwrap().into_data().unwrap();
     drop(live);
     let first = std::str::from_utf8(&first).unwrap();
     let start = first.lines().find_map(|line| line.strip_prefix("id: ")).unwrap();
+
     let digest = submit(&follower, "while a client reconnects").await.0;
     wait_until_stored(&follower, digest).await;
     let missed = watch_records(&follower, &format!("&after={start}")).await;
@@ -369,6 +402,7 @@ async fn a_watch_returns_every_record_as_it_is_sealed() {
     let digest = submit(&follower, "live over gRPC").await.0;
     // The record that was live on the super may arrive first, because the follower stores it a moment later.
     while !timeout(HANG, live.message()).await.unwrap().unwrap().unwrap().record.contains(&digest.to_string()) {}
+
     // An unknown gRPC service is rejected with the name of the known one.
     let channel = tonic::transport::Endpoint::from_shared(format!("http://{}", follower.rest_address())).unwrap();
     let mut client = wire::pb::keeper_client::KeeperClient::new(channel.connect().await.unwrap());
@@ -377,5 +411,6 @@ async fn a_watch_returns_every_record_as_it_is_sealed() {
         (refused.code(), refused.message().contains("gRPC supports only pingward.v1.Records")),
         (tonic::Code::Unimplemented, true)
     );
+
     stop_all(cluster, validators, vec![follower]).await;
 }

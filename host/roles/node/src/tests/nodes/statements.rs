@@ -36,7 +36,9 @@ pub(super) async fn start_validator(cluster: &TestCluster, number: u8, accept_un
     let config = Config { supers: cluster.addresses(), storage: Storage::Disk, accept_until_round, ..config };
     let key = Some(NodeKey::from_seed(&[200 + number; 32]));
     let started = crate::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap();
-    let (node, address) = (started.context().node, started.grpc_address().unwrap().to_string());
+
+    let node = started.context().node;
+    let address = started.grpc_address().unwrap().to_string();
     operate(cluster, Operation::AddValidator(Validator { node, name, address, has_connected: false })).await;
     started
 }
@@ -61,7 +63,8 @@ impl Auditing {
     }
 
     fn open(&self, backup: &[u8]) -> Result<Store, AuditError> {
-        let (file, store) = (self.0.path().join("backup"), Store::open(&Disk::memory(), u64::MAX)?);
+        let file = self.0.path().join("backup");
+        let store = Store::open(&Disk::memory(), u64::MAX)?;
         std::fs::write(&file, backup).unwrap();
         store.restore_backup(&Backup::read(std::fs::File::open(file).unwrap())?)?;
         Ok(store)
@@ -80,17 +83,20 @@ impl Auditing {
 
 /// Settles a round in which the first member gets more points than the reward policy decided.
 async fn lie(leader: &Node) -> RoundId {
-    let (context, group) = (leader.context(), group(leader));
+    let context = leader.context();
+    let group = group(leader);
     loop {
         let now_ms = group.now_ms();
         let inputs = group.read(|state| {
             let open = OpenRound { round: state.meta.settled.next(), term: state.meta.term, base: state.meta.settled };
             DecisionInputs::gather(state, merge::merge(state, &open, &state.queue, &[]), Vec::new(), now_ms)
         });
+
         let policies = &context.part::<SuperPart>().unwrap().policies;
         let [reward, ban] = Slot::OF_ROUNDS.map(|slot| policies.prepared(&inputs.policy(slot)?));
         let [reward, ban] = [&reward, &ban].map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
         let (mut settle, _) = inputs.run(ban, reward, policy::engine_name());
+
         let Answer::Columns(columns) = &mut settle.reward.answer else { continue };
         columns.points[0] = 777;
         // The honest settlement of this round may come first.
@@ -103,26 +109,32 @@ async fn lie(leader: &Node) -> RoundId {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_lies_gets_no_statement() {
     let (cluster, followers) = start_cluster(1).await;
-    let (leader, follower) = (cluster.supers()[0], followers[0].context().node);
+    let leader = cluster.supers()[0];
+    let follower = followers[0].context().node;
     let route = format!("/v1/statements/{follower}");
     assert_eq!(http::get(leader, &route).await["detail"], "this cluster makes no statements: it has no validators");
+
     let validator = start_validator(&cluster, 1, 0).await;
     let honest = next_statement(leader).await;
 
     // The validator is down during the lie. A keyframe after the lie must not hide it.
-    let (context, key) = (leader.context(), validator.context().node);
+    let context = leader.context();
+    let key = validator.context().node;
     let part = context.part::<SuperPart>().unwrap();
     validator.stop().await.unwrap();
     let round = lie(leader).await;
     part.store.store_keyframe().unwrap();
     let validator = start_validator(&cluster, 1, 0).await;
+
     let problem = until(leader, "the validator's objection", |_| part.audit_reports.get(&key)?.problem).await;
     assert!(problem.starts_with(&format!("difference in round {round},")), "{problem}");
     assert!(problem.contains("points from the reward policy: recorded 777"), "{problem}");
+
     let status = http::get(leader, "/v1/statements").await;
     assert_eq!(status["validators"][0]["problem"], problem);
     assert!(status["latest"]["round"].as_u64().unwrap() < round.0, "{status}");
     assert!(part.alerts.health().alerts().iter().any(|alert| alert.code == "statement_refused"));
+
     let found = Auditing::new().backup(&backup(leader)).unwrap().difference.unwrap();
     assert_eq!((found.round, found.node), (round, Some(follower)));
 
@@ -130,10 +142,12 @@ async fn a_leader_that_lies_gets_no_statement() {
     let validator = start_validator(&cluster, 1, round.0).await;
     next_statement(leader).await;
     assert!(http::get(leader, &route).await["earned"].as_i64().unwrap() > 777);
+
     let earlier = http::get(leader, &format!("{route}?round={honest}")).await;
     assert_eq!((&earlier["statement"]["round"], &earlier["standing"]), (&Value::from(honest.0), &"good".into()));
     assert_eq!(http::get(leader, &format!("{route}?round=1")).await["code"], "no_statement");
     assert_eq!(http::get(leader, &format!("/v1/statements/{key}")).await["code"], "unknown_account");
+
     end(followers.into_iter().chain([validator]).collect()).await;
     drop(context);
     cluster.stop().await;
@@ -148,11 +162,13 @@ async fn statements_continue_with_a_new_leader_and_a_late_validator() {
     }
     nodes.push(start_validator(&cluster, 1, 0).await);
     next_statement(cluster.supers()[0]).await;
+
     let (leads, _) = cluster.leading().await;
     nodes.push(start_validator(&cluster, 2, 0).await);
     cluster.kill(leads).await;
     let survivor = cluster.supers()[0];
     next_statement(survivor).await;
+
     let holding = http::get(survivor, &format!("/v1/statements/{}", nodes[0].context().node)).await;
     assert_eq!(holding["statement"]["signatures"].as_array().unwrap().len(), 2, "{holding}");
     let result = Auditing::new().backup(&backup(survivor)).unwrap();
@@ -165,6 +181,7 @@ async fn statements_continue_with_a_new_leader_and_a_late_validator() {
     let start = client.start(wire::pb::AuditStartRequest::default()).await.unwrap_err();
     let rounds = client.rounds(wire::pb::AuditRoundsRequest::default()).await.unwrap_err();
     assert_eq!([start.code(), rounds.code()], [tonic::Code::PermissionDenied; 2]);
+
     end(nodes).await;
     cluster.stop().await;
 }
@@ -177,14 +194,19 @@ const NAME_OFFSET: usize = 4;
 fn flip(backup: &[u8], table: u8) -> Vec<u8> {
     let number = |at: usize| u32::from_be_bytes(backup[at..at + 4].try_into().unwrap()) as usize;
     let magic = b"pingward snapshot\n".len();
-    let (mut at, mut target) = (magic + 4 + number(magic), None);
+    let mut at = magic + 4 + number(magic);
+    let mut target = None;
     while backup[at] != 0xff {
-        let (value, len) = (at + 9 + number(at + 1), number(at + 5));
+        let value = at + 9 + number(at + 1);
+        let len = number(at + 5);
         // The middle of a member's row can be the reason for a missed round, and an audit does not compare that text.
         let offset = if table == MEMBERS_TABLE { NAME_OFFSET } else { len / 2 };
-        target = (backup[at] == table).then_some(value + offset).or(target);
+        if backup[at] == table {
+            target = Some(value + offset);
+        }
         at = value + len;
     }
+
     let mut flipped = backup[..=at].to_vec();
     flipped[target.unwrap()] ^= 1;
     flipped.extend(Digest::of(&flipped).0);
@@ -193,7 +215,8 @@ fn flip(backup: &[u8], table: u8) -> Vec<u8> {
 
 /// Stores the same commands with a keyframe after each round, and with too little space for the uploads of components.
 fn trimmed_copy(store: &Store) -> Store {
-    let (copy, mut state) = (Store::open(&Disk::memory(), 64 << 10).unwrap(), State::default());
+    let copy = Store::open(&Disk::memory(), 64 << 10).unwrap();
+    let mut state = State::default();
     let copied = store.for_each_command(LogIndex(0), LogIndex(u64::MAX), |index, command| {
         let outcome = state.apply(index, &command);
         copy.commit(&[Entry { index, command }], &outcome.writes).unwrap();
@@ -202,6 +225,7 @@ fn trimmed_copy(store: &Store) -> Store {
         }
         true
     });
+
     assert!(copied.unwrap());
     copy
 }
@@ -212,14 +236,18 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
     let super_1 = lab.start().await;
     let followers = lab.followers(1, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
+
     let claim = signed(&group(&super_1), CLAIM_TYPE, json!({ "sequence": 1, "amount": "all" }), &[&follower_key(0)]);
     propose(&group(&super_1), claim).await.unwrap();
     all_earn(&super_1, &followers, 0).await;
-    let (backup, auditing) = (backup(&super_1), Auditing::new());
+
+    let backup = backup(&super_1);
+    let auditing = Auditing::new();
     end(followers.into_iter().chain([super_1]).collect()).await;
 
     let whole = auditing.backup(&backup).unwrap();
     assert_eq!((&whole.difference, whole.totals.rounds, whole.wallets), (&None, whole.last_round.0, 1));
+
     let tables =
         [(MEMBERS_TABLE, "members"), (4, "commands"), (5, "rounds"), (6, "columns"), (9, "wallets"), (15, "ledger")];
     for (table, name) in tables {
@@ -230,6 +258,7 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
             }
         }
     }
+
     let trimmed = auditing.store(&trimmed_copy(&auditing.open(&backup).unwrap())).unwrap();
     assert_eq!((&trimmed.difference, &trimmed.first_skipped), (&None, &None));
     assert!(trimmed.trusted_until > RoundId(0) && trimmed.totals.policy_calls > 0, "{trimmed:?}");
@@ -238,17 +267,22 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
 #[tokio::test(flavor = "multi_thread")]
 async fn statements_and_audits_cover_a_payout() {
     let (cluster, mut nodes) = start_cluster(1).await;
-    let (leader, key) = (cluster.supers()[0], follower_key(0));
+    let leader = cluster.supers()[0];
+    let key = follower_key(0);
     nodes.push(start_validator(&cluster, 1, 0).await);
     until(leader, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
+
     let request = signed(&group(leader), PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "bank 1" }), &[&key]);
     propose(&group(leader), request).await.unwrap();
     operate(&cluster, Operation::ClosePayout { name: "march".into(), minimum: 0 }).await;
     let paid = group(leader).read(State::paid_points).0;
+
     next_statement(leader).await;
     let holding = http::get(leader, &format!("/v1/statements/{}", key.id())).await;
     assert!(paid > 0 && holding["claimed"] == paid && holding["wallet"] == 0, "{paid}: {holding}");
-    let (backup, auditing) = (backup(leader), Auditing::new());
+
+    let backup = backup(leader);
+    let auditing = Auditing::new();
     end(nodes).await;
     cluster.stop().await;
 
@@ -256,6 +290,7 @@ async fn statements_and_audits_cover_a_payout() {
     let trimmed = trimmed_copy(&whole);
     for store in [whole, trimmed] {
         assert_eq!(auditing.store(&store).unwrap().difference, None);
+
         let row = PayoutRow {
             address: PayoutAddress::parse("bank 2").unwrap(),
             ..store.all_payout_rows(1).unwrap().remove(0)

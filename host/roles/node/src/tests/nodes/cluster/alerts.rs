@@ -24,6 +24,7 @@ pub(super) async fn wait_for_alert(node: &Node, condition: impl Fn(&Alert) -> bo
 pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let context = node.context();
     let alerts = &context.part::<SuperPart>().unwrap().alerts;
+
     let mut codes = Vec::new();
     let expected = timeout(HANG, async {
         loop {
@@ -37,6 +38,7 @@ pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     });
+
     if expected.await.is_err() {
         panic!("the alerts are {codes:?}, expected {wanted:?}");
     }

@@ -17,12 +17,14 @@ async fn checks_continue_with_a_new_leader_and_on_a_restarted_super() {
         supernode.config.check_filter = loopback();
         supernode.node().context().part::<SuperPart>().unwrap().checks.configure(&supernode.config);
     }
+
     let (old, leader) = cluster.leading().await;
     until(&leader, |state| state.has(Slot::Check.feature())).await;
     swap(cluster.supers[old].node(), Slot::Check, &check_http("/")).await.unwrap();
     for (key, value) in [("round.observers", "3"), ("checks.timeout_ms", "500"), ("checks.mode", "enforce")] {
         set(&leader, key, value).await;
     }
+
     let mirror = Mirror::start(200).await;
     let member = follower(cluster.dir.path(), 0, cluster.addresses(), Some(&mirror)).await;
     status(&member, |status| passes(status) == 3).await;
@@ -31,6 +33,7 @@ async fn checks_continue_with_a_new_leader_and_on_a_restarted_super() {
     cluster.kill(old).await;
     let settled = leader.read(|state| state.meta.settled);
     status(&member, |status| status.status.round > settled.plus(1) && passes(status) == 2).await;
+
     cluster.start(old).await;
     status(&member, |status| passes(status) == 3).await;
     until(&group(cluster.supers[old].node()), |state| pool(state) == [member.context().node]).await;

@@ -62,6 +62,7 @@ async fn assert_excluded(node: &Node) {
     for route in ["/readyz", "/v1/nodes", "/v1/cluster/backup", "/v1/cluster/backup?read=local"] {
         assert_eq!(get(node, route).await.0, StatusCode::SERVICE_UNAVAILABLE, "{route}");
     }
+
     wait_for_alerts(node, &["state_diverged"]).await;
     for route in ["/readyz", "/v1/status"] {
         let (_, text) = get(node, route).await;
@@ -101,6 +102,7 @@ async fn a_wrong_super_stays_excluded_until_it_is_replaced() {
     cluster.supers[wrong].config.supers = cluster.addresses();
     cluster.start(wrong).await;
     cluster.add(wrong).await;
+
     cluster.rounds(4).await;
     for node in cluster.supers() {
         wait_for_alerts(node, &[]).await;
@@ -122,9 +124,11 @@ async fn rounds_resume_if_the_wrong_super_is_the_leader() {
 async fn two_supers_that_differ_exclude_nobody_until_the_third_returns() {
     let mut cluster = three_supers().await;
     let (wrong, _) = cluster.leading().await;
-    let (away, right) = ((wrong + 1) % 3, (wrong + 2) % 3);
+    let away = (wrong + 1) % 3;
+    let right = (wrong + 2) % 3;
     cluster.kill(away).await;
     damage(&cluster, wrong);
+
     let disputed = timeout(HANG, async {
         loop {
             let leader = cluster.leader().await;
@@ -135,11 +139,13 @@ async fn two_supers_that_differ_exclude_nobody_until_the_third_returns() {
         }
     });
     let leader = disputed.await.unwrap();
+
     let answer = leader.propose(transfer(&leader)).await;
     assert!(!matches!(answer, Ok(Ok(_))), "the transfer was acknowledged: {answer:?}");
     for at in [wrong, right] {
         assert_eq!(group(cluster.supers[at].node()).exclusion(), None);
     }
+
     cluster.start(away).await;
     assert_excluded(cluster.supers[wrong].node()).await;
     assert_others_continue(&cluster, wrong).await;

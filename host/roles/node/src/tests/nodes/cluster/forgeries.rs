@@ -13,8 +13,12 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
     nodes.push(start_validator(&cluster, 1, 0).await);
     let (leads, leader) = cluster.leading().await;
     until(&leader, |state| state.meta.level == FeatureLevel::NEWEST).await;
-    let (owner, planted, honest) = (follower_key(0), &cluster.supers[(leads + 1) % 3], &cluster.supers[leads]);
-    let (thief, planted_group) = (planted.key.id(), group(planted.node()));
+
+    let owner = follower_key(0);
+    let planted = &cluster.supers[(leads + 1) % 3];
+    let honest = &cluster.supers[leads];
+    let thief = planted.key.id();
+    let planted_group = group(planted.node());
     let claim = signed(&leader, CLAIM_TYPE, json!({ "sequence": 1, "amount": 5 }), &[&owner]);
     propose(&leader, claim).await.unwrap();
 
@@ -34,10 +38,12 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
         group.read(|state| {
             assert_eq!((state.wallets[&owner.id()].balance.0, state.wallets.get(&thief)), (5, None));
         });
+
         // Alerts are evaluated at intervals, so the first one may count fewer requests.
         let start = format!("the super {} has proposed 3 requests without", planted.config.name);
         let alert = alerts::wait_for_alert(node, |alert| alert.summary.starts_with(&start)).await;
         assert!(alert.code == "forged_command" && alert.hint.contains(&format!("remove {thief}")), "{alert:?}");
+
         let metrics = http::open(node, "/metrics").await.into_body().collect().await.unwrap().to_bytes();
         let series =
             |of: &Super| format!("pingward_forged_commands{{node=\"{}\",name=\"{}\"}}", of.key.id(), of.config.name);

@@ -47,9 +47,11 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
     let followers = cluster.followers(3).await;
     let leader = cluster.leader().await;
     until(&leader, |state| all_up(state, 3)).await;
+
     // Leadership may have moved, and the test must not watch the super that it kills.
     let (at, leader) = cluster.leading().await;
-    let (staged_at, dies) = ((at + 1) % 3, (at + 2) % 3);
+    let staged_at = (at + 1) % 3;
+    let dies = (at + 2) % 3;
     let first = leader.read(|state| state.slot(Slot::Ban).row.active.unwrap());
 
     // Any super accepts a policy, and all of them compile it.
@@ -60,6 +62,7 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
     cluster.kill(dies).await;
     let policy = cluster.stage(staged_at, &config(62)).await;
     until(&leader, |state| ready_supers(state, &policy) == 2).await;
+
     let Reply::From { round, memory_empty, .. } =
         cluster.operate(Operation::Activate { slot: Slot::Ban, policy, round: None }).await.unwrap()
     else {
@@ -104,6 +107,7 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
             tokio::time::sleep(POLL).await;
         }
     });
+
     let shadows = shadows.await.unwrap();
     for shadow in &shadows {
         assert_eq!((shadow.policy, shadow.is_partial, &shadow.tally), (shadowed, false, &shadows[0].tally));
@@ -123,15 +127,18 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
 async fn a_super_that_cannot_run_a_policy_reports_the_reason() {
     let cluster = TestCluster::of(1, 1_000).await;
     let leader = cluster.leader().await;
+
     // These bytes never passed admission. Only a faulty super or one of a later release would propose them.
     let upload = PolicyUpload::new(Slot::Ban, b"\0asm of another release", Description::default());
     for command in upload.staging(&[], leader.now_ms()) {
         propose(&leader, command).await.unwrap();
     }
+
     let policy = upload.digest();
     until(&leader, |state| !state.policies[&policy].unready_seats.is_empty()).await;
     let why = leader.read(|state| state.policies[&policy].unready_seats[0].1.clone());
     assert!(why.starts_with("component: ") || why.starts_with("decode: "), "{why}");
+
     let refused = cluster.operate(Operation::Activate { slot: Slot::Ban, policy, round: None }).await;
     assert!(matches!(refused, Err(Rejection::NotReady { .. })), "{refused:?}");
 }
@@ -181,6 +188,7 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
         .map(|supernode| (from.0..=last).map(|round| ban_record(supernode.node(), round).unwrap()).collect::<Vec<_>>())
         .collect();
     assert!(records.iter().all(|rounds| *rounds == records[0]), "{records:?}");
+
     let (failed, others): (Vec<_>, Vec<_>) = records[0].iter().partition(|record| record.policy == Some(bad));
     // A round that is suspect because the leader changed does not call the ban policy.
     let faults = failed.iter().filter(|record| kind(record) == Some(FaultKind::Trap)).count();
@@ -189,12 +197,14 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
         "{failed:?}"
     );
     assert!(!others.is_empty() && others.iter().all(|record| record.policy == Some(before) && record.fault.is_none()));
+
     // The super that was restarted knows of the rollback too.
     for supernode in &cluster.supers {
         let failure = group(supernode.node()).read(|state| state.recent_failure(Slot::Ban).cloned()).unwrap();
         assert_eq!((failure.policy, failure.kind, failure.caused_rollback), (bad, Some(FaultKind::Trap), true));
     }
     assert_all_good(&leader);
+
     for node in followers {
         node.kill().await;
     }
@@ -207,6 +217,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let followers = cluster.followers(3).await;
     let leader = cluster.leader().await;
     until(&leader, |state| all_up(state, 3)).await;
+
     let (at, _) = cluster.leading().await;
     let context = cluster.supers[at].node().context().clone();
     let mut events = context.events.subscribe(Start::Now, &EventKind::ALL).unwrap();
@@ -238,12 +249,14 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
             }
         }
     });
+
     let (now, decided, leader) = decides_there.await.unwrap();
     assert_eq!(decided, Some(slow));
     leader.read(|state| {
         let row = &state.slot(Slot::Ban).row;
         assert_eq!((row.active, row.faults.len(), row.scheduled), (Some(slow), 0, None));
     });
+
     // A suspect round does not call the policy.
     let last = leader.read(|state| state.meta.settled.0);
     let records: Vec<_> = (from.0..=last).map(|round| ban_record(cluster.supers[now].node(), round).unwrap()).collect();
@@ -251,6 +264,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     assert!(slow_ones >= 3 && records.iter().all(|record| record.policy == Some(slow)), "{records:?}");
     assert!(records.iter().all(|record| matches!(kind(record), Some(FaultKind::Deadline) | None)), "{records:?}");
     assert_all_good(&leader);
+
     for node in followers {
         node.kill().await;
     }

@@ -20,6 +20,7 @@ async fn run_command(node: &Node, command: &str) -> Value {
         ["pingward", "cluster", "promote", key] => (format!("/v1/cluster/members/{key}/promote"), json!({})),
         _ => panic!("unexpected advice: {command}"),
     };
+
     let router = App::new(node.context(), AdminAuth::with_token("secret")).router();
     let send = async || {
         let request = Request::post(&path).header("authorization", "Bearer secret");
@@ -48,10 +49,12 @@ async fn after_the_advice_for_a_lost_disk_the_group_survives_another_failure() {
         tolerances.push(answer["failure_tolerance"].clone());
     }
     assert_eq!(tolerances[0], 0, "the lost replica does not answer, and the new one does not vote yet");
+
     // The list of members can lag behind the answer to the change.
     cluster.rounds(1).await;
     let members = cluster.leader().await.members().unwrap();
     assert_eq!(members.iter().map(|member| member.voter).collect::<Vec<_>>(), [true; 3]);
+
     cluster.kill(1).await;
     cluster.rounds(2).await;
     cluster.stop().await;

@@ -11,8 +11,10 @@ async fn read(node: &Node, path: &str) -> (StatusCode, Value) {
     let (head, body) = open(node, path).await.into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     let text = std::str::from_utf8(&body).unwrap();
-    let (status, content_type) = (head.status.as_u16(), head.headers["content-type"].to_str().unwrap());
+    let status = head.status.as_u16();
+    let content_type = head.headers["content-type"].to_str().unwrap();
     let path = path.split('?').next().unwrap();
+
     if head.status.is_success() {
         let content = described_content("GET", path, status, content_type);
         assert!(content.is_object(), "{path}: {status} of type {content_type}");
@@ -25,11 +27,15 @@ async fn read(node: &Node, path: &str) -> (StatusCode, Value) {
 async fn responses_of_every_role_match_the_description() {
     let (cluster, validators) = start_cluster(1, 1).await;
     let followers = cluster.followers(1).await;
+
     let mut config = Config::in_memory(Role::Bootstrap, "bootstrap-1", &cluster.folder("bootstrap-1"));
     config.supers = cluster.addresses();
     let key = Some(NodeKey::from_seed(&[90; 32]));
     let bootstrap = crate::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap();
-    let (supernode, validator, follower) = (cluster.supers()[0], validators[0].node(), &followers[0]);
+
+    let supernode = cluster.supers()[0];
+    let validator = validators[0].node();
+    let follower = &followers[0];
     all_earn(supernode, &followers, 0).await;
     let (digest, _) = submit(follower, "hello").await;
     for node in [validator, follower] {
@@ -46,6 +52,7 @@ async fn responses_of_every_role_match_the_description() {
         if ["/v1/events", "/v1/records/watch"].contains(&path.as_str()) { format!("{path}?follow=false") } else { path }
     });
     let paths: Vec<String> = paths.collect();
+
     for (node, role) in
         [(supernode, "super"), (follower, "follower"), (validator, "validator"), (&bootstrap, "bootstrap")]
     {
@@ -57,8 +64,10 @@ async fn responses_of_every_role_match_the_description() {
         let (_, status) = read(node, "/v1/status").await;
         assert_eq!(status["role"], role);
     }
+
     let (found, record) = read(follower, &format!("/v1/records/{digest}")).await;
     assert_eq!((found, &record["state"]), (StatusCode::OK, &Value::from("signed")));
+
     end(vec![bootstrap]).await;
     stop_all(cluster, validators, followers).await;
 }

@@ -20,8 +20,10 @@ async fn a_disk_that_was_full_stores_records_again_without_a_restart() {
     let cluster = TestCluster::of(1, 500).await;
     let power = Arc::new(Power::default());
     let disks = [LossyDisk::new(&power), LossyDisk::new(&power)];
-    let (follower_power, draw) = (Arc::new(Power::default()), &mut |_| 0);
+    let follower_power = Arc::new(Power::default());
+    let draw = &mut |_| 0;
     let follower_disk = LossyDisk::new(&follower_power);
+
     let mut validators = Vec::new();
     for number in 1..=4 {
         // Two of the four validators get a disk that can fail. While both disks are full, the other two are no quorum,
@@ -32,6 +34,7 @@ async fn a_disk_that_was_full_stores_records_again_without_a_restart() {
     for validator in &validators {
         wait_until_attached(validator, 1).await;
     }
+
     let config =
         Config { supers: cluster.addresses(), ..Config::in_memory(Role::Follower, "full", &cluster.folder("full")) };
     let options = StartOptions {
@@ -48,6 +51,7 @@ async fn a_disk_that_was_full_stores_records_again_without_a_restart() {
     for validator in &validators[..2] {
         wait_for_disk_failure(validator.node(), true).await;
     }
+
     power.restart(&[&disks[0], &disks[1]], draw);
     for node in validators.iter().map(TestValidator::node).chain([&full, &follower]) {
         // Reads fail too until the node has opened its file again.
@@ -63,6 +67,7 @@ async fn a_disk_that_was_full_stores_records_again_without_a_restart() {
     assert!(status["records_failure"].as_str().unwrap().contains("the disk failed"), "{status}");
     let ready = http::get(&full, "/readyz").await;
     assert!(ready["detail"].as_str().unwrap().contains("no records are stored"), "{ready}");
+
     follower_power.restart(&[&follower_disk], draw);
     wait_for_disk_failure(&full, false).await;
     wait_until_stored(&full, missed).await;

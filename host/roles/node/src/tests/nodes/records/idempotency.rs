@@ -10,9 +10,12 @@ use super::*;
 async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart() {
     let (cluster, validators) = start_cluster(1, 1).await;
     let followers = cluster.followers(1).await;
-    let (records, author) = (part(&followers[0]), followers[0].context().node);
+    let records = part(&followers[0]);
+    let author = followers[0].context().node;
     wait_for_value(records.cluster.clone()).await;
-    let (keys, key) = (RecordKeys::default(), IdempotencyKey("order-7".into()));
+
+    let keys = RecordKeys::default();
+    let key = IdempotencyKey("order-7".into());
     let now_ms = records.ingress.now_ms();
     let first = submit_once((&records, &keys), author, &key, b"hello", now_ms).await.unwrap();
 
@@ -23,6 +26,7 @@ async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart()
         let again = submit_once((&records, keys), author, &key, b"hello", next_hour_ms).await;
         assert_eq!(again.as_ref(), Ok(&first));
     }
+
     let other = submit_once((&records, &keys), author, &key, b"other", now_ms).await;
     assert_eq!(other.map_err(|problem| problem.code), Err(Code::KeyUsed));
     assert_eq!(cluster.leader().await.read(|state| state.meta.records.sequence), 1);

@@ -7,10 +7,12 @@ async fn a_record_without_a_quorum_shows_which_signatures_are_missing() {
     let (cluster, validators) = start_cluster(1, 4).await;
     let follower = cluster.follower(1).await;
     wait_until_stored(&follower, submit(&follower, "before").await.0).await;
+
     for silent in &validators {
         silent.faults.mute.store(true, Ordering::Relaxed);
     }
     let (digest, sequence) = submit(&follower, "waits").await;
+
     let leader = cluster.supers()[0];
     let route = format!("/v1/records/{digest}");
     let record = timeout(HANG, async {
@@ -21,10 +23,12 @@ async fn a_record_without_a_quorum_shows_which_signatures_are_missing() {
             }
         }
     });
+
     let record = record.await.unwrap();
     assert_eq!((&record["state"], &record["sequence"]), (&"ordered".into(), &sequence.into()));
     let reason = record["unsealed_reason"].as_str().unwrap();
     assert!(reason.starts_with("1 of 3 signatures; ") && reason.contains("no answer in time"), "{reason}");
+
     let answer = http::get(leader, "/v1/validators").await;
     let unsealed = answer["unsealed"].as_array().unwrap();
     assert!(unsealed.iter().any(|entry| entry["batch"] == record["batch"] && entry["reason"].is_string()), "{answer}");
