@@ -83,7 +83,8 @@ impl SealedFeed {
 
     /// Reads all batches after a log index, first the stored ones and then each new one.
     pub fn read_after(&self, position: LogIndex, store: Arc<Records>) -> SealedReader {
-        let (new, complete_to) = (self.subscribe(), self.complete_to());
+        let new = self.subscribe();
+        let complete_to = self.complete_to();
         SealedReader { position, read_to: position, newest: position, new, complete_to, store }
     }
 }
@@ -149,7 +150,8 @@ impl SealedReader {
     /// Waits for at least one batch. Cancelling the call loses none.
     pub async fn next(&mut self) -> Result<Vec<Arc<SharedBatch>>, ReadError> {
         loop {
-            let (position, read_to) = (self.position, self.read_to.max(self.position));
+            let position = self.position;
+            let read_to = self.read_to.max(self.position);
             let complete_to = async { self.complete_to.wait_for(|to| *to > read_to).await.map(|to| *to) };
             let complete_to = tokio::select! {
                 biased;
@@ -164,6 +166,7 @@ impl SealedReader {
                 }
                 Ok(complete_to) = complete_to => complete_to,
             };
+
             let store = Arc::clone(&self.store);
             let page = tokio::task::spawn_blocking(move || store.after(position, PAGE_BYTES, PAGE_BATCHES));
             let page = page.await.map_err(|_| ReadError::Panicked)??;

@@ -134,6 +134,7 @@ fn store_proven(
             Err(reason) => result.refused.push(refusal(&batch, reason)),
         }
     }
+
     proven.iter_mut().for_each(SealedBatch::withhold_refused);
     proven.sort_by_key(|batch| (batch.genesis(), batch.log_index));
 
@@ -154,6 +155,7 @@ fn store_proven(
     sync.stores().retention().apply(sync.stores())?;
     let holdings = sync.stores().holdings()?;
     let beyond_limits = accepted.clone().union(&new).without(&holdings.stored);
+
     result.already_stored = accepted.without(&new).without(&beyond_limits).len();
     result.imported = new.without(&beyond_limits).len();
     result.beyond_limits = beyond_limits.len();

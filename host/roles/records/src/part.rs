@@ -130,12 +130,14 @@ fn records_status(part: &RecordsPart) -> RecordsStatus {
     let sync = part.sync.borrow().clone();
     let figures = sync.as_ref().and_then(|sync| sync.stores().totals().ok());
     let missing = sync.as_ref().and_then(RecordSync::missing_here);
+
     // The store's own index passes gaps, so that they hold up no stream.
     let before_gap = sync.as_ref().zip(missing.as_ref()).and_then(|(sync, missing)| {
         let current = sync.stores().current();
         let (_, first) = missing.ranges().find(|(genesis, _)| *genesis == current.genesis())?;
         current.seal_before_sequence(*first.start()).ok()
     });
+
     let budget = part.budget.measure(figures.as_ref().map(|figures| figures.bytes)).ok().flatten();
     RecordsStatus {
         records_budget_bytes: budget.map(|budget| budget.bytes),

@@ -168,19 +168,24 @@ impl Listing {
             Some(Seek::After(InIncarnation { earlier: None, position: 0 })) => Seek::After((0, 0)),
             Some(seek) => seek.map(|cursor| (cursor.earlier.map_or(last, |it| self.index_of(it)), cursor.position)),
         };
+
         let is_backward = seek.direction() == Direction::Backward;
         let (SearchPage { mut records, has_more, .. }, absence) =
             self.search(*seek.key(), is_backward, self.request.limit).await?;
+
         let is_at_an_end = matches!(seek, Seek::Before((_, u64::MAX)) | Seek::After((0, 0)));
-        let has_more_behind = match records.first().filter(|_| !is_at_an_end) {
-            Some(first) => self.search(self.position_of(first), !is_backward, 0).await?.0.has_more,
-            None => false,
+        let has_more_behind = match records.first() {
+            Some(first) if !is_at_an_end => self.search(self.position_of(first), !is_backward, 0).await?.0.has_more,
+            Some(_) | None => false,
         };
-        let (mut has_newer, mut has_older) = (has_more, has_more_behind);
+
+        let mut has_newer = has_more;
+        let mut has_older = has_more_behind;
         if is_backward {
             records.reverse();
             std::mem::swap(&mut has_newer, &mut has_older);
         }
+
         let (since_ms, last_stored) = self.stored_span().await?;
         let is_beyond = matches!(seek, Seek::After((index, after)) if index == last && after > last_stored);
         Ok(RecordsPage {
@@ -216,6 +221,7 @@ impl Listing {
             let limit = if bytes > PAGE_BYTES { 0 } else { limit - all.records.len() };
             let query = RecordQuery { genesis, filter: self.request.filter, from, is_backward, limit };
             let (page, absence) = self.search_incarnation(query).await?;
+
             bytes += page.records.iter().map(RecordWithProof::bytes).sum::<usize>();
             all.records.extend(page.records);
             least_certain = least_certain.max(absence);

@@ -53,8 +53,10 @@ pub async fn submit_once(
     now_ms: u64,
 ) -> Result<OrderedRecord, Problem> {
     let cluster = known_cluster(part)?;
-    let (key_digest, body_digest) = (key.digest(), Digest::of(body));
+    let key_digest = key.digest();
+    let body_digest = Digest::of(body);
     keys.check(key_digest, body_digest, now_ms)?;
+
     let current_ms = end_of_step(now_ms);
     // The first expiry has passed, so this finds a record but creates none. The last one is for a request at the very end
     // of a step, whose record would expire before it is ordered.
@@ -67,6 +69,7 @@ pub async fn submit_once(
             return Ok(ordered);
         }
     }
+
     Err(Problem::new(
         Code::Expired,
         "this node's clock is behind the cluster's: the record expires before it is ordered",
@@ -122,6 +125,7 @@ async fn find_sealed(part: &RecordsPart, node: NodeId, digest: Digest) -> Result
     if part.directory.borrow().as_ref().is_some_and(|directory| has_no_other_validator(directory, node)) {
         return Ok(None);
     }
+
     let sync = part.sync.borrow().clone();
     let Some(sync) = sync else { return Ok(None) };
     sync.fetch(digest, Duration::ZERO).await.map_err(|why| {
@@ -164,6 +168,7 @@ impl RecordKeys {
         if keys.bodies.insert(key, (body, now_ms)).is_some() {
             return;
         }
+
         keys.oldest.push_back(key);
         if keys.oldest.len() > REMEMBERED_KEYS
             && let Some(oldest) = keys.oldest.pop_front()
@@ -221,6 +226,7 @@ mod tests {
                 closed: false,
             }
         };
+
         assert!(has_no_other_validator(&directory(&[first]), first));
         assert!(!has_no_other_validator(&directory(&[first]), second));
         assert!(!has_no_other_validator(&directory(&[first, second]), first));

@@ -34,14 +34,21 @@ pub fn keep_open(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         // A failure lasts until the store's next write, so no store may wait for another one.
-        let (mut recoveries, mut failed) = (JoinSet::new(), BTreeSet::new());
+        let mut recoveries = JoinSet::new();
+        let mut failed = BTreeSet::new();
         while stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
             while let Some(Ok(genesis)) = recoveries.try_join_next() {
                 failed.remove(&genesis);
             }
+
             for store in stores.all() {
-                let Some(why) = store.failure().filter(|_| failed.insert(store.genesis())) else { continue };
-                let (disk, restart) = (folder.as_deref().map(disk_space::describe), restart.clone());
+                let Some(why) = store.failure() else { continue };
+                if !failed.insert(store.genesis()) {
+                    continue;
+                }
+
+                let disk = folder.as_deref().map(disk_space::describe);
+                let restart = restart.clone();
                 tracing::error!(why, disk, "cannot store records; check the disk and its free space");
                 recoveries.spawn(async move {
                     recover(&store, restart.as_ref()).await;
@@ -55,13 +62,16 @@ pub fn keep_open(
 
 /// Returns when the failure has ended. On a full disk the file opens, and the next write fails again.
 async fn recover(store: &Arc<Records>, restart: Option<&CancellationToken>) {
-    let (mut retry, mut logged) = (RetryDelay::new(CHECK_INTERVAL, MAX_RETRY_DELAY), BTreeSet::new());
+    let mut retry = RetryDelay::new(CHECK_INTERVAL, MAX_RETRY_DELAY);
+    let mut logged = BTreeSet::new();
     while store.failure().is_some() {
         if !store.must_reopen() {
             sleep(CHECK_INTERVAL).await;
             continue;
         }
-        let (store, start) = (Arc::clone(store), Instant::now());
+
+        let store = Arc::clone(store);
+        let start = Instant::now();
         match (tokio::task::spawn_blocking(move || store.reopen()).await, restart) {
             (Ok(Ok(())), _) => {}
             (Ok(Err(StoreError::DamagedFile(damage))), Some(restart)) => {
@@ -77,6 +87,7 @@ async fn recover(store: &Arc<Records>, restart: Option<&CancellationToken>) {
             }
             (Err(error), _) => tracing::error!(%error, "opening the records file panicked"),
         }
+
         sleep(retry.after_failure().max(start.elapsed() * WAIT_PER_ATTEMPT)).await;
     }
 }

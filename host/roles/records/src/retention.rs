@@ -290,6 +290,7 @@ mod tests {
             };
             certain_time_ms(&directory, clock * DAY_MS).map(|time_ms| time_ms / DAY_MS)
         };
+
         assert_eq!([100, 500, 98, 0].map(|clock| day(Some(100), clock)), [Some(100), Some(100), Some(98), None]);
         assert_eq!([497, 900].map(|clock| day(None, clock)), [Some(497), Some(500)]);
     }
@@ -364,9 +365,11 @@ mod tests {
         let stores = open();
         let all = [EARLIER[0], EARLIER[1], GENESIS];
         (0..).zip(all).for_each(|(at, genesis)| fill(&stores, genesis, 100 * at..100 * at + 20));
+
         let before = stores.totals().unwrap();
         apply_limits(&stores, Limits::default()).unwrap();
         assert_eq!(stores.totals().unwrap(), before);
+
         apply_limits(&stores, byte_limit(before.bytes / 2)).unwrap();
         let left = all.map(|genesis| batches(&stores, genesis));
         assert!(matches!(left, [0, 9..=10, 20]) && stores.totals().unwrap().bytes <= before.bytes / 2, "{left:?}");
@@ -379,6 +382,7 @@ mod tests {
         let refused =
             SealedBatch { verdicts: vec![Verdict::Refused("no".into()), Verdict::Signed], ..batch(GENESIS, 1, 2) };
         stores.current().seal(std::slice::from_ref(&refused), KEEP_SIGNED_ROOTS).unwrap();
+
         for (age_ms, has_body) in [(None, true), (Some(REFUSED_BODY_MS), true), (Some(REFUSED_BODY_MS + 1), false)] {
             drop_refused_bodies(&stores, age_ms.map(|age_ms| refused.ordered_ms + age_ms)).unwrap();
             let stored = stores.current().sealed_at(LogIndex(1)).unwrap().unwrap();
@@ -388,15 +392,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_running_node_prunes_new_batches() {
-        let (stores, stop) = (open(), CancellationToken::new());
+        let stores = open();
+        let stop = CancellationToken::new();
         fill(&stores, GENESIS, 0..1);
         let bytes = stores.totals().unwrap().bytes * 10;
         let stores = stores.with_retention(retention(bytes));
+
         let running = tokio::spawn(run(stores.clone(), stop.clone()));
         fill(&stores, GENESIS, 0..100);
         while stores.totals().unwrap().bytes > bytes {
             sleep(CHECK_INTERVAL).await;
         }
+
         // Larger numbers take more bytes, so the number of batches varies.
         let left = batches(&stores, GENESIS);
         assert!((8..=10).contains(&left), "{left}");

@@ -113,6 +113,7 @@ pub async fn submit(
     // The middleware lets the pages of allowed origins through to this route, but only for signed records.
     let same_site = reject_cross_site(&request);
     let body = body(request, BODY_BYTES).await.map_err(with_size_hint)?;
+
     let ordered = match read_signed_record(part, &body)? {
         Some(_) if query.expires_ms.is_some() => {
             let problem = Problem::new(Code::BadQuery, "expires_ms: a signed record has its expiry in its header");
@@ -124,7 +125,8 @@ pub async fn submit(
             check_unsigned(part, caller, &body).map_err(with_size_hint)?;
             match (IdempotencyKey::read(&headers)?, query.expires_ms) {
                 (Some(key), None) => {
-                    let (author, now_ms) = (app.context().node, part.ingress.now_ms());
+                    let author = app.context().node;
+                    let now_ms = part.ingress.now_ms();
                     submit_once((part, &*part.keys), author, &key, &body, now_ms).await?
                 }
                 (key, expires_ms) => {
@@ -134,6 +136,7 @@ pub async fn submit(
             }
         }
     };
+
     let OrderedRecord { record, sequence, batch, fee } = ordered;
     let digest = record.digest();
     let mut response = Submitted {
@@ -149,6 +152,7 @@ pub async fn submit(
         signature: signature_text(&record),
         ordered_ms: None,
     };
+
     if query.wait == Some(Wait::Sealed) {
         let timeout = MAX_WAIT.min(app.response_timeout / 6 * 5);
         if let Some(sealed) = wait_until_sealed(part, digest, timeout).await? {
@@ -158,6 +162,7 @@ pub async fn submit(
             return Ok((StatusCode::CREATED, Json(response)).into_response());
         }
     }
+
     Ok((StatusCode::ACCEPTED, Json(response)).into_response())
 }
 
@@ -181,6 +186,7 @@ fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>,
     let Some(signed) = read_envelope(body) else { return Ok(None) };
     let UnverifiedPayload { signer, payload, signature } = signed?;
     let record = Record::new(signer, payload, Some(signature));
+
     header::read(&record, &cluster).map_err(|why| match why {
         header::BadRecord::OtherCluster(named) => Problem::new(
             Code::WrongCluster,
@@ -196,6 +202,7 @@ fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>,
             Problem::new(Code::BadPayload, why.to_string())
         }
     })?;
+
     // This verifies the signature on this thread: that takes 0.05 ms, as long as a switch to another thread.
     if !record.is_signed() {
         return Err(Problem::of(Code::BadSignature));
@@ -253,6 +260,7 @@ async fn wait_until_sealed(
             }
         }
     };
+
     // The node may have no stream, or one that is behind, or it may have deleted the record.
     let fetched = async {
         let Some(sync) = part.sync.borrow().clone() else { return std::future::pending().await };
@@ -266,6 +274,7 @@ async fn wait_until_sealed(
             sleep(ASK_AGAIN).await;
         }
     };
+
     tokio::select! {
         found = stored => found.map(Some),
         found = fetched => Ok(Some(found)),

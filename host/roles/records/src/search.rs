@@ -54,11 +54,14 @@ impl RecordSync {
 
 /// The page is complete if all stored records are indexed.
 fn read_page(store: &Records, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
-    let (mut is_indexed, start) = (query.filter.author.is_none() && query.filter.body.is_none(), Instant::now());
+    let mut is_indexed = query.filter.author.is_none() && query.filter.body.is_none();
+    let start = Instant::now();
     while !is_indexed && start.elapsed() < INDEX_WAIT {
         is_indexed = !store.index_more()?;
     }
-    let (mut page, mut bytes) = (SearchPage::default(), 0);
+
+    let mut page = SearchPage::default();
+    let mut bytes = 0;
     let mut proofs = None::<(LogIndex, Proofs)>;
     let seek = if query.is_backward { Seek::Before(query.from) } else { Seek::After(query.from) };
     store.search(&query.filter, seek, &mut |batch, position| {
@@ -66,6 +69,7 @@ fn read_page(store: &Records, query: &RecordQuery, max_bytes: usize) -> Result<S
             page.has_more = true;
             return ControlFlow::Break(());
         }
+
         proofs.take_if(|(at, _)| *at != batch.log_index);
         let (_, proofs) = proofs.get_or_insert_with(|| (batch.log_index, batch.proofs()));
         if let Some(found) = record_with_shared_proofs(batch, proofs, position) {
@@ -74,6 +78,7 @@ fn read_page(store: &Records, query: &RecordQuery, max_bytes: usize) -> Result<S
         }
         ControlFlow::Continue(())
     })?;
+
     page.is_complete = is_indexed;
     Ok(page)
 }
@@ -106,19 +111,24 @@ pub(crate) fn span_of(query: &RecordQuery, page: &SearchPage) -> RecordSet {
 fn merge_pages(query: &RecordQuery, pages: Vec<SearchPage>) -> SearchPage {
     // The rank of a record in the direction of the query.
     let rank = |sequence: u64| sequence.abs_diff(query.from);
-    let (mut all, mut known_to) = (BTreeMap::new(), u64::MAX);
+    let mut all = BTreeMap::new();
+    let mut known_to = u64::MAX;
     let mut merged = SearchPage::default();
+
     for page in pages {
         merged.is_complete |= page.is_complete;
         merged.has_more |= page.has_more;
         // Beyond its last record, nothing is known of a page that goes on.
-        if let Some(last) = page.records.last().filter(|_| page.has_more) {
+        if page.has_more
+            && let Some(last) = page.records.last()
+        {
             known_to = known_to.min(rank(last.proof.sequence()));
         }
         for found in page.records {
             all.entry(rank(found.proof.sequence())).or_insert(found);
         }
     }
+
     let count = all.len();
     merged.records =
         all.into_iter().take_while(|(rank, _)| *rank <= known_to).map(|(_, found)| found).take(query.limit).collect();
@@ -146,10 +156,13 @@ mod tests {
             let merged = merge_pages(&query, pages);
             (merged.records.iter().map(|found| found.proof.sequence()).collect(), merged.has_more, merged.is_complete)
         };
-        let (own, short) = (page(&[1, 7, 9], false, false), page(&[2, 7, 8], true, true));
+
+        let own = page(&[1, 7, 9], false, false);
+        let short = page(&[2, 7, 8], true, true);
         assert_eq!(merge(0, false, 9, vec![own.clone(), short.clone()]), (vec![1, 2, 7, 8], true, true));
         assert_eq!(merge(0, false, 2, vec![own.clone(), short]), (vec![1, 2], true, true));
         assert_eq!(merge(0, false, 9, vec![own, page(&[3], false, false)]), (vec![1, 3, 7, 9], false, false));
+
         let backward = vec![page(&[9, 2], false, false), page(&[8, 5], true, true)];
         assert_eq!(merge(u64::MAX, true, 9, backward), (vec![9, 8, 5], true, true));
     }

@@ -133,13 +133,15 @@ impl LocalStore {
     fn end_index(&self) -> Option<LogIndex> {
         let Some(cluster) = self.cluster.borrow().as_ref().map(ToString::to_string) else {
             // A follower opens its store once the cluster has had validators. Without them, there are no records.
-            return self.has_no_validators.borrow().then_some(LogIndex(0));
+            return if *self.has_no_validators.borrow() { Some(LogIndex(0)) } else { None };
         };
+
         let sealed = *self.sealed.borrow();
         let directory = self.directory.borrow();
         match directory.as_ref().filter(|directory| directory.cluster == cluster) {
             Some(directory) => Some(sealed.max(LogIndex(directory.version))),
-            None => Some(sealed).filter(|sealed| *sealed > LogIndex(0)),
+            None if sealed > LogIndex(0) => Some(sealed),
+            None => None,
         }
     }
 
@@ -174,6 +176,7 @@ async fn changed<T>(value: &mut watch::Receiver<T>) {
 fn next_page(sync: &RecordSync, after: RecordPosition) -> Result<Option<Page>, StoreError> {
     let incarnations = sync.incarnations();
     let named = incarnations.iter().position(|genesis| after.genesis.is_none_or(|named| named == *genesis));
+
     for (index, genesis) in incarnations.iter().enumerate().skip(named.unwrap_or(0)) {
         let from = if Some(index) == named { after } else { RecordPosition::OLDEST }.within(*genesis);
         let Some(store) = sync.stores().get(*genesis) else { continue };
@@ -194,6 +197,7 @@ fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>,
     };
     let has_gap = batches.first().is_some_and(|batch| is_gap(after, batch.previous));
     let Some(last) = batches.last().map(|batch| position_of(batch.log_index, u32::MAX)) else { return Ok(None) };
+
     let mut records = Vec::new();
     for batch in &batches {
         let proofs = batch.proofs();
@@ -231,9 +235,11 @@ mod tests {
     /// A follower that has just started.
     fn new_node() -> (Node, LocalStore) {
         let (sync_tx, sync) = watch::channel(None);
-        let ((cluster, cluster_rx), (sealed, sealed_rx)) = (watch::channel(None), watch::channel(LogIndex(0)));
-        let ((directory, directory_rx), (no_validators, has_no_validators)) =
-            (watch::channel(None), watch::channel(false));
+        let (cluster, cluster_rx) = watch::channel(None);
+        let (sealed, sealed_rx) = watch::channel(LogIndex(0));
+        let (directory, directory_rx) = watch::channel(None);
+        let (no_validators, has_no_validators) = watch::channel(false);
+
         let source = LocalStore {
             sync,
             sealed: sealed_rx,
@@ -266,21 +272,25 @@ mod tests {
     async fn a_new_follower_knows_where_new_records_start() {
         let (node, mut source) = new_node();
         assert_eq!(source.end(), None);
+
         // Without validators, the first record is new.
         node.no_validators.send_replace(true);
         assert_eq!(source.end(), Some(end_of_batch(LogIndex(0))));
         node.no_validators.send_replace(false);
         assert_eq!(source.end(), None);
+
         // The store is open, but the follower has an earlier incarnation's directory.
         node.cluster.send_replace(Some(cluster(2)));
         node.directory.send_replace(directory(1, 99));
         assert_eq!(source.end(), None);
+
         let sending = async {
             tokio::task::yield_now().await;
             node.directory.send_replace(directory(2, 40));
         };
         let (end, ()) = tokio::join!(source.wait_for_end(), sending);
         assert_eq!(end, end_of_batch(LogIndex(40)).within(cluster(2).genesis));
+
         node.sealed.send_replace(LogIndex(41));
         assert_eq!(source.end(), Some(end_of_batch(LogIndex(41)).within(cluster(2).genesis)));
     }

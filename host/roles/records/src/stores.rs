@@ -39,6 +39,7 @@ impl RecordStores {
         let opening = tokio::task::spawn_blocking(move || {
             let mut current = open::current(&path, genesis)?;
             let mut earlier = open::all_earlier(&path)?;
+
             // The running node reopens a failed store, and applies the limits again.
             if let Err(error) = retention.shrink(&mut earlier, &mut current) {
                 tracing::warn!(%error, "cannot apply the limits to the stored records");
@@ -48,6 +49,7 @@ impl RecordStores {
                     tracing::warn!(%error, "cannot verify the stored records; each is verified when it is read");
                 }
             }
+
             Ok(Self::new(Some(path), current, earlier).with_retention(retention))
         });
         opening.await.map_err(|error| StoreError::CannotOpen { path: folder.into(), source: error.into() })?
@@ -126,6 +128,7 @@ impl RecordStores {
         if let Some(records) = self.get(genesis) {
             return Ok(records);
         }
+
         let records = Arc::new(match &self.folder {
             Some(folder) => open::earlier(folder, genesis)?,
             None => Records::open(&Disk::memory(), genesis)?.into_earlier(),

@@ -97,6 +97,7 @@ impl Ingress {
             current: tokio::sync::Mutex::new(None),
             next_super: Mutex::new(0),
         });
+
         (Self { queue, time, delivered: link.delivered.subscribe() }, Box::pin(forward_all(link, pending, stop)))
     }
 
@@ -119,6 +120,7 @@ impl Ingress {
                 return Err(RecordRejection::new(RejectionCode::Busy, detail));
             }
         }
+
         let mut delivered = self.delivered.clone();
         let answer = loop {
             delivered.mark_unchanged();
@@ -128,6 +130,7 @@ impl Ingress {
                 break answer;
             }
         };
+
         match answer {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) | Err(_) => Err(RecordRejection::new(
@@ -147,6 +150,7 @@ async fn forward_all(link: Arc<SuperLink>, pending: mpsc::Receiver<PendingRecord
         if batch.is_empty() {
             continue;
         }
+
         let link = Arc::clone(&link);
         tokio::spawn(async move {
             link.deliver(batch).await;
@@ -205,6 +209,7 @@ impl SuperLink {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let (records, answers): (Vec<Record>, Vec<_>) =
             batch.into_iter().map(|pending| (pending.record, pending.answer)).unzip();
+
         let mut last = RecordRejection::new(RejectionCode::NoSuper, "no super can be reached");
         let result = loop {
             if Instant::now() >= deadline {
@@ -218,6 +223,7 @@ impl SuperLink {
             }
             sleep(RETRY_DELAY).await;
         };
+
         match result {
             Ok(results) => {
                 self.delivered.send_replace(());
@@ -236,6 +242,7 @@ impl SuperLink {
     async fn attempt(&self, records: &[Record]) -> Result<Vec<OrderResult>, RecordRejection> {
         let stream = self.open().await.map_err(|why| RecordRejection::new(RejectionCode::NoSuper, why.to_string()))?;
         let forward = self.sign_forward(&stream.cluster, records)?;
+
         let (answer, answered) = oneshot::channel();
         let call = {
             let mut waiting = stream.waiting.lock();
@@ -244,6 +251,7 @@ impl SuperLink {
             waiting.calls.insert(call, answer);
             call
         };
+
         let request = records::write_forwarded_records(&ForwardedRecords { call, forward, records: records.to_vec() });
         let unknown =
             || RecordRejection::new(RejectionCode::OutcomeUnknown, "the super disconnected before it answered");
@@ -251,6 +259,7 @@ impl SuperLink {
             stream.broken.cancel();
             return Err(unknown());
         }
+
         let answer = match &stream.upload {
             Some(upload) => {
                 let answer = upload.answer(ANSWER_TIMEOUT, answered).await;
@@ -259,6 +268,7 @@ impl SuperLink {
             }
             None => timeout(ANSWER_TIMEOUT, answered).await.ok(),
         };
+
         match answer {
             Some(Ok(Ok(results))) if results.len() == records.len() => Ok(results),
             Some(Ok(Ok(_))) => {
@@ -283,6 +293,7 @@ impl SuperLink {
         let mut nonce = [0; 16];
         getrandom::fill(&mut nonce)
             .map_err(|error| RecordRejection::new(RejectionCode::Internal, format!("no randomness: {error}")))?;
+
         let digests = records.iter().map(Record::digest).collect();
         let expires_ms = self.dialer.known.time().now_ms().saturating_add(FORWARD_LIFETIME_MS);
         let payload = ForwardPayload { cluster: cluster.clone(), nonce, expires_ms, digests };
@@ -298,6 +309,7 @@ impl SuperLink {
             return Ok(Arc::clone(open));
         }
         *current = None;
+
         let mut supers = self.supers.borrow().clone();
         let next = {
             let mut next_super = self.next_super.lock();
@@ -307,6 +319,7 @@ impl SuperLink {
         };
         let first = next.checked_rem(supers.len()).unwrap_or(0);
         supers.rotate_left(first);
+
         let opened = first_success(supers.iter().map(|to| self.connect(to)).collect()).await;
         let open = Arc::new(opened.map_err(|mut errors| errors.pop().unwrap_or(OpenError::NoSuper))?);
         *current = Some(Arc::clone(&open));
@@ -321,6 +334,7 @@ impl SuperLink {
         } else {
             (self.dialer.connect(to).await?.0, None)
         };
+
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(records::MESSAGE_BYTES)
             .max_encoding_message_size(records::MESSAGE_BYTES);
@@ -328,14 +342,17 @@ impl SuperLink {
         let answer = answer_within(ANSWER_TIMEOUT, client.forward(ReceiverStream::new(outbound))).await?;
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
+
         let open = SubmitStream { cluster, out, upload, waiting: Arc::default(), broken: CancellationToken::new() };
-        let (waiting, broken) = (Arc::clone(&open.waiting), open.broken.clone());
+        let waiting = Arc::clone(&open.waiting);
+        let broken = open.broken.clone();
         tokio::spawn(async move {
             loop {
                 let message = tokio::select! {
                     () = broken.cancelled() => break,
                     message = inbound.message() => message,
                 };
+
                 let Ok(Some(message)) = message else { break };
                 let Ok(response) = records::read_forwarded_records_answer(message) else { break };
                 let call = waiting.lock().calls.remove(&response.call);
@@ -343,10 +360,12 @@ impl SuperLink {
                     let _gone = answer.send(response.results);
                 }
             }
+
             // Drop the pending calls, so that their callers retry with another super.
             broken.cancel();
             waiting.lock().calls.clear();
         });
+
         Ok(open)
     }
 }

@@ -126,7 +126,9 @@ impl RecordSync {
         stores: RecordStores,
         feed: SealedFeed,
     ) -> Self {
-        let (state, gap, connections) = (Arc::default(), Arc::default(), ask::Connections::default());
+        let state = Arc::default();
+        let gap = Arc::default();
+        let connections = ask::Connections::default();
         let imported_keys = watch::Sender::new(None);
         Self { dialer, directory, stale, stores, feed, cluster, mode, state, gap, connections, imported_keys }
     }
@@ -253,16 +255,19 @@ impl RecordSync {
                 directory.changed().await.ok()?;
             }
         };
+
         timeout(DIRECTORY_TIMEOUT, finding).await.ok()?
     }
 
     /// The keys of the set that an attestation names, and its smallest possible quorum.
     async fn signers_of(&self, signed: &Attestation) -> Result<(BTreeSet<NodeId>, usize), AcceptError> {
-        let (cluster, version) = (signed.cluster.clone(), signed.set_version);
+        let cluster = signed.cluster.clone();
+        let version = signed.set_version;
         let name = cluster.to_string();
         if let Some(set) = self.look_up(|directory| directory.set_in(&name, version)).await {
             return Ok(set);
         }
+
         let is_listed = self.directory.borrow().as_ref().is_some_and(|directory| directory.has_incarnation(&name));
         if is_listed || self.incarnations().contains(&cluster.genesis) {
             return Err(AcceptError::UnknownSet { cluster, version });
@@ -280,6 +285,7 @@ impl RecordSync {
                 set.insert(self.signers_of(signed).await?);
             }
         }
+
         let sync = self.clone();
         let stored = tokio::task::spawn_blocking(move || {
             for batch in &mut batches {
@@ -287,10 +293,12 @@ impl RecordSync {
                 batch.check(keys, *quorum).map_err(|source| AcceptError::Proof { batch: batch.number(), source })?;
                 batch.withhold_refused();
             }
+
             let mut results = Vec::new();
             for batches in batches.chunk_by(|one, next| one.genesis() == next.genesis()) {
                 results.extend(sync.store(batches).inspect_err(|error| sync.keep_unstored(batches, error))?);
             }
+
             match batches.iter().zip(&results).find(|(_, result)| **result == SealResult::Conflict) {
                 Some((batch, _)) => Err(AcceptError::Conflict { batch: batch.number() }),
                 None => Ok(results),

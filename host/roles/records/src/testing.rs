@@ -29,6 +29,7 @@ pub(crate) fn batch(genesis: Genesis, number: u64, count: u64) -> SealedBatch {
     let first_sequence = (number - 1) * count + 1;
     let records: Vec<SealedRecord> = (first_sequence..first_sequence + count).map(|at| record(at).into()).collect();
     let verdicts = vec![Verdict::Signed; records.len()];
+
     let attestation = Attestation {
         cluster: ClusterId { id: "lab".into(), genesis },
         batch: number,
@@ -39,8 +40,10 @@ pub(crate) fn batch(genesis: Genesis, number: u64, count: u64) -> SealedBatch {
         count: count as u32,
         root: tree::root(leaves(first_sequence, records.iter().map(SealedRecord::digest).zip(&verdicts))),
     };
+
     let certificate = Certificate { attestation, signatures: Vec::new(), times: None };
-    let (log_index, previous) = (LogIndex(number), LogIndex(number - 1));
+    let log_index = LogIndex(number);
+    let previous = LogIndex(number - 1);
     SealedBatch { log_index, previous, ordered_ms: 1, certificate, verdicts, records }
 }
 

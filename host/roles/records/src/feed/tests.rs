@@ -30,7 +30,8 @@ async fn read_to(reader: &mut SealedReader, last: u64) -> Vec<u64> {
 
 #[tokio::test]
 async fn readers_that_keep_up_share_a_batch_and_do_not_read_the_store() {
-    let (feed, empty) = (SealedFeed::default(), open());
+    let feed = SealedFeed::default();
+    let empty = open();
     let mut readers = [(); 2].map(|()| feed.read_after(LogIndex(0), Arc::clone(&empty)));
     feed.publish([batch(1)], LogIndex(1));
     let [first, second] = readers.each_mut().map(|reader| reader.next().now_or_never().unwrap().unwrap());
@@ -40,7 +41,8 @@ async fn readers_that_keep_up_share_a_batch_and_do_not_read_the_store() {
 
 #[tokio::test]
 async fn a_reader_gets_each_batch_once_and_in_order() {
-    let (feed, store) = (SealedFeed::default(), open());
+    let feed = SealedFeed::default();
+    let store = open();
     store_and_publish(&store, &feed, 1..=3);
     let mut reader = feed.read_after(LogIndex(1), Arc::clone(&store));
     store_and_publish(&store, &feed, [4]);
@@ -61,14 +63,17 @@ async fn a_reader_gets_each_batch_once_and_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_waits_behind_skipped_batches_and_continues_after_them() {
-    let (feed, store) = (SealedFeed::default(), open());
+    let feed = SealedFeed::default();
+    let store = open();
     let mut reader = feed.read_after(LogIndex(0), Arc::clone(&store));
     store.skip_to(LogIndex(8)).unwrap();
     feed.publish([], LogIndex(8));
     assert!(reader.is_behind());
+
     // The paused clock advances only when the reader has stopped reading the store.
     assert!(tokio::time::timeout(std::time::Duration::from_secs(1), reader.next()).await.is_err());
     assert!(!reader.is_behind());
+
     store_and_publish(&store, &feed, [9]);
     assert_eq!(read_to(&mut reader, 9).await, [9]);
 }
@@ -76,13 +81,17 @@ async fn a_reader_waits_behind_skipped_batches_and_continues_after_them() {
 #[tokio::test]
 async fn a_waiter_gets_its_record_with_a_proof_or_learns_that_it_missed_batches() {
     let feed = SealedFeed::default();
-    let (mut quick, mut slow) = (feed.subscribe(), feed.subscribe());
+    let mut quick = feed.subscribe();
+    let mut slow = feed.subscribe();
     let digest = record(RECORDS + 2).digest();
+
     feed.publish([batch(1)], LogIndex(1));
     assert!(quick.wait_for(digest).now_or_never().is_none());
+
     feed.publish([batch(2)], LogIndex(2));
     let found = quick.wait_for(digest).await.unwrap();
     assert_eq!((found.proof.check(digest), found.proof.index, found.at), (Ok(()), 1, LogIndex(2)));
+
     let last = 2 + CAPACITY as u64;
     feed.publish((3..=last).map(batch), LogIndex(last));
     assert_eq!(slow.wait_for(digest).await, None);

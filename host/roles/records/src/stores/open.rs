@@ -64,9 +64,13 @@ fn open(folder: &Path, file: &Path, genesis: Genesis) -> Result<Records, StoreEr
     let rename = |from: &Path, to: &Path| {
         std::fs::rename(from, to).map_err(|source| StoreError::CannotOpen { path: from.to_owned(), source })
     };
-    let (segments, renamed) = (segments_folder(file, genesis), earlier_file(folder, genesis));
+    let segments = segments_folder(file, genesis);
+    let renamed = earlier_file(folder, genesis);
     let is_current = file != renamed;
-    let (mut tries, mut was_damaged, mut first_damage) = (0, false, None);
+
+    let mut tries = 0;
+    let mut was_damaged = false;
+    let mut first_damage = None;
     loop {
         // The incarnation may be the current one again. Its file also has the other name if an earlier process ended
         // right after it had renamed that file.
@@ -75,6 +79,7 @@ fn open(folder: &Path, file: &Path, genesis: Genesis) -> Result<Records, StoreEr
             rename(&renamed, file)?;
             continue;
         }
+
         match Records::open(&Disk::large_file(file), genesis) {
             Err(StoreError::OtherCluster { found, .. }) if is_current => {
                 let moved_to = earlier_file(folder, found);
@@ -131,7 +136,8 @@ mod tests {
 
     #[test]
     fn a_damaged_file_is_moved_aside_and_the_new_one_is_fresh() {
-        let (dir, genesis) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
+        let dir = tempfile::tempdir().unwrap();
+        let genesis = Genesis([1; 16]);
         current(dir.path(), genesis).unwrap().set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
         truncate(&dir.path().join(RECORDS_FILE));
         assert!(current(dir.path(), genesis).unwrap().lost_attempts().unwrap().is_none());
@@ -140,7 +146,8 @@ mod tests {
 
     #[test]
     fn the_loss_of_the_index_or_of_a_segment_makes_the_records_fresh() {
-        let (dir, genesis) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
+        let dir = tempfile::tempdir().unwrap();
+        let genesis = Genesis([1; 16]);
         let index = dir.path().join(RECORDS_FILE);
         let segment = segments_folder(&index, genesis).join("0000000001.segment");
         let losses: [&dyn Fn() -> std::io::Result<()>; 4] = [
@@ -149,6 +156,7 @@ mod tests {
             &|| std::fs::remove_file(&segment),
             &|| std::fs::remove_dir_all(segments_folder(&index, genesis)),
         ];
+
         for lose in losses {
             current(dir.path(), genesis).unwrap().set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
             lose().unwrap();
@@ -159,10 +167,12 @@ mod tests {
 
     #[test]
     fn the_damaged_file_of_an_earlier_incarnation_is_moved_aside_too() {
-        let (dir, old) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
+        let dir = tempfile::tempdir().unwrap();
+        let old = Genesis([1; 16]);
         current(dir.path(), old).unwrap().set_lost_attempts(&LostAttempts::up_to(7)).unwrap();
         drop(current(dir.path(), Genesis([2; 16])).unwrap());
         truncate(&earlier_file(dir.path(), old));
+
         let [fresh] = all_earlier(dir.path()).unwrap().try_into().unwrap();
         assert_eq!((fresh.genesis(), fresh.lost_attempts().unwrap()), (old, None));
         for damaged in ["redb", "segments"].map(|kind| format!("records-{old}.{kind}.damaged")) {
@@ -173,14 +183,19 @@ mod tests {
     #[test]
     fn the_records_of_another_incarnation_are_renamed_and_can_return() {
         let dir = tempfile::tempdir().unwrap();
-        let (old, new, lost) = (Genesis([1; 16]), Genesis([2; 16]), Some(LostAttempts::up_to(7)));
+        let old = Genesis([1; 16]);
+        let new = Genesis([2; 16]);
+        let lost = Some(LostAttempts::up_to(7));
         assert!(!has_files(dir.path()));
+
         current(dir.path(), old).unwrap().set_lost_attempts(&LostAttempts::up_to(7)).unwrap();
         assert!(current(dir.path(), new).unwrap().lost_attempts().unwrap().is_none());
         assert_eq!(earlier_incarnations(dir.path()).unwrap(), [old]);
         assert_eq!(earlier(dir.path(), old).unwrap().lost_attempts().unwrap(), lost);
+
         assert_eq!(current(dir.path(), old).unwrap().lost_attempts().unwrap(), lost);
         assert_eq!(earlier_incarnations(dir.path()).unwrap(), [new]);
+
         // As after a crash between the two renames.
         std::fs::rename(dir.path().join(RECORDS_FILE), earlier_file(dir.path(), old)).unwrap();
         assert!(has_files(dir.path()));
@@ -189,7 +204,8 @@ mod tests {
 
     #[test]
     fn a_genesis_is_parsed_alone_or_with_its_cluster() {
-        let (text, wanted) = ("07".repeat(16), Some(Genesis([7; 16])));
+        let text = "07".repeat(16);
+        let wanted = Some(Genesis([7; 16]));
         assert_eq!(
             (parse_genesis(&text), parse_genesis(&format!("lab#{text}")), parse_genesis("lab")),
             (wanted, wanted, None)

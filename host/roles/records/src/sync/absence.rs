@@ -27,6 +27,7 @@ impl RecordSync {
         if self.mode == SyncMode::OnRequest {
             self.incarnations().into_iter().for_each(|genesis| records.insert(genesis, 1..=u64::MAX));
         }
+
         Ok(Unsearched { records: records.without(&own.stored), deleted: self.deleted(&own) })
     }
 

@@ -99,12 +99,14 @@ impl RecordSync {
             let _permit = if wait.is_zero() { connection.first_calls.acquire().await.ok() } else { None };
             let answer =
                 call(KeeperClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES)).await?.into_inner();
+
             let bytes = answer.encoded_len();
             if connection.received_bytes.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes) >= UNPACED_BYTES {
                 connection.first_calls.close();
             }
             Ok(answer)
         };
+
         match timeout(wait + CALL_TIMEOUT, answer).await.unwrap_or(Err(CallError::Timeout)) {
             Ok(answer) => Ok(answer),
             Err(CallError::Status(status)) if status.code() == tonic::Code::Unimplemented => Err(AskError::TooOld),
@@ -220,6 +222,7 @@ impl RecordSync {
                 // It is behind, or still indexing.
                 unsearched.records = span.clone();
             }
+
             page.is_complete &= span.intersection(&unsearched.records).is_empty();
             page.unsearched = Some(unsearched);
         }
@@ -240,6 +243,7 @@ impl RecordSync {
                 if !batch.iter().all(&is_wanted) {
                     return Err(AskError::OtherRecord);
                 }
+
                 let (keys, quorum) = self.signers_of(&certificate.attestation).await?;
                 let checked = batch.iter().try_for_each(RecordWithProof::check).and(certificate.check(&keys, quorum));
                 checked.map_err(|source| AcceptError::Proof { batch: certificate.attestation.batch, source })?;
@@ -248,10 +252,12 @@ impl RecordSync {
             }
             Ok(())
         };
+
         if let Err(why) = verifying.await {
             tracing::warn!(validator = %from, why = why.to_string(), "fetched record does not verify");
             return Err(why);
         }
+
         records.iter_mut().for_each(RecordWithProof::withhold_if_refused);
         Ok(())
     }

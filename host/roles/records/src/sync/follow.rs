@@ -21,11 +21,14 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 impl RecordSync {
     /// Never returns.
     pub(super) async fn follow(&self) {
-        let (mut reader, mut next) = (StreamReader::new(self), random_number());
+        let mut reader = StreamReader::new(self);
+        let mut next = random_number();
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut turn = TurnDelay::new();
         // The number of consecutive streams that gave nothing, and whether one of them was at a stream limit.
-        let (mut failures, mut was_at_limit) = (0, false);
+        let mut failures = 0;
+        let mut was_at_limit = false;
+
         loop {
             self.wait_until_storable().await;
             let validators = self.wait_for_validators().await;
@@ -33,19 +36,23 @@ impl RecordSync {
             let end = self.follow_one(&mut reader, to).await;
             // Try all other validators before this one is tried again.
             next = next.wrapping_add(1);
+
             if end == StreamEnd::Finished || reader.has_new {
                 retry.reset();
-                (failures, was_at_limit) = (0, false);
+                failures = 0;
+                was_at_limit = false;
                 if end == StreamEnd::Finished {
                     sleep(turn.after_turn(random_number())).await;
                 }
                 continue;
             }
+
             failures += 1;
             was_at_limit |= end == StreamEnd::AtLimit;
             if failures >= validators.len() {
                 sleep(if was_at_limit { turn.after_refusal(random_number()) } else { retry.after_failure() }).await;
-                (failures, was_at_limit) = (0, false);
+                failures = 0;
+                was_at_limit = false;
             }
         }
     }

@@ -37,12 +37,16 @@ impl RecordSync {
     pub(super) async fn repair(&self) {
         let is_validator = self.mode == SyncMode::Validator;
         let max_delay = if is_validator { MAX_VALIDATOR_DELAY } else { MAX_FOLLOWER_DELAY };
-        let (mut retry, mut reader) = (RetryDelay::new(FIRST_RETRY_DELAY, max_delay), StreamReader::new(self));
+        let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, max_delay);
+        let mut reader = StreamReader::new(self);
+
         // A validator may have missed batches while it was offline. A follower's stream brings those.
         let may_want_back = self.stores.deleted_by_unknown_limits().is_ok_and(|deleted| !deleted.is_empty());
         let mut attempts_due = if may_want_back { ATTEMPTS_PER_GAP } else { u32::from(is_validator) };
-        let (mut earliest, mut latest) = (Instant::now(), Instant::now() + SURVEY_INTERVAL);
+        let mut earliest = Instant::now();
+        let mut latest = Instant::now() + SURVEY_INTERVAL;
         let mut asked = Vec::new();
+
         self.directory.clone().wait_for(Option::is_some).await.ok();
         loop {
             if !is_validator {
@@ -55,6 +59,7 @@ impl RecordSync {
                 retry.reset();
                 earliest = Instant::now();
             }
+
             let now = Instant::now();
             if now >= latest || now >= earliest && (has_gaps || attempts_due > 0) {
                 if self.fill_gaps(&mut reader, &validators).await {
@@ -66,12 +71,14 @@ impl RecordSync {
                 if !is_validator || self.is_current() {
                     attempts_due = attempts_due.saturating_sub(1);
                 }
+
                 earliest = Instant::now() + retry.after_failure();
                 latest = Instant::now() + SURVEY_INTERVAL;
                 // This limits the rate, however often gaps are reported.
                 sleep(FIRST_RETRY_DELAY).await;
             }
             asked = validators;
+
             let next_check = Instant::now() + CHECK_INTERVAL;
             tokio::select! {
                 () = self.gap.notified() => {
@@ -86,7 +93,8 @@ impl RecordSync {
 
     /// The missing records, without those that a follower's stream is still to bring, or that cannot be stored.
     fn repairable(&self) -> Result<RecordSet, StoreError> {
-        let (own, genesis) = (self.stores.holdings()?, self.cluster.genesis);
+        let own = self.stores.holdings()?;
+        let genesis = self.cluster.genesis;
         let untried = self.stores.deleted_by_unknown_limits()?.intersection(&self.state.lock().offered.stored);
         let mut missing = self.missing(&own).union(&untried);
         if self.mode == SyncMode::Follower && !self.is_current() {
@@ -176,7 +184,8 @@ impl RecordSync {
     /// Lets the readers of this node pass the gaps that last. Never returns.
     pub(super) async fn pass_gaps(&self) {
         loop {
-            let (store, feed) = (Arc::clone(self.stores.current()), self.feed.clone());
+            let store = Arc::clone(self.stores.current());
+            let feed = self.feed.clone();
             let newest = store.newest_seal();
             sleep(GAP_WAIT).await;
             // Readers get a backlog in order, although it arrives with its newest batch first.

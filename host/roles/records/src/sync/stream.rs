@@ -139,11 +139,13 @@ impl<'a> StreamReader<'a> {
         if sync.mode == SyncMode::Validator {
             download = download.unpaced();
         }
+
         let mut client = KeeperClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
         let request = records::write_follow_request(&sync.cluster.to_string(), wanted);
         let answer = timeout(STREAM_TIMEOUT, client.follow(request)).await.map_err(|_| StreamError::Idle)?;
         let mut parts = answer.map_err(CallError::Status)?.into_inner();
         sync.state.lock().is_refused = false;
+
         loop {
             let mut next = match download.receive(STREAM_TIMEOUT, parts.message()).await {
                 Ok(message) => Some(message),
@@ -155,7 +157,9 @@ impl<'a> StreamReader<'a> {
             }
 
             // Batches that arrived during the last write go into one transaction.
-            let (mut batches, mut end, mut has_caught_up) = (Vec::new(), None, false);
+            let mut batches = Vec::new();
+            let mut end = None;
+            let mut has_caught_up = false;
             let mut bytes = 0;
             while let Some(message) = next.take() {
                 if let Ok(Some(part)) = &message {
@@ -171,6 +175,7 @@ impl<'a> StreamReader<'a> {
                     Ok(None) => end = Some(Ok(StreamEnd::Finished)),
                     Err(error) => end = Some(Err(error.into())),
                 }
+
                 let is_large = sync.mode == SyncMode::Follower && bytes >= WRITE_BYTES;
                 if end.is_none() && batches.len() < MAX_BATCHES_PER_WRITE && !is_large {
                     next = parts.message().now_or_never();
@@ -183,6 +188,7 @@ impl<'a> StreamReader<'a> {
                 // Older batches would be beyond the limits too.
                 Wanted::Only(_) => self.store(batches).await?.contains(&SealResult::Pruned),
             };
+
             if let Some(end) = end {
                 return end;
             }
@@ -218,17 +224,20 @@ impl<'a> StreamReader<'a> {
         let sync = self.sync;
         let newest = batches.last().map(|batch| (batch.log_index, batch.ordered_ms));
         self.store(batches).await?;
+
         let now_ms = sync.dialer.known.time().now_ms();
         let is_current = has_caught_up || newest.is_some_and(|(_, ordered_ms)| now_ms.abs_diff(ordered_ms) < RECENT_MS);
         if sync.mode == SyncMode::Validator {
             return Ok(is_current);
         }
+
         if is_current {
             self.late_bytes = Some(0);
         }
         if !sync.is_copying_backlog() && newest.is_some_and(|(at, _)| *sync.feed.complete_to().borrow() < at) {
             sync.report_gap();
         }
+
         let mut state = sync.state.lock();
         let until_ms = if has_caught_up { Some(now_ms) } else { newest.map(|(_, ordered_ms)| ordered_ms) };
         state.current_until_ms = state.current_until_ms.max(until_ms);
