@@ -103,7 +103,9 @@ impl Alerts {
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
         };
-        let (history, state) = (HistoryWatch::new(Arc::clone(&store)), Arc::new(Mutex::new(state)));
+        let history = HistoryWatch::new(Arc::clone(&store));
+        let state = Arc::new(Mutex::new(state));
+
         Self {
             node,
             group,
@@ -168,15 +170,19 @@ impl Alerts {
         let leader = self.group.leadership().borrow().leader;
         let is_silent =
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
-        let (streams, count_copies) = (self.hub.streams(), self.hub.copy_counter());
+
+        let streams = self.hub.streams();
+        let count_copies = self.hub.copy_counter();
         let low_disks = self.hub.low_disks();
         let now_ms = self.group.now_ms();
         let causes = self.suspect_causes();
+
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
             let set = state.validators.set.iter();
             let checking = set.clone().filter(|_| state.statement_rounds().is_some());
             let reports = checking.filter_map(|row| Some((row.display_name(), self.audit_reports.get(&row.node)?)));
+
             Health {
                 settled_ago,
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
@@ -200,7 +206,7 @@ impl Alerts {
                 refused_members: self.refused_members.alert(state),
                 forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
-                history: state.is_created().then(|| self.history.reach(&HistoryDemand::of(state))).flatten(),
+                history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },
                 expiring_tokens: state
                     .operators()
                     .filter_map(|operator| expiry::token_alert(operator, now_ms))
@@ -208,6 +214,7 @@ impl Alerts {
                 ..Health::default()
             }
         });
+
         Health {
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
@@ -229,8 +236,8 @@ impl Alerts {
 
     /// Why the last round is suspect; 0 if it is not, or if its record cannot be read.
     fn suspect_causes(&self) -> u8 {
-        let round = self.group.read(|state| state.meta.suspect.then_some(state.meta.settled));
-        round.and_then(|round| self.store.round(round).ok()?).map_or(0, |record| record.guard_result.causes)
+        let (is_suspect, round) = self.group.read(|state| (state.meta.suspect, state.meta.settled));
+        if is_suspect && let Ok(Some(record)) = self.store.round(round) { record.guard_result.causes } else { 0 }
     }
 
     fn settled_ago(&self, settled: RoundId) -> Duration {
@@ -265,10 +272,12 @@ impl Alerts {
                 if !self.is_watching() {
                     continue;
                 }
+
                 let alerts = self.clone();
                 let current = tokio::task::spawn_blocking(move || alerts.problems()).await;
                 let Ok(problems) = current else { continue };
                 let (begun, resolved) = self.lock().firing.update(Instant::now(), problems);
+
                 for Alert { code, summary, hint, .. } in begun {
                     tracing::warn!(alert = code.as_ref(), hint, "{summary}");
                 }
@@ -277,6 +286,7 @@ impl Alerts {
                 }
             }
         };
+
         let measuring = async {
             loop {
                 let alerts = self.clone();
@@ -284,6 +294,7 @@ impl Alerts {
                 tokio::time::sleep(CHECK_INTERVAL).await;
             }
         };
+
         stop.run_until_cancelled(async { tokio::join!(watching, measuring) }).await;
     }
 }

@@ -119,10 +119,12 @@ impl Checker {
         if mode == CheckMode::Off {
             return Ok(());
         }
+
         let Some((record, settle)) = store.round(round)?.zip(store.settlement(round)?) else { return Ok(()) };
         let Some((keys, checks)) = RoundKeys::read(group, store, &record)?.zip(settle.report.checks) else {
             return Ok(());
         };
+
         let queue = keys.sorted.into();
         let is_suspect = record.guard_result.is_suspect();
         self.set_latest(Some(Arc::new(CheckedRound { round, queue, is_suspect, checks: *checks })));
@@ -154,7 +156,9 @@ impl Checker {
     fn job(&self, walk: CheckWalk, zero: Instant, connections: usize) -> Job {
         let parts = &self.inner.parts;
         let component = parts.group.read(|state| self.component(state, &walk.plan().policy));
-        let (group, reader) = (parts.group.clone(), parts.group.clone());
+        let group = parts.group.clone();
+        let reader = parts.group.clone();
+
         Job {
             walk,
             zero,
@@ -200,6 +204,7 @@ pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &No
         let mode = Some(state.check_mode()).filter(|mode| *mode != CheckMode::Off)?;
         return Some(OwnChecks { is_enforced: mode == CheckMode::Enforce, lines: Vec::new() });
     };
+
     let policy = checked.checks.policy.and_then(|policy| state.policies.get(&policy));
     let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
     let lines = checked.queue.binary_search(node).into_iter().flat_map(|at| {
@@ -212,6 +217,7 @@ pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &No
             CheckLine { text: text_with_address(&line.text, tried), ..line }
         })
     });
+
     Some(OwnChecks { is_enforced: checked.checks.mode == CheckMode::Enforce, lines: lines.collect() })
 }
 

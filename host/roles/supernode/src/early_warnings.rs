@@ -64,6 +64,7 @@ fn look_ahead(
         let projection = Projection::gather(state, |node, member| stays_away(state, node, member));
         (state.meta.settled, policies.limits(state.meta.settings.policy_limits()), projection)
     });
+
     let end = Instant::now() + Duration::from_millis(time_ms);
     let limits = LimitSettings { deadline_ms: limits.deadline_ms.min(time_ms), ..limits };
     let outlooks = projection.and_then(|projection| {
@@ -90,7 +91,8 @@ pub async fn run(
     latest: watch::Sender<Arc<EarlyWarnings>>,
     draining: CancellationToken,
 ) -> anyhow::Result<()> {
-    let (mut applied, mut announced) = (group.applied(), AnnouncedWarnings::default());
+    let mut applied = group.applied();
+    let mut announced = AnnouncedWarnings::default();
     let mut done = RoundId(0);
     loop {
         tokio::select! {
@@ -98,19 +100,28 @@ pub async fn run(
             () = draining.cancelled() => return Ok(()),
             settled = applied.wait_for(|applied| applied.settled > done) => drop(settled?),
         }
-        let (group, policies, events, latest) = (group.clone(), policies.clone(), events.clone(), latest.clone());
+
+        let group = group.clone();
+        let policies = policies.clone();
+        let events = events.clone();
+        let latest = latest.clone();
         let store = Arc::clone(&store);
         let step = move || {
             let time_ms = (group.read(|state| state.meta.settings.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
             let warnings = look_ahead(&group, &policies, time_ms, |state, _, member| state.is_missing(member));
+
             let record = store.round(warnings.round).unwrap_or_else(|error| {
                 tracing::warn!(round = warnings.round.0, %error, "cannot read a round for the warnings about pay");
                 None
             });
             let before = Arc::clone(&latest.borrow());
-            let unpaid = record.map_or_else(|| before.unpaid.clone(), |record| before.unpaid.after(&record));
+            let unpaid = match record {
+                Some(record) => before.unpaid.after(&record),
+                None => before.unpaid.clone(),
+            };
             let warnings = Arc::new(EarlyWarnings { unpaid, ..warnings });
             latest.send_replace(Arc::clone(&warnings));
+
             let (now_ms, news) = group.read(|state| {
                 announced.end_outages(state);
                 let news = warnings.outlooks.iter().filter(|(node, outlook)| announced.announce(**node, outlook));
@@ -123,6 +134,7 @@ pub async fn run(
             }
             (warnings.round, announced)
         };
+
         (done, announced) = tokio::task::spawn_blocking(step).await?;
     }
 }

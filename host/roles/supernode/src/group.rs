@@ -128,9 +128,11 @@ pub async fn open(setup: GroupSetup, tasks: &Tasks) -> Result<(Group, bool), Sta
         create_cluster,
         may_create_cluster,
     };
+
     let group = Group::open(options).await?;
     // This is not one of the node's tasks: it must outlive them, because they use the group.
     tokio::spawn(supervise(group.clone(), tasks.clone(), disks));
+
     // The super that creates a cluster always has the replica id 0.
     let created = is_empty && may_create_cluster && group.replica() == Some(0);
     Ok((group, created))
@@ -138,7 +140,8 @@ pub async fn open(setup: GroupSetup, tasks: &Tasks) -> Result<(Group, bool), Sta
 
 /// Stops the group when the node stops, and the node when the group fails or a file is damaged.
 async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
-    let (killed, drained) = (tasks.killed(), tasks.drained());
+    let killed = tasks.killed();
+    let drained = tasks.drained();
     tokio::select! {
         biased;
         () = killed.cancelled() => {}
@@ -157,6 +160,7 @@ async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
             () = group.stop(TRANSFER_TIMEOUT) => return,
         },
     }
+
     group.kill().await;
 }
 

@@ -74,6 +74,7 @@ pub fn serve(
     let nodes = Arc::new(nodes.with_stream(followers.clone().into_server()));
     let accept_stop = supers.as_ref().map_or(&stop, |supers| &supers.stop).clone();
     let shared_gate = Arc::clone(&gate);
+
     let serve = move |tls: Connection, peer: Peer| -> BoxFuture<'static, ()> {
         let nodes = Arc::clone(&nodes);
         if tls::is_direct(tls.get_ref().1) {
@@ -82,16 +83,18 @@ pub fn serve(
             }
             return direct::serve(tls, &peer, &followers, nodes);
         }
+
         match supers.as_ref().filter(|supers| (supers.is_super)(&peer.node())) {
             Some(supers) => {
                 shared_gate.add_super_address(peer.address().ip());
                 Box::pin(super_connection(tls, peer, nodes, supers.clone()))
             }
             None => {
-                let (node, supers) =
-                    (peer.node(), supers.as_ref().map(|supers| (supers.learned.clone(), Arc::clone(&supers.is_super))));
+                let node = peer.node();
+                let supers = supers.as_ref().map(|supers| (supers.learned.clone(), Arc::clone(&supers.is_super)));
                 let served = nodes.serve_connection(Arc::clone(&shared_gate), tls, peer, stop.clone());
                 let Some((mut learned, is_super)) = supers else { return served };
+
                 // This connection lacks the services for supers. Closing it makes a new super connect again.
                 Box::pin(async move {
                     let is_learned = async {
@@ -110,6 +113,7 @@ pub fn serve(
             }
         }
     };
+
     accept_nodes(listener, gate, tls, accept_stop, Arc::new(serve))
 }
 
@@ -121,7 +125,9 @@ async fn super_connection(tls: Connection, peer: Peer, server: Arc<NodeServices>
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(Caller(node));
         request.extensions_mut().insert(peer.clone());
-        let (server, mut super_services, peer) = (server.clone(), super_services.clone(), peer.clone());
+        let server = server.clone();
+        let mut super_services = super_services.clone();
+        let peer = peer.clone();
         async move {
             let path = request.uri().path();
             if path.starts_with(RAFT_PATH) {
@@ -133,11 +139,13 @@ async fn super_connection(tls: Connection, peer: Peer, server: Arc<NodeServices>
             }
         }
     });
+
     let connection = http2_bounded(SUPER_CALLS)
         .initial_stream_window_size(SUPER_WINDOW_BYTES)
         .initial_connection_window_size(SUPER_WINDOW_BYTES)
         .max_send_buf_size(SUPER_SEND_BYTES)
         .serve_connection(TokioIo::new(tls), service);
+
     let ended = tokio::select! {
         biased;
         () = stop.cancelled() => return,

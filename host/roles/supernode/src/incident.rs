@@ -33,7 +33,8 @@ pub fn read_cause(store: &Store, (node, number): MemberKeys, moved: &Move) -> Re
 
 /// Reads the current or latest incident of a member that has this standing. Blocks the thread.
 pub fn read_last(store: &Store, node: NodeId, standing: Standing) -> Result<Option<Incident>, StoreError> {
-    let (moves, bans) = (store.moves(Some(node), None, PAGE)?.items, store.bans_of(&node)?);
+    let moves = store.moves(Some(node), None, PAGE)?.items;
+    let bans = store.bans_of(&node)?;
     Ok(find_last(&moves, bans.last().map(|ban| &ban.moved), standing))
 }
 
@@ -46,6 +47,7 @@ pub fn find_last(moves: &[Move], last_ban: Option<&Move>, standing: Standing) ->
     if let Some(start) = moves.iter().position(|moved| moved.from == Standing::Good) {
         moves.truncate(start + 1);
     }
+
     let bad = moves.iter().filter(|moved| moved.to.is_worse_than(Standing::Good));
     let worst = bad.reduce(|later, earlier| if earlier.to.is_worse_than(later.to) { earlier } else { later });
     let (worst, first) = worst.zip(moves.last())?;

@@ -113,6 +113,7 @@ impl SetupService {
             answer.has_answered = self.answers_at(node, &answer.called_back).await;
         }
         answer.not_admitted = self.check_admission(node, &request.get_ref().invitation).await.map(write_admission);
+
         let time_ms = self.group.now_ms();
         Ok(Response::new(self.group.read(|state| pb::DescribeAnswer {
             cluster: if state.is_created() { state.meta.cluster.to_string() } else { String::new() },
@@ -138,10 +139,12 @@ impl SetupService {
             let now_ms = self.group.now_ms();
             self.group.read(|state| state.check_admission(&node, invitation, now_ms).err())
         };
+
         let error = check()?;
         if error != AdmissionError::UnknownInvitation {
             return Some(error);
         }
+
         // Another super may have issued the invitation a moment ago.
         timeout(CONNECT_TIMEOUT, self.group.linearizable()).await.ok()?.ok()?;
         check()
@@ -165,8 +168,11 @@ impl SetupService {
         });
         let member = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
         let outages = self.group.read(|state| outages::OutageReader::of_member(&node, &member, state));
+
         let permit = Arc::clone(&self.incident_reads).try_acquire_owned();
-        let (permit, store) = (permit.map_err(|_| unavailable("the super is busy; retry"))?, Arc::clone(&self.store));
+        let permit = permit.map_err(|_| unavailable("the super is busy; retry"))?;
+        let store = Arc::clone(&self.store);
+
         // The permit moves along, because the read goes on if the caller hangs up.
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -186,12 +192,14 @@ impl SetupService {
         let address = host_port(&parse_address(&address).map_err(|why| Status::invalid_argument(why.to_string()))?);
         let role = if is_super { TrustedRole::Super } else { TrustedRole::Validator };
         let applicant = Applicant { node, role, name, address };
+
         // `SetupClient::has_leader` relies on this check coming before any refusal.
         self.group.linearizable().await.map_err(|_| unavailable("the super has no leader, or no cluster yet"))?;
         let own_cluster = self.group.read(|state| state.meta.cluster.id.clone());
         if cluster != own_cluster {
             return Err(Status::permission_denied(format!("the super belongs to `{own_cluster}`; correct cluster.id")));
         }
+
         if !self.has_joined(&applicant, replica, &secret)? {
             let consent = self.find_consent(&applicant, &secret)?;
             if !check_only {
@@ -228,23 +236,27 @@ impl SetupService {
         if !secret.is_empty() {
             let digest = Digest::of(secret);
             let permit = self.group.read(|state| state.check_permit(digest, applicant, now_ms)).map_err(refused)?;
+            if permit.used_by.is_some() {
+                return Ok(None);
+            }
+
             let operation = Operation::UsePermit { digest, applicant: applicant.clone() };
-            return Ok(permit.used_by.is_none().then(|| Operate {
-                by: permit.by,
-                reason: "join token".into(),
-                now_ms,
-                operation,
-                author: None,
-            }));
+            return Ok(Some(Operate { by: permit.by, reason: "join token".into(), now_ms, operation, author: None }));
         }
+
         if !self.listed.contains(applicant).ok_or_else(|| unavailable("the super is starting"))? {
-            let (address, role) = (&applicant.address, applicant.role.name());
+            let address = &applicant.address;
+            let role = applicant.role.name();
             return Err(Status::permission_denied(format!(
                 "the super's config needs cluster.auto_join = true, and \"{address}\" in cluster.{role}s"
             )));
         }
         self.group.read(|state| state.check_listed(applicant)).map_err(refused)?;
-        Ok((applicant.role == TrustedRole::Validator).then(|| Operate {
+
+        if applicant.role != TrustedRole::Validator {
+            return Ok(None);
+        }
+        Ok(Some(Operate {
             by: AuthMethod::File,
             reason: "listed in cluster.validators".into(),
             now_ms,
@@ -262,12 +274,14 @@ impl SetupService {
                 "the super cannot reach this node at {address}; open that port in the firewall, or correct listen.advertise"
             )));
         }
+
         if let Some(operate) = consent {
             self.group.propose(Command::Operate(operate)).await.map_err(unavailable)?.map_err(refused)?;
         }
         if *role == TrustedRole::Super {
             self.add_voter(applicant, replica).await?;
         }
+
         tracing::info!(%node, address, role = role.name(), "admitted a node");
         Ok(())
     }
@@ -292,6 +306,7 @@ impl SetupService {
                 self.group.add(key, applicant.address.clone()).await.map_err(unavailable)?;
             }
         }
+
         self.group.promote(key).await.map(drop).map_err(unavailable)
     }
 

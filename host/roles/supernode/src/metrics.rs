@@ -148,6 +148,7 @@ impl SuperMetrics {
         for standing in Standing::ALL {
             self.standing_changes.get_or_create(&[("to", standing.name())]).inc_by(0);
         }
+
         // Validators run the signing policy, so a super counts no faults for it.
         for slot in [Slot::Reward, Slot::Ban, Slot::Check] {
             for kind in FaultKind::ALL {
@@ -235,25 +236,30 @@ impl SuperMetrics {
         let lag = ConstGauge::new(self.loop_lag_ms.get() as f64 / 1_000.0);
         series.add_seconds("loop_lag", "Longest delay of the ping loop in the last round", lag);
         self.checks.add_to(series);
+
         series.add("rounds", "Rounds settled since the start of this process", self.rounds.clone());
         let help = "Members by the presence that policies got in the last round; an excused failure is unknown";
         series.add("round_members", help, self.round_members.clone());
         series.add("suspect_rounds", "Suspect rounds by cause", self.suspect_rounds.clone());
         series.add("standing_changes", "Changes of standing by new standing", self.standing_changes.clone());
+
         series.add("policy_faults", "Policy faults by slot and kind", self.policy_faults.clone());
         series.add_seconds("policy", "Duration of one policy call", self.policy_seconds.clone());
         series.add("policy_calls", "Policy calls of settled rounds, by slot", self.policy_calls.clone());
         series.add("policy_fuel", "Fuel used by the policies of settled rounds, by slot", self.policy_fuel.clone());
         let help = "Decisions that a guardrail changed: held, deferred or clamped";
         series.add("decisions_limited", help, self.decisions_limited.clone());
+
         series.add("shadow_rounds", "Rounds evaluated by a shadow policy, by slot", self.shadow_rounds.clone());
         let help = "Members that a shadow policy paid or placed differently, sum of all rounds";
         series.add("shadow_differences", help, self.shadow_differences.clone());
         series.add("shadow_faults", "Rounds in which a shadow policy failed", self.shadow_faults.clone());
+
         let help = "Time from the merge of the partial reports to the applied settlement";
         series.add_seconds("settle", help, self.settle_seconds.clone());
         series.add_seconds("commit", "Duration of one durable transaction", self.commit_seconds.clone());
         series.add("commit_commands", "Commands in one durable transaction", self.commit_commands.clone());
+
         series.add("claims", "Claims by outcome", self.claims.clone());
         series.add("leading", "1 while this node is the leader and may open rounds", self.leading.clone());
         series.add("open", "1 while this super participates in rounds and followers may connect", self.open.clone());
@@ -268,15 +274,18 @@ pub(crate) fn gauge_value(count: u64) -> i64 {
 pub fn add_history(series: &mut Series, bytes: Option<u64>, max_bytes: u64, reach: Option<&Reach>) {
     series.add_gauge("history_bytes", "Disk space of the stored history, bytes", bytes);
     series.add_gauge("history_max_bytes", "Limit of the stored history, bytes", Some(max_bytes));
+
     let Some(reach) = reach else { return };
     series.add_gauge("history_rounds", "Rounds in the stored history", Some(reach.rounds));
     let help = "Rounds that history.max_bytes holds at the present rate";
     series.add_gauge("history_capacity_rounds", help, reach.capacity_rounds);
+
     let needs = Family::<Label, Gauge>::default();
     for need in &reach.needs {
         needs.get_or_create(&[("purpose", need.purpose.name())]).set(gauge_value(need.rounds));
     }
     series.add("history_needed_rounds", "Rounds of history that a payout period, a statement or an audit needs", needs);
+
     let help = "1 if history.max_bytes holds fewer rounds than are needed; needs an operator";
     series.add_gauge("history_short", help, Some(u32::from(reach.is_limit_too_low())));
 }

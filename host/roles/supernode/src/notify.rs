@@ -38,20 +38,27 @@ const MEMBERS_FILE: &str = "notified-members.json";
 /// Starts to report for a super, until its events end. The open alerts are stored in `file`.
 pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: Sink, tasks: &Tasks) {
     let Some(mut events) = context.events.subscribe(Start::Now, EVENT_KINDS) else { return };
-    let (node, leadership, alerts) = (context.node, part.group.leadership(), part.alerts.clone());
+
+    let node = context.node;
+    let leadership = part.group.leadership();
+    let alerts = part.alerts.clone();
     let leader = move || match leadership.borrow().leader {
         None => Leader::Unknown,
         Some(leader) if leader == node => Leader::This,
         Some(_) => Leader::Other,
     };
+
     let members_path = file.as_ref().map(|file| file.with_file_name(MEMBERS_FILE));
     let (mut members_file, mut members) = JsonFile::open::<ReportedMembers>(members_path);
     let (mut alerts_file, open) = JsonFile::open(file);
     let mut reporter = Reporter { url: part.public_url.clone(), ..Reporter::new(context.name.clone(), open, sink) };
-    let (group, checker) = (part.group.clone(), part.checks.clone());
+
+    let group = part.group.clone();
+    let checker = part.checks.clone();
     tasks.spawn_connection("notifications", async move {
         let mut ticks = tokio::time::interval(ALERT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 tick = ticks.tick() => {
@@ -72,16 +79,19 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
                     None => break,
                 },
             }
+
             // A round that ends during an election waits for its winner.
             let leader = leader();
             if leader != Leader::Unknown {
                 reporter.send(group.read(|state| members.after_round(state)), leader);
             }
+
             if std::mem::take(&mut members.is_unsaved) {
                 reporter.sink.store().await;
                 members_file.store(&members).await;
             }
         }
+
         reporter.sink.store().await;
         members_file.store(&members).await;
     });

@@ -38,6 +38,7 @@ impl Selection {
             let last_row = member.profile.outages.as_ref().and_then(|outages| outages.last_row);
             members.extend(last_row.map(|index| (member.profile.number, index)));
         }
+
         for outage in member.profile.open_outages().into_iter().flat_map(|outages| outages.open()) {
             let OutageKey { index, number } = unstored_key(outage.round, member.profile.number);
             let name = member.profile.name.clone();
@@ -108,6 +109,7 @@ impl OutageReader {
             if self.selects(&row) && overlaps(&row, period) {
                 rows.push(row);
             }
+
             rows_read += 1;
             if rows.len() > limit || is_past_period {
                 return ControlFlow::Break(());
@@ -118,12 +120,14 @@ impl OutageReader {
             }
             ControlFlow::Continue(())
         })?;
+
         if direction == Direction::Backward {
             rows.reverse();
         }
         if direction == Direction::Backward || stopped_at.is_none() {
             rows.extend(unstored.into_iter().cloned());
         }
+
         Ok(Page::new(rows, limit, direction, has_others, OutageKey::of).stopped_at(direction, stopped_at, has_others))
     }
 
@@ -151,6 +155,7 @@ impl OutageReader {
             let Seek::After(key) = seek else { return store.scan_outages(seek, visit) };
             return store.scan_outages(Seek::After(key.max(self.start_of(period, store)?)), visit);
         };
+
         let (range, _) = rest::paging::ranges(Some(seek));
         let is_backward = seek.direction() == Direction::Backward;
         let mut rows = BTreeMap::new();
@@ -167,6 +172,7 @@ impl OutageReader {
                 ControlFlow::Continue(())
             })?;
         }
+
         let mut rows = rows.into_values();
         _ = if is_backward { rows.rev().try_for_each(visit) } else { rows.try_for_each(visit) };
         Ok(())
@@ -175,7 +181,8 @@ impl OutageReader {
     /// The position after the rows that [precede](Self::precedes) a period.
     fn start_of(&self, period: Period, store: &Store) -> Result<OutageKey, StoreError> {
         let after = |index| OutageKey { index: LogIndex(index), number: MemberNumber(u32::MAX) };
-        let (mut low, mut high) = (0, UNSTORED);
+        let mut low = 0;
+        let mut high = UNSTORED;
         while low < high {
             let middle = low.midpoint(high);
             let mut precedes = false;
@@ -185,6 +192,7 @@ impl OutageReader {
             })?;
             if precedes { low = middle + 1 } else { high = middle }
         }
+
         Ok(after(low))
     }
 }

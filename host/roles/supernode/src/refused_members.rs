@@ -101,18 +101,22 @@ impl RefusedMembers {
     /// Records a refusal, and logs the first one of a node.
     pub(crate) fn insert(&self, node: NodeId, name: &str, rejection: &HelloRejection, state: &State) {
         let Some(reason) = reason(rejection) else { return };
-        let (mut lists, latest) = (self.0.write(), state.meta.settled);
+
+        let mut lists = self.0.write();
+        let latest = state.meta.settled;
         let is_member = state.members.contains_key(&node);
         let list = if is_member { &mut lists.members } else { &mut lists.strangers };
         let first = list.get(&node).map(|before| before.first);
         if first.is_none() && !is_member && list.len() >= STRANGERS {
             return;
         }
+
         let name = is_name(name).then(|| name.to_owned());
         // A full super has a line of its own, because it can refuse thousands.
         if first.is_none() && !matches!(rejection, HelloRejection::Full { .. }) {
             tracing::warn!(%node, name, reason, hint = cure(rejection), "refusing a node");
         }
+
         list.insert(node, Refusals { first: first.unwrap_or(latest), latest, name, rejection: rejection.clone() });
     }
 
@@ -132,6 +136,7 @@ impl RefusedMembers {
             });
             (refusals.is_recent(state) || is_banned) && !has_place && !refusals.is_lifted(state)
         });
+
         lists.strangers.retain(|node, refusals| {
             refusals.is_recent(state) && !state.members.contains_key(node) && !refusals.is_lifted(state)
         });
@@ -164,6 +169,7 @@ impl RefusedMembers {
             member: state.members.contains_key(node),
             refusal: view_of(&refusals.rejection),
         };
+
         let count = all.clone().count();
         (count > 0).then(|| view::Refusals { count, nodes: all.take(NAMED).map(view).collect() })
     }
@@ -174,7 +180,9 @@ impl RefusedMembers {
         let lasting = lists.members.iter().filter(|(_, refusals)| refusals.has_lasted(state));
         let mut waiting = lasting.filter_map(|(node, refusals)| Some((node, refusals, cure(&refusals.rejection)?)));
         let (node, Refusals { name, rejection, .. }, hint) = waiting.next()?;
-        let (name, count) = (name.clone().unwrap_or_else(|| node.to_string()), waiting.count() + 1);
+
+        let name = name.clone().unwrap_or_else(|| node.to_string());
+        let count = waiting.count() + 1;
         let summary =
             format!("{} refused, such as {name}: {}", pluralize(&count, "node is", "nodes are"), reason(rejection)?);
         Some((count, AlertCode::MembersRefused.alert(summary, hint)))
@@ -192,7 +200,8 @@ mod tests {
     #[test]
     fn only_a_member_that_keeps_trying_and_answers_nowhere_raises_the_alert() {
         let [founder, placed, unplaced, stranger] = [1, 2, 3, 4].map(|byte| NodeId([byte; 32]));
-        let (mut state, refused) = (State::default(), RefusedMembers::default());
+        let mut state = State::default();
+        let refused = RefusedMembers::default();
         let joins = [(placed, "a"), (unplaced, "b")].map(|(node, name)| Command::Join(testing::join(node, name, 0)));
         let create = testing::create(testing::creation(founder, Settings::default(), 0));
         for (index, command) in
@@ -200,17 +209,21 @@ mod tests {
         {
             state.apply(LogIndex(index), &command).reply.unwrap();
         }
+
         let full = HelloRejection::Full { what: "the super: 6 followers".into(), retry_ms: 0 };
         for (node, name) in [(placed, "a"), (unplaced, "b"), (stranger, "<c>")] {
             refused.insert(node, name, &full, &state);
         }
         let hot = &mut state.members.get_mut(&placed).unwrap().hot;
         (hot.queue_state, hot.presence) = (QueueState::Queued, Presence::Up);
+
         assert!(refused.limit(&placed, &state).is_none() && refused.limit(&unplaced, &state).is_some());
         let listed = refused.view(&state).unwrap().nodes.into_iter().map(|it| (it.name, it.member));
         assert_eq!(listed.collect::<Vec<_>>(), [(Some("b".into()), true), (None, false)]);
+
         (10..=255).for_each(|byte| refused.insert(NodeId([byte; 32]), "", &full, &state));
         assert_eq!(refused.view(&state).map(|all| (all.count, all.nodes.len())), Some((1 + STRANGERS, NAMED)));
+
         let mut summary_after = |round| {
             state.meta.settled = RoundId(round);
             refused.update(&state);

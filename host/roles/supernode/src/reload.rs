@@ -39,6 +39,7 @@ impl SuperPart {
         if self.checks.configure(config) {
             tracing::info!("the networks or ports of checks changed; they apply from the next round");
         }
+
         match self.apply_config(config).await {
             Ok(reload) => {
                 let slots_with = |matches: fn(&ProposalResult) -> bool| {
@@ -46,6 +47,7 @@ impl SuperPart {
                         reload.slots.iter().filter(|(_, outcome)| matches(outcome)).map(|(slot, _)| slot.name());
                     slots.collect::<Vec<_>>().join(", ")
                 };
+
                 let scheduled = slots_with(|outcome| matches!(outcome, ProposalResult::Scheduled(_)));
                 let waiting = slots_with(|outcome| matches!(outcome, ProposalResult::Waiting(_)));
                 let refused = slots_with(|outcome| matches!(outcome, ProposalResult::Refused { .. }));

@@ -97,12 +97,17 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
     if config.storage == Storage::Memory {
         return Err(RestoreError::Memory { config: config.file.clone() });
     }
-    let (state, log) = (config.data_dir.join(STATE_FILE), config.data_dir.join(LOG_FILE));
+
+    let state = config.data_dir.join(STATE_FILE);
+    let log = config.data_dir.join(LOG_FILE);
     if options.replaces && store::is_in_use(&state) {
         return Err(RestoreError::Running { file: state });
     }
 
-    let backup = options.backup.map_or_else(|| own_backup(&config.data_dir), open_backup)?;
+    let backup = match options.backup {
+        Some(file) => open_backup(file)?,
+        None => own_backup(&config.data_dir)?,
+    };
     let from = backup.cluster().clone();
     if from.id != config.cluster_id {
         let id = config.cluster_id.clone();
@@ -183,8 +188,10 @@ fn write_cluster(
     let mut index = last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0);
     let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
+
     let written = read_previous(&cluster, options.previous, &config.data_dir, &mut warnings).and_then(|surviving| {
-        let (mut entries, mut writes) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut writes = Vec::new();
         let mut apply = |cluster: &mut State, command: Command| {
             index += 1;
             let outcome = cluster.apply(LogIndex(index), &command);
@@ -199,8 +206,10 @@ fn write_cluster(
             entries.push(Entry { index: LogIndex(index), command });
             Ok::<(), RestoreError>(())
         };
+
         let before = cluster.clone();
         apply(&mut cluster, Command::Restore(Box::new(restore)))?;
+
         let rows_of = |payout: &Payout| {
             store.all_payout_rows(payout.number).map_err(|source| RestoreError::Read { file: file.into(), source })
         };
@@ -212,8 +221,10 @@ fn write_cluster(
                 Command::Operate(Operate { by: AuthMethod::Socket, reason, now_ms, operation, author: None }),
             )
         })?;
+
         store.commit(&entries, &writes).map_err(failed).map(|()| other_supers)
     });
+
     // Close the store before its file is renamed. The data is already on disk.
     drop(store);
     let discard_draft = |_: &RestoreError| {
@@ -221,10 +232,12 @@ fn write_cluster(
         drop(std::fs::remove_file(checksums_file(&draft)));
     };
     let other_supers = written.inspect_err(discard_draft)?;
+
     let replaced = is_occupied.then(|| old_folders::move_away(&config.data_dir)).transpose();
     let replaced = replaced
         .map_err(|source| RestoreError::Move { folder: config.data_dir.clone(), source })
         .inspect_err(discard_draft)?;
+
     // The draft has moved with its folder.
     let draft = replaced.as_ref().map_or(draft, |old| old.join(STATE_FILE).with_added_extension(DRAFT));
     files::move_new(&draft, &state).map_err(|source| {
@@ -236,6 +249,7 @@ fn write_cluster(
     })?;
     // Without the checksums, the first start reads the whole file, which can outlast the time limit of a service.
     let _best_effort = std::fs::rename(checksums_file(&draft), checksums_file(&state));
+
     server::write_identity(&config.data_dir, &cluster.meta.cluster, key.id());
     let archived = old_folders::rotate(&config.data_dir).unwrap_or_else(|error| {
         let old = config.data_dir.with_added_extension("old");
@@ -244,7 +258,8 @@ fn write_cluster(
     });
     warnings.extend(old_folders::take_back_notifications(&config.data_dir).err());
 
-    let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
+    let round = cluster.meta.settled;
+    let report = RestoreStatus::of(&cluster).unconfirmed;
     Ok(Restored {
         cluster: cluster.meta.cluster,
         from: backup.cluster().clone(),

@@ -20,9 +20,11 @@ impl RoundKeys {
         let removed = numbers.iter().zip(&known).filter(|(_, key)| key.is_none()).map(|(number, _)| *number);
         let mut removed = store.past_members(&removed.collect::<Vec<_>>())?.into_iter();
         let latest = known.into_iter().map(|key| key.or_else(|| removed.next()?));
+
         let former = store.former_keys_at(record.index)?;
         let keys = numbers.iter().zip(latest).map(|(number, key)| former.get(number).copied().or(key));
         let Some(by_number) = keys.collect::<Option<Vec<_>>>() else { return Ok(None) };
+
         let mut sorted = by_number.clone();
         sorted.sort_unstable();
         Ok(Some(Self { by_number, sorted }))

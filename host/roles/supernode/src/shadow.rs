@@ -89,19 +89,24 @@ struct RunningShadow {
 pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Result<(), GroupError> {
     let mut applied = runner.group.applied();
     let mut running: BTreeMap<Slot, RunningShadow> = BTreeMap::new();
-    let (mut last_checked, mut behind) = (None, false);
+    let mut last_checked = None;
+    let mut behind = false;
+
     loop {
         let Applied { index: now, settled } = *applied.borrow_and_update();
         let targets = runner.group.read(|state| Slot::OF_ROUNDS.map(|slot| (slot, state.slot(slot).row.shadow)));
         // Commands between two settlements are processed together with the second settlement.
         let is_due = last_checked.replace((settled, targets)) != Some((settled, targets)) || behind;
         behind = false;
+
         for (slot, target) in targets.into_iter().filter(|_| is_due) {
             if running.get(&slot).map(|shadow| shadow.target) != target && running.remove(&slot).is_some() {
                 runner.shadows.lock().remove(&slot);
             }
             let Some(target) = target else { continue };
-            let (shadow_runner, current) = (runner.clone(), running.remove(&slot));
+
+            let shadow_runner = runner.clone();
+            let current = running.remove(&slot);
             let step = move || {
                 let shadow = match current {
                     Some(shadow) => Some(shadow),
@@ -113,6 +118,7 @@ pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Resu
                 shadow_runner.update_status(slot, &shadow);
                 Ok::<_, StoreError>(Some((shadow, is_behind)))
             };
+
             match tokio::task::spawn_blocking(step).await {
                 Ok(Ok(Some((shadow, is_behind)))) => {
                     running.insert(slot, shadow);
@@ -128,6 +134,7 @@ pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Resu
                 Err(_) => tracing::error!(slot = slot.name(), "the shadow policy panicked; restarting it"),
             }
         }
+
         if behind {
             applied.mark_changed();
         }
@@ -151,9 +158,12 @@ impl ShadowRunner {
                 None => (self.group.read(State::clone), true),
             },
         };
+
         let Some(row) = state.policies.get(&target.policy).cloned() else { return Ok(None) };
         let shadow = Box::new(Shadow::begin(state, slot, target.policy, &row));
-        let (policy, since) = (target.policy, shadow.settled());
+        let policy = target.policy;
+        let since = shadow.settled();
+
         if is_partial {
             tracing::warn!(
                 slot = slot.name(), %policy, since = since.0,
@@ -171,25 +181,31 @@ impl ShadowRunner {
         if running.shadow.tally().rollback_round.is_some() {
             return Ok(false);
         }
+
         let limits = self.group.read(|state| state.meta.settings.policy_limits());
-        let (until, slot) = (Instant::now() + STEP_TIMEOUT, running.shadow.slot());
+        let until = Instant::now() + STEP_TIMEOUT;
+        let slot = running.shadow.slot();
         let find = |policy: Digest| self.policies.prepared(&policy).map(|prepared| prepared.with_limits(limits));
         let RunningShadow { shadow, recent, is_waiting, .. } = running;
         let mut is_out_of_time = false;
+
         let is_complete = self.store.for_each_command(shadow.applied(), last, |index, command| {
             *is_waiting =
                 matches!(command, Command::Settle(_)) && !shadow.policies().all(|policy| find(policy).is_some());
             if *is_waiting {
                 return false;
             }
+
             if let Some(round) = shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find)) {
                 self.publish_round(slot, shadow.policy(), &round);
                 recent.push_back(round);
                 recent.drain(..recent.len().saturating_sub(RECENT));
             }
+
             is_out_of_time = Instant::now() >= until;
             !is_out_of_time
         })?;
+
         // The history no longer contains the last processed entry. Commands may be missing, so start the shadow again.
         if !is_complete && let Some(restarted) = self.start(slot, running.target)? {
             *running = RunningShadow { is_partial: true, ..restarted };
@@ -224,9 +240,11 @@ impl ShadowRunner {
 /// Runs the policies of a shadow round.
 fn decide(inputs: DecisionInputs, find: &dyn Fn(Digest) -> Option<PreparedPolicy>) -> Settle {
     let (ban, reward) = inputs.policies();
-    let (ban, reward) = (ban.and_then(find), reward.and_then(find));
+    let ban = ban.and_then(find);
+    let reward = reward.and_then(find);
     let ban = ban.as_ref().map(|policy| policy as &dyn Policy);
     let reward = reward.as_ref().map(|policy| policy as &dyn Policy);
+
     // Ignore the policies' log lines. Those of active policies were already logged in the real round.
     inputs.run(ban, reward, policy::engine_name()).0
 }
@@ -275,6 +293,7 @@ pub fn dry_run(
             None => from = RoundId(from.0 + DRY_ROUNDS / 10),
         }
     };
+
     let row = unstaged_row(slot, admitted, config, settled);
     let mut shadow = Shadow::begin(state, slot, admitted.digest, &row);
     let find = |policy: Digest| {
@@ -282,6 +301,7 @@ pub fn dry_run(
             if policy == admitted.digest { Some(admitted.policy.clone()) } else { policies.prepared(&policy) };
         prepared.map(|prepared| prepared.with_limits(limits))
     };
+
     let until = Instant::now() + DRY_TIME;
     let has_history = store.for_each_command(shadow.applied(), last, |index, command| {
         shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find));

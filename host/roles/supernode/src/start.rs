@@ -111,10 +111,12 @@ fn create_part(
     compiler: Compiler,
     info: NodeInfo,
 ) -> anyhow::Result<(Arc<SuperPart>, Senders)> {
-    let (config, node) = (&base.config, base.key.id());
+    let config = &base.config;
+    let node = base.key.id();
     let Replica { group, store, metrics, .. } = replica;
     let cache = base.cache_folder().map(|folder| compiler::cache(folder, &base.key));
     let policies = PolicyManager::new(group.clone(), node, compiler::engine(compiler, cache)?);
+
     let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerParts {
         group: group.clone(),
@@ -124,7 +126,9 @@ fn create_part(
         descriptors: base.peer_descriptors(),
     });
     checker.configure(config);
-    let (hub, audit_reports) = (Hub::new(group.clone(), node), statements::AuditReports::default());
+
+    let hub = Hub::new(group.clone(), node);
+    let audit_reports = statements::AuditReports::default();
     let alerts = Alerts::new(AlertSources {
         node,
         group: group.clone(),
@@ -136,6 +140,7 @@ fn create_part(
         diverged: metrics.diverged.clone(),
         certificate: base.certificate(),
     });
+
     let senders = Senders { order: watch::Sender::default(), warnings: watch::Sender::default() };
     let part = SuperPart {
         group: group.clone(),
@@ -163,17 +168,22 @@ fn create_part(
 
 /// Starts the tasks that react to changes of the cluster.
 fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: watch::Sender<Arc<EarlyWarnings>>) {
-    let (tasks, events) = (&base.tasks, &context.events);
+    let tasks = &base.tasks;
+    let events = &context.events;
     if let Some(sink) = base.options.notifications.clone() {
         let file = (base.has_folder && !part.in_memory).then(|| base.config.data_dir.join(net::files::NOTIFIED_FILE));
         notify::start(context, part, file, sink, tasks);
     }
+
     let publishing =
         publish_cluster_events(part.group.clone(), events.clone(), Arc::clone(&part.metrics), tasks.draining());
     tasks.spawn("events", infallible(publishing));
-    let (group, store) = (part.group.clone(), Arc::clone(&part.store));
+
+    let group = part.group.clone();
+    let store = Arc::clone(&part.store);
     let warning = early_warnings::run(group, store, part.policies.clone(), events.clone(), warnings, tasks.draining());
     tasks.spawn("early warnings", warning);
+
     tasks.spawn("alerts", infallible(part.alerts.clone().run(tasks.draining())));
     tasks.spawn("validators", part.hub.clone().run(events.clone(), Arc::clone(&part.metrics), tasks.draining()));
 }

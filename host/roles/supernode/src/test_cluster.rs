@@ -78,15 +78,19 @@ impl TestCluster {
             down: BTreeSet::new(),
             log: Vec::new(),
         };
-        let (leader, now_ms) = (key(u8::MAX), 1_000_000_000_000);
+
+        let leader = key(u8::MAX);
+        let now_ms = 1_000_000_000_000;
         cluster.accept(testing::create(testing::creation(leader, settings, now_ms)));
         cluster.accept(testing::start_term(1, leader, now_ms));
         cluster.accept(testing::raise_level(FeatureLevel::NEWEST, now_ms));
+
         for slot in Slot::OF_ROUNDS {
             let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description.clone());
             upload.staging(&[0], now_ms).into_iter().for_each(|command| cluster.accept(command));
             assert!(cluster.operate(upload.activation()));
         }
+
         for node in cluster.nodes.clone() {
             assert!(cluster.join(node));
         }
@@ -132,20 +136,25 @@ impl TestCluster {
             OwnerAction::ReplaceKey { new_key } => json!({ "new_key": new_key.to_string() }),
             OwnerAction::SetPayoutAddress { address } => json!({ "address": address }),
         };
-        let (member, cluster) = (&self.state.members[&node], &self.state.meta.cluster);
+
+        let member = &self.state.members[&node];
+        let cluster = &self.state.meta.cluster;
         let signer = member.owner_key().unwrap_or(node);
         payload["cluster"] = cluster.to_string().into();
         payload["node"] = node.to_string().into();
         payload["sequence"] = member.sequence(signer != node).next().into();
         payload["expires_ms"] = (now_ms + 1_000).into();
+
         let cosigner =
             payload.get("owner").or(payload.get("new_key")).and_then(|key| NodeId::parse(key.as_str()?).ok());
-        let (payload, payload_type) = (payload.to_string().into_bytes(), action.payload_type());
+        let payload = payload.to_string().into_bytes();
+        let payload_type = action.payload_type();
         let sign = |signer| {
             let key = (0..=u8::MAX).map(Self::key).find(|key| key.id() == signer).unwrap();
             (signer, key.sign(payload_type, &payload))
         };
         let signatures = [signer].into_iter().chain(cosigner).map(sign).collect();
+
         let command = Proof::new(payload, signatures).command(payload_type, cluster, now_ms, None).unwrap();
         self.apply(command).is_some()
     }

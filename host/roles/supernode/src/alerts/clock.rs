@@ -47,6 +47,7 @@ impl TimeHealth {
         const REWIND: &str = "`pingward cluster time rewind TIME` with the current time takes it back";
         let direction = if off_ms < 0 { "behind" } else { "ahead of" };
         let off = format_duration(off_ms.unsigned_abs());
+
         let hint = match self.clocks {
             Clocks::Behind(_) if voters == 1 => format!(
                 "if `date -u` shows the right time, the cluster's time is wrong: {REWIND}; otherwise set the clock, \
@@ -62,12 +63,14 @@ impl TimeHealth {
                                                   each super, and set the wrong clocks"
                 .into(),
         };
+
         AlertCode::ClockOff.alert(format!("this machine's clock is {off} {direction} the cluster's time"), hint)
     }
 }
 
 fn time_jumped(jump_ms: i64) -> Alert {
-    let (size, direction) = (format_duration(jump_ms.unsigned_abs()), if jump_ms < 0 { "back" } else { "forward" });
+    let size = format_duration(jump_ms.unsigned_abs());
+    let direction = if jump_ms < 0 { "back" } else { "forward" };
     AlertCode::TimeJumped.alert(
         format!("the cluster's time jumped {direction} by {size}, after a downtime or a change of the super's clock"),
         "if `date -u` shows the right time, `pingward cluster time confirm` ends this alert; otherwise set the clock, \

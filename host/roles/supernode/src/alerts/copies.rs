@@ -53,6 +53,7 @@ impl CopiesHealth {
         if self.scarce == 0 {
             return None;
         }
+
         let lacking = self.validators.iter().filter(|(_, counts)| counts.is_some_and(|counts| counts.missing > 0));
         let lacking: Vec<String> = lacking.map(|(validator, _)| validator.display_name()).collect();
         Some(AlertCode::RecordsFewCopies.alert(
@@ -68,13 +69,15 @@ impl CopiesHealth {
     }
 
     pub(crate) fn add_to(&self, series: &mut Series) {
-        let (stored, missing) = (Family::<ByNode, Gauge>::default(), Family::<ByNode, Gauge>::default());
+        let stored = Family::<ByNode, Gauge>::default();
+        let missing = Family::<ByNode, Gauge>::default();
         for (validator, counts) in &self.validators {
             let Some(counts) = counts else { continue };
             let label = ByNode { node: validator.node.to_string(), name: validator.name.clone() };
             stored.get_or_create(&label).set(gauge_value(counts.stored));
             missing.get_or_create(&label).set(gauge_value(counts.missing));
         }
+
         series.add("validators_records_stored", "Sealed records that a validator stores, by its last report", stored);
         series.add("validators_records_missing", "Sealed records that a validator lacks within its limits", missing);
         let help = "Sealed records that some validators store, but fewer than a quorum";
@@ -99,8 +102,10 @@ mod tests {
         let validators = vec![validator("old", 0), validator("new", 7)];
         let complete = CopiesHealth { may_be_lost: false, lost: 0, scarce: 0, wanted: 2, validators };
         assert_eq!(complete.alert(), None);
+
         let copying = CopiesHealth { scarce: 7, ..complete };
         assert_eq!(copying.alert().unwrap().summary, "fewer than 2 validators store 7 sealed records; incomplete: new");
+
         let lost = CopiesHealth { lost: 1, ..copying }.alert().unwrap();
         assert_eq!(lost.summary, "no validator stores 1 sealed record");
         assert!(lost.hint.contains("record import") && lost.hint.contains("record accept-loss"), "{lost:?}");

@@ -57,6 +57,7 @@ pub(super) fn suspect_rounds(state: &State, causes: u8) -> Option<SuspectRounds>
 pub(crate) fn suspect_hint(state: &State, causes: u8) -> &'static str {
     let count = |wanted| state.queued().filter(|(_, member)| state.facts_of(member).observation == wanted).count();
     let silent = count(Observation::NoAnswer) + count(Observation::NotSeen);
+
     if causes & cause::LAG != 0 {
         "the supers are overloaded. Give their machines more processor time, or make the rounds longer with `pingward \
          cluster set round.interval_ms DURATION`"
@@ -87,6 +88,7 @@ pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<Unready
             let validators = row.unready_validators.iter();
             let validators =
                 validators.filter_map(|(node, reason)| Some((*node, &state.validators.get(node)?.name, reason)));
+
             all.extend(supers.chain(validators).map(|(node, name, reason)| UnreadyPolicy {
                 slot,
                 policy,
@@ -115,6 +117,7 @@ impl FailingPolicy {
             Some(failure) => failure.summary(slot),
             None => format!("the {slot} policy failed in one of the last rounds"),
         };
+
         let hint = match (&self.limit, &self.failure) {
             (Some(limit), _) => format!("{limit} was lowered; raise it with `pingward cluster set`"),
             (None, Some(failure)) => failure.hint(slot),
@@ -122,6 +125,7 @@ impl FailingPolicy {
                 format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy")
             }
         };
+
         AlertCode::PolicyFailing.alert(summary, hint).about(slot)
     }
 }
@@ -143,12 +147,14 @@ pub(super) fn stopped_pay(state: &State) -> Option<StoppedPay> {
 
 impl StoppedPay {
     fn alert(&self) -> Alert {
-        let cause = self
-            .policy
-            .as_ref()
-            .map_or_else(|| "there is no reward policy".into(), |name| format!("the reward policy is {name}"));
-        let (rounds, nodes) = (self.rounds, pluralize(&self.members, "node is", "nodes are"));
+        let cause = match &self.policy {
+            Some(name) => format!("the reward policy is {name}"),
+            None => "there is no reward policy".into(),
+        };
+        let rounds = self.rounds;
+        let nodes = pluralize(&self.members, "node is", "nodes are");
         let summary = format!("no points were paid for {rounds} rounds, although {nodes} up; {cause}");
+
         let hint = "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward \
                     policy rollback reward`. If the pause is intended, run `pingward policy accept reward`";
         AlertCode::PayStopped.alert(summary, hint)
@@ -161,11 +167,13 @@ impl Health {
             let summary = format!("the last {count} rounds were suspect, so nodes that are down are not judged");
             AlertCode::RoundsSuspect.alert(summary, hint)
         });
+
         let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
             let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");
             let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
             AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"))
         });
+
         let failing = self.failing_policies.iter().map(FailingPolicy::alert);
         suspect
             .into_iter()
@@ -237,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_policy_in_use_that_cannot_run_is_an_alert() {
-        let (mut state, upload) = (cluster(), PolicyUpload::native("flat"));
+        let mut state = cluster();
+        let upload = PolicyUpload::native("flat");
         let policy = upload.digest();
         let mut commands = upload.staging(&[], 0);
         commands.push(Command::Unready(Unready { seat: Seat(0), policy, reason: "no memory".into() }));
@@ -245,6 +254,7 @@ mod tests {
             state.apply(LogIndex(1), &command).reply.unwrap();
         }
         assert_eq!(alerts(&state), [], "the policy is only a candidate");
+
         state.slots[0].row.active = Some(policy);
         assert!(alerts(&state)[0].summary.ends_with("cannot run on super-1: no memory"));
     }
@@ -269,6 +279,7 @@ mod tests {
             time_ms: 0,
             caused_rollback: true,
         }]);
+
         let [alert] = &alerts(&state)[..] else { panic!("expected one alert") };
         assert!(alert.summary.starts_with("the reward policy daily (abababab) failed in round 7 (1970-01-01"));
         assert!(alert.summary.ends_with("was replaced automatically: points"), "{alert:?}");

@@ -25,12 +25,14 @@ impl Health {
             let summary = "this super is excluded, because its state differs from that of the majority";
             return vec![AlertCode::StateDiverged.alert(summary, format!("on another super: {}", cure("NAME")))];
         }
+
         let mut all = Vec::new();
         for member in self.members.iter().filter(|member| member.diverged) {
             let name = member.display_name();
             let summary = format!("the super {name} is excluded, because its state differs from that of the majority");
             all.push(AlertCode::StateDiverged.alert(summary, cure(&name)).about(member.replica));
         }
+
         if self.leads && self.is_disputed {
             all.push(AlertCode::StateDiverged.alert(DISPUTE_SUMMARY, DISPUTE_HINT));
         } else if self.diverged > self.excluded_supers() {

@@ -31,9 +31,12 @@ mod tests {
 
     #[test]
     fn a_token_raises_an_alert_before_and_after_its_end() {
-        let (name, role, digest) = ("dana".into(), OperatorRole::Auditor, Digest([1; 32]));
+        let name = "dana".into();
+        let role = OperatorRole::Auditor;
+        let digest = Digest([1; 32]);
         let operator = NamedOperator { name, role, digest, added_ms: 0, expires_ms: Some(4_000), creator: None };
         assert_eq!(token_alert(&operator, 2_000), None);
+
         let [before, after] = [3_000, 5_000].map(|now_ms| token_alert(&operator, now_ms).unwrap());
         assert!(before.summary.contains("expires at") && after.summary.contains("expired at"));
         assert_eq!(before.about, after.about, "the expiry resolves nothing");

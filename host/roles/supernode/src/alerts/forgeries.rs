@@ -22,6 +22,7 @@ impl SuperForgeries {
         let supers = || state.meta.seats.iter().map(|row| &row.holder);
         let name =
             |node| supers().find(|other| other.node == node).map_or(node.to_string(), |found| found.display_name());
+
         supers()
             .map(|holder| {
                 let forgery = state.open_forgeries().find(|forgery| forgery.via == holder.node).cloned();
@@ -40,6 +41,7 @@ impl SuperForgeries {
             pluralize(count, "request", "requests"),
             format_utc(*time_ms)
         );
+
         let doubt = self.recorded_by.as_ref().map_or_else(String::new, |leader| {
             format!(". The leader {leader} has recorded the sender, and a dishonest leader can name another super")
         });

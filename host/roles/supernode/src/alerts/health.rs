@@ -108,6 +108,26 @@ impl Health {
     /// All problems that exist now.
     pub fn alerts(&self) -> Vec<Alert> {
         let mut all = Vec::new();
+        self.push_super_alerts(&mut all);
+        self.push_group_alerts(&mut all);
+        all.extend(self.divergence_alerts());
+        all.extend(self.forgeries.iter().filter_map(SuperForgeries::alert));
+        self.push_validator_alerts(&mut all);
+        all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
+        self.push_approval_alerts(&mut all);
+
+        all.extend(self.decision_alerts());
+        all.extend(self.doubted_paths.iter().cloned());
+        all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
+        all.extend(self.config_files.alerts());
+        all.extend(self.checks.alerts.iter().cloned());
+        all.extend(self.history.as_ref().and_then(history::alert));
+        all.extend(self.expiring_certificate.iter().chain(&self.expiring_tokens).cloned());
+        all
+    }
+
+    /// Adds the alerts about other supers that are silent, behind or distant.
+    fn push_super_alerts(&self, all: &mut Vec<Alert>) {
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
             let name = member.display_name();
             let if_lost = match self.lost_majority() {
@@ -121,6 +141,7 @@ impl Health {
                 AlertCode::SuperSilent.alert(format!("the super {name} at {} does not answer", member.address), hint);
             all.push(alert.about(member.replica));
         }
+
         for member in self.members.iter().filter(|member| member.voter && member.reachable == Some(true)) {
             // The leader reports an unknown lag as the largest number.
             if member.lag.is_some_and(|lag| lag > MAX_LAG && lag != u64::MAX) {
@@ -135,8 +156,10 @@ impl Health {
                 all.push(alert.about(member.replica));
             }
         }
+
         if let Some(DistantMember { replica, round_trip, needed_heartbeat }) = &self.distant_member {
-            let (address, ms) = (&replica.address, round_trip.as_millis());
+            let address = &replica.address;
+            let ms = round_trip.as_millis();
             all.push(AlertCode::SuperDistant.alert(
                 format!("a round trip to the super at {address} takes {ms} ms, so elections can fail"),
                 format!(
@@ -145,13 +168,21 @@ impl Health {
                 ),
             ));
         }
+    }
+
+    /// Adds the alerts about this super's part in its group.
+    fn push_group_alerts(&self, all: &mut Vec<Alert>) {
         all.extend(self.overload.clone());
+
         // A wrong state has its own alert.
-        if let Some(why) = self.exclusion.as_ref().filter(|_| !self.has_wrong_state) {
+        if !self.has_wrong_state
+            && let Some(why) = &self.exclusion
+        {
             all.push(
                 AlertCode::SuperExcluded.alert("this super is excluded from its group, and takes no part in it", why),
             );
         }
+
         if let Some(lost) = self.lost_majority() {
             all.push(AlertCode::NoMajority.alert(
                 format!("{lost}: rounds are not settled, and no change is possible"),
@@ -168,8 +199,9 @@ impl Health {
             };
             all.push(AlertCode::NoRounds.alert("rounds are not being settled", hint));
         }
-        all.extend(self.divergence_alerts());
-        all.extend(self.forgeries.iter().filter_map(SuperForgeries::alert));
+    }
+
+    fn push_validator_alerts(&self, all: &mut Vec<Alert>) {
         // Validators connect to all supers, but only the leader needs them.
         let missing: Vec<&str> =
             self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
@@ -185,6 +217,7 @@ impl Health {
                 "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
             ));
         }
+
         if self.leads && !self.low_disks.is_empty() {
             all.push(AlertCode::ValidatorDiskLow.alert(
                 format!("validators are running out of disk space: {}", self.low_disks.join(", ")),
@@ -193,6 +226,7 @@ impl Health {
             ));
         }
         all.extend(self.copies.alert().filter(|_| self.leads));
+
         // Validators report only to the leader, so the reports on another super are outdated.
         for (name, report) in self.audit_reports.iter().filter(|_| self.leads) {
             let Some(problem) = &report.problem else { continue };
@@ -210,17 +244,22 @@ impl Health {
             };
             all.push(code.alert(format!("the validator {name} signs no statements: {problem}"), hint).about(name));
         }
+
         if let Some(first) = self.stuck_batches.first() {
             let message = format!("records do not get enough signatures; the oldest are in batch {first}");
             all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, *first)));
         }
-        all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
+    }
+
+    /// Adds the alerts about decisions that wait for an operator.
+    fn push_approval_alerts(&self, all: &mut Vec<Alert>) {
         if self.is_restore_unconfirmed {
             all.push(AlertCode::RestoreUnconfirmed.alert(
                 "the cluster was restored from a backup, and closes no payout until an admin confirms that",
                 "`pingward cluster confirm-restore --dry-run` lists the losses; without `--dry-run`, it accepts them",
             ));
         }
+
         for slot in &self.held_slots {
             let hint = format!(
                 "`pingward policy accept {slot}` approves them, `pingward policy rollback {slot}` restores the \
@@ -230,14 +269,6 @@ impl Health {
                 .alert(format!("changes of standing by the {slot} policy wait for an operator's approval"), hint);
             all.push(alert.about(slot));
         }
-        all.extend(self.decision_alerts());
-        all.extend(self.doubted_paths.iter().cloned());
-        all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
-        all.extend(self.config_files.alerts());
-        all.extend(self.checks.alerts.iter().cloned());
-        all.extend(self.history.as_ref().and_then(history::alert));
-        all.extend(self.expiring_certificate.iter().chain(&self.expiring_tokens).cloned());
-        all
     }
 }
 
@@ -282,7 +313,8 @@ mod tests {
     #[test]
     fn a_distant_super_raises_an_alert_that_names_the_setting() {
         let replica = store::Replica { key: NodeId([2; 32]), address: "far:7001".into(), name: String::new() };
-        let (round_trip, needed_heartbeat) = (Duration::from_millis(600), Duration::from_millis(300));
+        let round_trip = Duration::from_millis(600);
+        let needed_heartbeat = Duration::from_millis(300);
         let health =
             Health { distant_member: Some(DistantMember { replica, round_trip, needed_heartbeat }), ..healthy() };
         assert_eq!(codes(&health), ["super_distant"]);
@@ -293,12 +325,15 @@ mod tests {
     fn a_healthy_cluster_has_no_alerts_and_each_problem_has_its_own_code() {
         assert_eq!(codes(&healthy()), [""; 0]);
         assert_eq!(codes(&Health::default()), [""; 0], "a super that is not in a group yet");
+
         let mut health = healthy();
         health.members[2].reachable = Some(false);
         assert_eq!(codes(&health), ["super_silent"]);
         assert!(health.alerts()[0].summary.contains("super-3 at 10.0.0.3:7001"), "{:?}", health.alerts());
+
         health.diverged = 1;
         assert_eq!(codes(&health), ["super_silent", "state_diverged"]);
+
         health.diverged = 0;
         health.members[1].reachable = Some(false);
         health.settled_ago = Duration::from_secs(60);
@@ -308,8 +343,10 @@ mod tests {
             "late rounds are not reported in addition"
         );
         assert!(health.alerts()[2].summary.starts_with("1 of 3 supers answer, 2 are needed"), "{:?}", health.alerts());
+
         let late = Health { settled_ago: Duration::from_secs(60), ..healthy() };
         assert_eq!(codes(&late), ["no_rounds"]);
+
         let mut health = healthy();
         health.validators[0].1 = false;
         assert!(health.alerts()[0].summary.ends_with("3 are connected, 3 are needed: records are still signed"));
@@ -318,6 +355,7 @@ mod tests {
             health.alerts()[0].summary.contains("a, b") && health.alerts()[0].summary.ends_with("no record is signed")
         );
         assert_eq!(codes(&Health { leads: false, ..health }), [""; 0], "only the leader reports missing validators");
+
         let held =
             Health { held_slots: vec![Slot::Ban], stuck_batches: vec![7, 8], clock_off_ms: Some(-90_000), ..healthy() };
         assert_eq!(codes(&held), ["batch_stuck", "clock_off", "moves_held"]);
@@ -331,6 +369,7 @@ mod tests {
             health.members[2] = Member { voter, lag: Some(lag), ..member(3, Some(reachable)) };
             codes(&health)
         };
+
         assert_eq!(codes_with(true, true, MAX_LAG + 1), ["super_behind"]);
         assert_eq!(codes_with(true, false, MAX_LAG + 1), ["super_silent"]);
         for (voter, lag) in [(true, MAX_LAG), (true, u64::MAX), (false, MAX_LAG + 1)] {

@@ -48,6 +48,7 @@ fn alert(path: Path, state: PathState) -> Alert {
         Path::Ipv6 => "IPv6",
         Path::Names => "DNS",
     };
+
     let (summary, suspects) = if path == Path::Names {
         ("this super fails to resolve the names of nodes that were working".into(), "resolver")
     } else if state == PathState::Lossy {
@@ -58,6 +59,7 @@ fn alert(path: Path, state: PathState) -> Alert {
             "address, routes and uplink",
         )
     };
+
     let hint = format!(
         "check this super's {suspects}. Meanwhile these failures give no strike, for at most a week. If the nodes are \
          really down, run `pingward rounds accept`"

@@ -41,11 +41,13 @@ impl AlertTracker {
             }
             self.active.insert(key, Tracked { since, is_reported: is_due || reported, alert });
         }
+
         // `no_majority` hides `no_rounds`. The rounds have not resumed, so an alert about them must not be resolved.
         let key = |code: AlertCode| (Cow::from(code.name()), String::new());
         if self.active.contains_key(&key(AlertCode::NoMajority)) {
             self.active.extend(before.remove_entry(&key(AlertCode::NoRounds)));
         }
+
         let resolved =
             before.into_values().filter(|problem| problem.is_reported).map(|problem| problem.alert).collect();
         (begun, resolved)
@@ -58,23 +60,28 @@ mod tests {
 
     #[test]
     fn an_alert_is_reported_when_it_lasts_and_when_it_ends() {
-        let (mut firing, start) = (AlertTracker::default(), Instant::now());
+        let mut firing = AlertTracker::default();
+        let start = Instant::now();
         let alert = |batch: u64| AlertCode::BatchStuck.alert("stuck", "retry").about(batch);
         let nothing = (vec![], vec![]);
+
         assert_eq!(firing.update(start, vec![alert(1)]), nothing, "the problem may be temporary");
         assert_eq!(firing.update(start + ALERT_DELAY / 2, vec![]), nothing);
         assert_eq!(firing.update(start + ALERT_DELAY, vec![alert(1)]), nothing, "the delay starts again");
         assert!(firing.alerts().is_empty());
+
         assert_eq!(firing.update(start + ALERT_DELAY * 2, vec![alert(1), alert(2)]), (vec![alert(1)], vec![]));
         assert_eq!(firing.update(start + ALERT_DELAY * 3, vec![alert(1), alert(2)]), (vec![alert(2)], vec![]));
         assert_eq!(firing.alerts(), [alert(1), alert(2)]);
+
         assert_eq!(firing.update(start + ALERT_DELAY * 4, vec![alert(2)]), (vec![], vec![alert(1)]));
         assert_eq!(firing.alerts(), [alert(2)]);
     }
 
     #[test]
     fn a_lost_majority_does_not_resolve_late_rounds() {
-        let (mut tracker, start) = (AlertTracker::default(), Instant::now());
+        let mut tracker = AlertTracker::default();
+        let start = Instant::now();
         let only = |code| vec![Alert::new(code, "", "")];
         tracker.update(start, only("no_rounds"));
         tracker.update(start + ALERT_DELAY, only("no_rounds"));

@@ -95,8 +95,10 @@ struct OpenExchange(Gauge);
 
 impl OpenExchange {
     fn within(limit: usize, in_flight: &Gauge) -> Option<Self> {
-        let (before, open) = (in_flight.inc(), Self(in_flight.clone()));
-        usize::try_from(before).is_ok_and(|before| before < limit).then_some(open)
+        let before = in_flight.inc();
+        // Dropping the guard undoes the increment, also if the limit is reached.
+        let open = Self(in_flight.clone());
+        if usize::try_from(before).is_ok_and(|before| before < limit) { Some(open) } else { None }
     }
 }
 
@@ -139,11 +141,13 @@ impl Driver {
         self.filter = Arc::new(with_own_addresses(Filter::clone(&self.filter)));
         let mut tick_us = self.walk.now_us();
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+
         while !self.walk.is_over() {
             let wake = self.walk.instant(self.batch_due_us().map_or(tick_us, |due_us| due_us.min(tick_us))).into();
             if timer.deadline() != wake {
                 timer.as_mut().reset(wake);
             }
+
             // A check whose task panics gets no result, and is void.
             tokio::select! {
                 biased;
@@ -158,10 +162,12 @@ impl Driver {
                     self.walk.with(|walk| walk.end_control(id, answered_us));
                 },
             }
+
             let now_us = self.walk.now_us();
             if self.batch_due_us().is_some_and(|due_us| due_us <= now_us) {
                 self.judge_batch();
             }
+
             if tick_us <= now_us {
                 let (due, controls, next_us) =
                     self.walk.with(|walk| (walk.tick(now_us), walk.take_controls(), walk.next_due_us()));
@@ -172,6 +178,7 @@ impl Driver {
                 self.begin(due).await;
             }
         }
+
         self.ended.notify_one();
     }
 
@@ -186,6 +193,7 @@ impl Driver {
         if checks.is_empty() {
             return;
         }
+
         let ready = match self.component.clone() {
             None => Err(HostReason::NotPrepared),
             Some(_) if (self.is_clock_off)() => Err(HostReason::WrongClock),
@@ -194,6 +202,7 @@ impl Driver {
                 Ok(())
             }
         };
+
         for (check, endpoint) in checks {
             if let Err(reason) = ready.and_then(|()| self.start_exchange(check, endpoint)) {
                 self.record_void(check.position, reason);
@@ -204,17 +213,21 @@ impl Driver {
     /// Prepares the requests of these checks and of the next ones, unless they exist. If the component is slow, the
     /// next tick is late, so the walk knows that this super was delayed.
     async fn prepare(&mut self, component: Component, mut checks: Vec<DueCheck>) {
-        let (now_us, requests) = (self.walk.now_us(), &self.requests);
+        let now_us = self.walk.now_us();
+        let requests = &self.requests;
         let is_fresh = now_us.saturating_sub(requests.prepared_us) <= REQUEST_AGE_US;
         if is_fresh && checks.iter().all(|check| requests.by_position.contains_key(&check.position)) {
             return;
         }
+
         // The size follows the rate of checks, so that few requests expire unused.
         let ahead = (2 * requests.due).clamp(MIN_REQUESTS, BATCH_CHECKS).saturating_sub(checks.len());
         self.walk.with(|walk| checks.extend(walk.upcoming().take(ahead)));
+
         self.requests = PreparedRequests { prepared_us: now_us, ..PreparedRequests::default() };
         for batch in checks.chunks(BATCH_CHECKS) {
-            let (component, seeds) = (component.clone(), batch.iter().map(|check| check.seed).collect::<Vec<Seed>>());
+            let component = component.clone();
+            let seeds = batch.iter().map(|check| check.seed).collect::<Vec<Seed>>();
             let positions = batch.iter().map(|check| check.position);
             match spawn_blocking(move || component.prepare(&seeds)).await {
                 Ok(Ok(requests)) => self.requests.by_position.extend(positions.zip(requests.into_iter().map(Ok))),
@@ -230,7 +243,10 @@ impl Driver {
     fn start_exchange(&mut self, check: DueCheck, endpoint: Endpoint) -> Result<(), HostReason> {
         let request = self.requests.by_position.remove(&check.position).unwrap_or(Err(HostReason::Busy))?;
         let open = OpenExchange::within(self.concurrency, &self.in_flight).ok_or(HostReason::Busy)?;
-        let (prober, filter, transport) = (self.prober.clone(), Arc::clone(&self.filter), self.transport);
+
+        let prober = self.prober.clone();
+        let filter = Arc::clone(&self.filter);
+        let transport = self.transport;
         let timeout = Duration::from_micros(self.timeout_us);
         let (is_on_request, end_us) = self.walk.with(|walk| (walk.is_on_request(), walk.end_us()));
         let left = Duration::from_micros(end_us.saturating_sub(self.walk.now_us()));
@@ -238,6 +254,7 @@ impl Driver {
         if transport == Transport::Udp {
             self.datagram = Some((check.seed, request.clone()));
         }
+
         self.exchanges.spawn(async move {
             let visit = prober.visit(transport, &endpoint, Some(&filter), check.seed, &request, timing).await;
             (check.position, visit, open)
@@ -246,9 +263,12 @@ impl Driver {
     }
 
     fn start_control(&mut self, Control { id, endpoint, deadline_us, .. }: Control) {
-        let (prober, filter, walk) = (self.prober.clone(), Arc::clone(&self.filter), self.walk.clone());
+        let prober = self.prober.clone();
+        let filter = Arc::clone(&self.filter);
+        let walk = self.walk.clone();
         let datagram = self.datagram.clone();
         let timeout = Duration::from_micros(deadline_us.saturating_sub(walk.now_us()));
+
         self.controls.spawn(async move {
             let is_answered = match (&endpoint.host, datagram) {
                 (Host::Name(_), _) => prober.resolves(&endpoint.lookup_name().unwrap_or_default(), timeout).await,
@@ -271,6 +291,7 @@ impl Driver {
         if visit.was_resolved {
             self.walk.with(|walk| walk.note_resolved(lookup_us));
         }
+
         if !visit.has_reply() {
             let conclusion = visit.conclude(|_| Vec::new());
             self.walk.with(|walk| walk.conclude(position, lookup_us, &conclusion));
@@ -291,7 +312,9 @@ impl Driver {
 
     fn judge_batch(&mut self) {
         let Some(component) = self.component.clone() else { return };
-        let (mut checks, mut visits, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut checks = Vec::new();
+        let mut visits = Vec::new();
+        let mut bytes = 0;
         // The replies of one visit alone can exceed a batch.
         while visits.len() < BATCH_CHECKS
             && let Some((check, visit)) =
@@ -302,7 +325,9 @@ impl Driver {
             visits.push(visit);
         }
         self.waiting.bytes -= bytes;
-        let (stopped, offsets_ms) = (self.stopped.clone(), Arc::clone(&self.clock_offsets_ms));
+
+        let stopped = self.stopped.clone();
+        let offsets_ms = Arc::clone(&self.clock_offsets_ms);
         self.judging.spawn_blocking(move || {
             let mut fault = None;
             let conclusions = conclude(visits, |replies| {
@@ -318,6 +343,7 @@ impl Driver {
         if let Some(fault) = batch.fault {
             self.walk.with(|walk| walk.note_fault(fault));
         }
+
         // The clock may have been set during these exchanges.
         let is_clock_off = (self.is_clock_off)();
         for (check, conclusion) in batch.checks.iter().zip(&batch.conclusions) {

@@ -77,7 +77,8 @@ impl Engine {
 
     /// Starts the checks of a round, and returns at once.
     pub fn start(&self, job: Job) -> RunningChecks {
-        let (streams, end_us) = (job.streams.clone(), job.walk.end_us());
+        let streams = job.streams.clone();
+        let end_us = job.walk.end_us();
         let (walk, driver) = Driver::new(job, self.prober.clone(), self.in_flight.clone());
         let task = self.spawn(driver.run());
         let task =

@@ -72,17 +72,21 @@ impl CheckWatch {
         if mode != CheckMode::Off && self.spot_checked != state.meta.spot_checked {
             self.note_spot_check(state);
         }
+
         let row = &state.slot(Slot::Check).row;
         let has_component = row.active.is_some() || row.scheduled.is_some_and(|next| next.policy.is_some());
         let lasting = self.problems.iter().filter(|(_, rounds)| *rounds >= LASTING_ROUNDS);
         // A new cluster compiles the component of its config file before its first round.
         let has_begun = state.meta.settled > RoundId(0);
         let listed = state.queued().filter(|(_, member)| member.is_listed()).count();
-        let missing = if mode == CheckMode::Off {
-            (listed > 0).then(|| checks_off(listed, has_component))
+        let missing = if mode == CheckMode::Off && listed > 0 {
+            Some(checks_off(listed, has_component))
+        } else if mode != CheckMode::Off && !has_component && has_begun {
+            Some(no_component(mode))
         } else {
-            (!has_component && has_begun).then(|| no_component(mode))
+            None
         };
+
         let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
         CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
     }
@@ -95,9 +99,11 @@ impl CheckWatch {
     }
 
     fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
-        let (checks, pool_members) = (&checked.checks, state.pool().len());
+        let checks = &checked.checks;
+        let pool_members = state.pool().len();
         let merged: Vec<CheckOutcome> = (0..checked.queue.len()).map(|at| checks.outcome(at)).collect();
         let members = OUTCOMES.map(|outcome| merged.iter().filter(|other| **other == outcome).count());
+
         let mut problems = Vec::new();
         for (seat, columns) in &checks.seats {
             problems.extend(many_void(state, checks, *seat, columns));
@@ -107,17 +113,20 @@ impl CheckWatch {
         if problems.iter().filter(|alert| alert.code == AlertCode::ChecksVoid.name()).count() < checks.seats.len() {
             problems.extend(unjudged(state, checked, &merged));
         }
+
         problems.extend(common_cause(state, checked));
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
             problems.push(empty_pool(members));
         }
         problems.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
+
         let with_rounds = |alert: Alert| {
             let before = self.problems.iter().find(|(other, _)| other.is_same_problem(&alert));
             (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
         };
         let problems = problems.into_iter().map(with_rounds).collect();
+
         *self = Self {
             round: checked.round,
             spot_checked: state.meta.spot_checked,
@@ -175,6 +184,7 @@ fn unjudged(
             }
         }
     }
+
     let reason = reason_clause(state, checks, commonest(&verdicts)?);
     let more = if verdicts.len() > names.len() {
         format!(" and {} more", verdicts.len() - names.len())
@@ -194,8 +204,13 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
     let all = columns.results().count();
     // Without its secret a super checks nobody, even if few members have a service.
     let no_secret = void.iter().copied().find(|verdict| verdict.reason == HostReason::NoSecret.code());
-    let verdict = no_secret.or_else(|| commonest(&void).filter(|_| void.len() * VOID_DIVISOR >= all))?;
+    let verdict = match no_secret {
+        Some(verdict) => verdict,
+        None if void.len() * VOID_DIVISOR >= all => commonest(&void)?,
+        None => return None,
+    };
     let name = super_name(state, seat);
+
     let cures = [
         (
             HostReason::AddressNotAllowed,
@@ -226,6 +241,7 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
         }
         None => "see the log of that super",
     };
+
     let summary =
         format!("{} of {all} checks by {name} do not count{}", void.len(), reason_clause(state, checks, verdict));
     let hint = format!(
@@ -237,7 +253,8 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
 
 /// A super that fails at least two, and more than half, of the members that other supers pass.
 fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
-    let (checks, len) = (&checked.checks, checked.queue.len());
+    let checks = &checked.checks;
+    let len = checked.queue.len();
     let passes_elsewhere = |at: &usize| {
         checks.by_seat(*at).any(|(other, result)| other != seat && result.verdict.outcome == CheckOutcome::Passed)
     };
@@ -246,9 +263,15 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     let shared = verdicts.len();
     verdicts.retain(|verdict| verdict.outcome == CheckOutcome::Failed);
     let failed = verdicts.len();
-    let verdict = commonest(&verdicts).filter(|_| failed >= 2 && 2 * failed > shared)?;
-    let (name, example) = (super_name(state, seat), reason_clause(state, checks, verdict));
+    if failed < 2 || 2 * failed <= shared {
+        return None;
+    }
+    let verdict = commonest(&verdicts)?;
+
+    let name = super_name(state, seat);
+    let example = reason_clause(state, checks, verdict);
     let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
+
     let passes_at_other_address = |at: &usize| {
         let Some(tried) = columns.address(*at) else { return false };
         let member = checked.queue.get(*at).and_then(|node| state.members.get(node));
@@ -265,6 +288,7 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     } else {
         "check that super's clock, firewall, `checks.allow_ports` and `checks.secret_file`; `pingward check URL` there tries a service"
     };
+
     Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
 }
 
@@ -273,10 +297,13 @@ fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound
     if state.meta.suspect {
         return None;
     }
+
     let has_common_cause = |node| state.members.get(node).is_some_and(|member| shows_common_cause(member, state));
     let excused = queue.iter().enumerate().filter(|(_, node)| has_common_cause(node));
     let verdicts: Vec<Verdict> = excused.filter_map(|(at, _)| Some(checks.result(at)?.verdict)).collect();
-    let (count, example) = (verdicts.len(), reason_clause(state, checks, commonest(&verdicts)?));
+    let count = verdicts.len();
+    let example = reason_clause(state, checks, commonest(&verdicts)?);
+
     Some(AlertCode::ChecksExcused.alert(
         format!(
             "{count} of {} services fail without a strike, because most services changed in the same way{example}",
@@ -343,11 +370,13 @@ impl CheckHealth {
         if self.mode == CheckMode::Off && self.alerts.is_empty() {
             return;
         }
+
         series.add_gauge("pool_members", "Members in the pool after the last round", self.pool_members);
         if let Some(members) = self.members {
             let members = gauges("outcome", OUTCOMES.map(CheckOutcome::name).into_iter().zip(members));
             series.add("check_members", "Members by the merged outcome of their checks in the last round", members);
         }
+
         let count =
             |code: AlertCode| (code.name(), self.alerts.iter().filter(|alert| alert.code == code.name()).count());
         let problems = gauges("kind", ROUND_ALERTS.into_iter().chain([AlertCode::CheckMissing]).map(count));

@@ -38,6 +38,7 @@ impl CheckMetrics {
                 self.seconds.observe(f64::from(result.duration_us) / 1e6);
             }
         }
+
         for ((outcome, reason), count) in counts {
             self.results.get_or_create(&[("outcome", outcome), ("reason", reason)]).inc_by(count);
         }

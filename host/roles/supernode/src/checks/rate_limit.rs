@@ -33,10 +33,15 @@ impl RateLimit {
         if self.checks.is_empty() || now.duration_since(self.since) >= WINDOW {
             *self = Self::new(now);
         }
-        let is_over = self.checks.get(&node).map_or(self.checks.len() >= NODES, |checks| *checks >= CHECKS_PER_NODE);
+
+        let is_over = match self.checks.get(&node) {
+            Some(checks) => *checks >= CHECKS_PER_NODE,
+            None => self.checks.len() >= NODES,
+        };
         if is_over {
             return Err(OverLimit { retry_s: WINDOW.as_secs() - now.duration_since(self.since).as_secs() });
         }
+
         *self.checks.entry(node).or_default() += 1;
         Ok(())
     }
@@ -49,10 +54,14 @@ mod tests {
     #[test]
     fn checks_are_limited_for_each_node_and_for_all_nodes_until_the_window_ends() {
         let start = Instant::now();
-        let (mut limit, later) = (RateLimit::new(start), start + Duration::from_secs(20));
-        let (first, other) = (NodeId([0; 32]), NodeId(std::array::from_fn(|at| at as u8)));
+        let mut limit = RateLimit::new(start);
+        let later = start + Duration::from_secs(20);
+        let first = NodeId([0; 32]);
+        let other = NodeId(std::array::from_fn(|at| at as u8));
+
         (0..CHECKS_PER_NODE).for_each(|_| limit.admit(first, start).unwrap());
         assert_eq!(limit.admit(first, later).unwrap_err().retry_s, 40);
+
         (1..NODES).for_each(|key| limit.admit(NodeId([key as u8; 32]), later).unwrap());
         assert!(limit.admit(other, later).is_err());
         assert!(limit.admit(first, start + WINDOW).is_ok() && limit.admit(other, start + WINDOW).is_ok());

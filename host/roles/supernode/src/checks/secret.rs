@@ -31,6 +31,7 @@ impl Checker {
                  `checks.secret_file` to a readable file on each super, and reload them"
             ));
         }
+
         let is_credential = |name: &str| CREDENTIAL_HEADERS.iter().any(|end| name.to_ascii_lowercase().ends_with(end));
         if let Some((name, _)) = request.headers.iter().find(|(name, _)| is_credential(name))
             && !request.needs_secret()
@@ -64,14 +65,18 @@ mod tests {
 
     #[tokio::test]
     async fn a_check_with_a_secret_or_two_requests_needs_level_8() {
-        let (tasks, disks, node) = (Tasks::new(), Disks::memory(), NodeKey::from_seed(&[1; 32]).id());
-        let (store, creation) =
-            (Arc::new(disks.open(1 << 20).unwrap()), testing::creation(node, Settings::default(), 0));
+        let tasks = Tasks::new();
+        let disks = Disks::memory();
+        let node = NodeKey::from_seed(&[1; 32]).id();
+        let store = Arc::new(disks.open(1 << 20).unwrap());
+        let creation = testing::creation(node, Settings::default(), 0);
         let (group, _) = group::open_single(&disks, store, creation, Arc::default(), &tasks).await.unwrap();
         let policies = PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap());
+
         let component = config::builtin::find("check-http").unwrap().component;
         let two_requests = format!(r#"{{"files":{{"/a":"{:064}"}},"max_age":1}}"#, 0);
         let stage = |config| policies.stage_candidate(Slot::Check, component.into(), config, AuthMethod::Socket, None);
+
         for (level, is_accepted) in [(FeatureLevel::SEVEN, false), (FeatureLevel::EIGHT, true)] {
             group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();
             stage("{}").await.unwrap().unwrap();

@@ -59,6 +59,7 @@ impl Checker {
             state.meta.seats.iter().find(|row| row.holder.node == own).map(|row| row.seat).ok_or(SpotError::NoSeat)
         })?;
         self.inner.spot_limit.lock().admit(node, Instant::now())?;
+
         let checks = self.check_batch(own, &[node]).await?;
         let result = checks.results.first().ok_or(SpotError::NotConnected)?.result;
         let view = group.read(|state| {
@@ -77,6 +78,7 @@ impl Checker {
         let mut running = BTreeSet::new();
         // The log index at which nobody was due, so that an idle super does not search again.
         let mut idle_at = None;
+
         loop {
             tokio::select! {
                 () = draining.cancelled() => return Ok(()),
@@ -85,6 +87,7 @@ impl Checker {
                     if !group.leadership().borrow().ready || idle_at == Some(applied) {
                         continue;
                     }
+
                     let due: Vec<NodeId> = group.read(|state| {
                         state.due_spot_checks().filter(|node| !running.contains(node)).take(SPOT_BATCH).collect()
                     });
@@ -122,6 +125,7 @@ impl Checker {
             Some((short_walk(state, nodes, secret)?, endpoints))
         });
         let (walk, endpoints) = planned.ok_or(SpotError::NoCheck)?;
+
         let job = self.job(walk, Instant::now(), parts.streams.count());
         // The other half stays free for the checks of rounds, on which pay depends.
         let job = Job { concurrency: job.concurrency / 2, ended: Arc::default(), ..job };
@@ -129,6 +133,7 @@ impl Checker {
         let running = parts.engine.start(job);
         let _void_if_late = timeout(Duration::from_micros(running.deadline_us()), ended.notified()).await;
         let checks = running.finish();
+
         let members = nodes.iter().zip(endpoints).enumerate();
         let results =
             members.filter_map(|(at, (node, endpoint))| SpotResult::of(*node, endpoint?, &checks, at)).collect();

@@ -57,9 +57,11 @@ impl<F: Fn(&Reply) -> bool + Send + Sync> Policy for Native<F> {
 
 /// A round whose checks are all due at once. Each member is connected, and its service sends one of the `replies`.
 async fn job(replies: &[&'static str]) -> Job {
-    let (mut cluster, streams) =
-        (TestCluster::new(Settings::default(), replies.len() as u8), ConnectedFollowers::default());
-    let (queue, ip) = (cluster.state.queue.clone(), IpAddr::from(Ipv4Addr::LOCALHOST));
+    let mut cluster = TestCluster::new(Settings::default(), replies.len() as u8);
+    let streams = ConnectedFollowers::default();
+    let queue = cluster.state.queue.clone();
+    let ip = IpAddr::from(Ipv4Addr::LOCALHOST);
+
     for (node, &reply) in queue.iter().zip(replies) {
         let listener = TcpListener::bind((ip, 0)).await.unwrap();
         let service = Some(Service { port: listener.local_addr().unwrap().port(), ..Service::default() });
@@ -68,8 +70,12 @@ async fn job(replies: &[&'static str]) -> Job {
         let stream = ConnectionInfo { since_ms: 0, last_pong_ms: None, rtt_us: None, ip, port: 1, same_key: None };
         streams.write(|all| all.insert(*node, stream));
     }
-    let (meta, timeout_us) = (&cluster.state.meta, HANG.as_micros() as u64);
-    let (policy, config, interval_us) = (Digest::of(b"check"), "{}".into(), timeout_us * 5 / 4);
+
+    let meta = &cluster.state.meta;
+    let timeout_us = HANG.as_micros() as u64;
+    let policy = Digest::of(b"check");
+    let config = "{}".into();
+    let interval_us = timeout_us * 5 / 4;
     let plan = CheckPlan { policy, config, transport: Transport::Tcp, interval_us, timeout_us, level: meta.level };
     let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
     Job {
@@ -86,7 +92,8 @@ async fn job(replies: &[&'static str]) -> Job {
 }
 
 async fn run(job: Job) -> PartialChecks {
-    let (engine, ended) = (Engine::default(), Arc::clone(&job.ended));
+    let engine = Engine::default();
+    let ended = Arc::clone(&job.ended);
     let running = engine.start(job);
     timeout(HANG, ended.notified()).await.unwrap();
     assert!(running.is_over());
@@ -127,15 +134,19 @@ async fn checks_above_the_limit_are_void() {
 
 #[tokio::test]
 async fn a_stuck_component_does_not_hold_up_the_report() {
-    let (entered, (release, released)) = (Arc::new(Notify::new()), mpsc::channel::<()>());
-    let (notify, released) = (Arc::clone(&entered), Mutex::new(released));
+    let entered = Arc::new(Notify::new());
+    let (release, released) = mpsc::channel::<()>();
+    let notify = Arc::clone(&entered);
+    let released = Mutex::new(released);
     let stuck = native(move |_| {
         notify.notify_one();
         released.lock().recv().is_ok()
     });
+
     let engine = Engine::default();
     let mut running = engine.start(Job { component: Some(stuck), ..job(&["ok"; 2]).await });
     timeout(HANG, entered.notified()).await.unwrap();
+
     assert!(!running.is_over() && !running.shorten(u64::MAX));
     assert!(running.shorten(0) && running.is_over());
     assert_eq!(verdicts(&running.finish()), [HostReason::Busy.into(); 2]);

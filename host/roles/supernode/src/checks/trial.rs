@@ -54,8 +54,10 @@ impl Trials {
         if !group.read(|state| state.members.get(&node).is_some()) {
             return Err(Status::permission_denied("supers check only nodes that have joined; start the node"));
         }
+
         let _permit = self.running.try_acquire().map_err(|_| Status::resource_exhausted("the super is busy; retry"))?;
         self.limit.lock().admit(node, Instant::now()).map_err(|limit| Status::resource_exhausted(limit.to_string()))?;
+
         let (mode, planned) = group.read(|state| {
             let planned = state.active(Slot::Check).and_then(|(policy, row)| {
                 let component = self.checker.component(state, &policy);
@@ -71,11 +73,13 @@ impl Trials {
         let Some((trial, endpoint, reasons)) = planned else {
             return Ok(pb::CheckServiceAnswer { mode, ..pb::CheckServiceAnswer::default() });
         };
+
         let TrialResult { url, result, resolved } = self.checker.run_trial(trial, endpoint).await;
         let mut line = check_line(self.name.clone(), result, &reasons);
         line.text = text_with_address(&line.text, resolved);
         let line = write_line(line);
-        let (endpoint, reason) = (url.unwrap_or_default(), result.verdict.reason.into());
+        let endpoint = url.unwrap_or_default();
+        let reason = result.verdict.reason.into();
         Ok(pb::CheckServiceAnswer { mode, endpoint, result: Some(line), reason })
     }
 }
@@ -96,7 +100,8 @@ impl Checker {
         let parts = &self.inner.parts;
         let source = parts.streams.read(|all| all.get(&node).map(|stream| stream.ip));
         let (trial, endpoint) = parts.group.read(|state| {
-            let (profile, settings) = (&state.members.get(&node)?.profile, &state.meta.settings);
+            let profile = &state.members.get(&node)?.profile;
+            let settings = &state.meta.settings;
             let policy = Arc::new(candidate.policy.with_limits(parts.policies.limits(settings.policy_limits())));
             let trial = Trial {
                 transport: candidate.description.transport?,
@@ -106,19 +111,22 @@ impl Checker {
             let declared = profile.service.as_ref().and_then(|service| service.declared.as_ref());
             Some((trial, state.trial_endpoint(&node, declared, source.unwrap_or_else(|| profile.ip.into()))))
         })?;
+
         Some(self.run_trial(trial, endpoint).await)
     }
 
     async fn run_trial(&self, trial: Trial, endpoint: Result<Endpoint, Verdict>) -> TrialResult {
         let (url, result) = match endpoint {
             Ok(endpoint) => {
-                let (scheme, path) = (endpoint.transport(trial.transport), &endpoint.service.path);
+                let scheme = endpoint.transport(trial.transport);
+                let path = &endpoint.service.path;
                 let has_slash = endpoint.service.spelling.is_some_and(|spelling| spelling.has_final_slash);
                 let url = format!("{scheme}://{}{path}{}", endpoint.address(), if has_slash { "/" } else { "" });
                 (Some(url), self.dial(trial, endpoint).await)
             }
             Err(verdict) => (None, Err(verdict)),
         };
+
         let (result, resolved) = result.unwrap_or_else(|verdict| (verdict.into(), None));
         TrialResult { url, result, resolved }
     }
@@ -154,12 +162,16 @@ impl Trial {
         endpoint: Endpoint,
     ) -> Result<(CheckResult, Option<Ip>), Verdict> {
         let component = self.component.ok_or(HostReason::NotPrepared)?;
-        let (preparing, filter, mut seed) = (component.clone(), with_own_addresses(filter), Seed::default());
+        let preparing = component.clone();
+        let filter = with_own_addresses(filter);
+        let mut seed = Seed::default();
         getrandom::fill(&mut seed).map_err(busy)?;
         let requests = spawn_blocking(move || preparing.prepare(&[seed])).await.map_err(busy)?;
         let request = requests.ok().and_then(|mut requests| requests.pop()).ok_or(HostReason::Fault)?;
+
         let timing = Timing::on_request(self.timeout);
         let visit = prober.visit(self.transport, &endpoint, Some(&filter), seed, &request, timing).await;
+
         let conclude = move || visit.conclude(|replies| component.judge(replies, &[], || true).verdicts);
         let Conclusion { result, address, .. } = spawn_blocking(conclude).await.map_err(busy)?;
         let resolved = address.filter(|_| matches!(endpoint.host, Host::Name(_))).map(|address| address.ip().into());

@@ -96,6 +96,7 @@ impl SuperConnector {
                     }
                 }
             }
+
             remaining = unanswered;
             if !remaining.is_empty() {
                 sleep(RETRY_INTERVAL).await;
@@ -106,7 +107,9 @@ impl SuperConnector {
 
 impl Connector for SuperConnector {
     fn connect(&self, to: &Replica, _: Lane) -> Connecting {
-        let (key, network_faults, to) = (self.key.clone(), self.network_faults.clone(), to.clone());
+        let key = self.key.clone();
+        let network_faults = self.network_faults.clone();
+        let to = to.clone();
         let round_trips = Arc::clone(&self.round_trips);
         Box::pin(async move {
             let key = key.ok_or(io::ErrorKind::NotConnected)?;
@@ -114,6 +117,7 @@ impl Connector for SuperConnector {
             let start = Instant::now();
             let socket = connect(&at.host, at.port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await?;
             let connecting = start.elapsed();
+
             let socket = network_faults.wrap(socket, key.id(), Some(to.key));
             let tls = ClientTls::new(&key, Some(to.key)).map_err(io::Error::other)?;
             let handshake = TlsConnector::from(tls.config.clone()).connect(tls.name.clone(), socket).await;
@@ -123,6 +127,7 @@ impl Connector for SuperConnector {
                 }
                 Some(_) | None => error,
             })?;
+
             // Each step takes one round trip. A lookup can delay the first one, and a busy super the second.
             let round_trip = connecting.min(start.elapsed().saturating_sub(connecting));
             let mut round_trips = round_trips.write();

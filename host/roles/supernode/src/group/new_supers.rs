@@ -35,12 +35,14 @@ pub async fn learn_new_supers(group: Group, connector: SuperConnector, key: Node
         let has_leader = members.iter().any(|member| member.lag.is_some());
         let others = members.iter().filter(|member| member.voter && member.key != key.id());
         let asked: Vec<&Member> = others.filter(|member| !has_leader || member.reachable == Some(false)).collect();
+
         let answers = join_all(asked.iter().map(|member| describe(&key, member))).await;
         for (member, answer) in asked.into_iter().zip(answers) {
             let Some(Description { cluster: Some(cluster), ancestors, restored_ms, supers, .. }) = answer else {
                 continue;
             };
-            let (own, theirs) = (group.read(State::lineage), Lineage { cluster, ancestors, restored_ms });
+            let own = group.read(State::lineage);
+            let theirs = Lineage { cluster, ancestors, restored_ms };
             if own.is_replaced_by(&theirs) {
                 group.exclude_as_replaced(member.key, theirs.cluster);
             } else if own.cluster == theirs.cluster && !has_leader {

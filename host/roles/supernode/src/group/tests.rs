@@ -45,6 +45,7 @@ async fn a_group_of_one_creates_one_cluster_and_leads_in_a_new_term_at_each_star
     let first = group.leadership().borrow().term;
     let genesis = group.read(|state| state.meta.cluster.clone());
     kill(&group, &tasks).await;
+
     let other_genesis =
         CreateCluster { cluster: ClusterId { genesis: Genesis([8; 16]), ..genesis.clone() }, ..new_cluster("lab", 1) };
     let (group, created, tasks) = start(&disks, other_genesis).await.unwrap();
@@ -70,6 +71,7 @@ async fn a_store_of_another_cluster_or_key_is_rejected() {
 async fn acknowledged_commands_survive_a_kill_during_a_burst() {
     let disks = Disks::memory();
     let (group, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
+
     let mut burst = tokio::task::JoinSet::new();
     for seed in 0..2_000 {
         let group = group.clone();
@@ -80,6 +82,7 @@ async fn acknowledged_commands_survive_a_kill_during_a_burst() {
             matches!(group.propose(command).await, Ok(Ok(_))).then_some(node)
         });
     }
+
     let mut acknowledged = Vec::new();
     while let Some(done) = burst.join_next().await {
         if let Some(node) = done.unwrap() {
@@ -90,6 +93,7 @@ async fn acknowledged_commands_survive_a_kill_during_a_burst() {
         }
     }
     group.stopped().cancelled().await;
+
     let (reopened, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
     assert!(acknowledged.len() >= 500);
     reopened.read(|state| {
@@ -102,6 +106,7 @@ async fn acknowledged_commands_survive_a_kill_during_a_burst() {
 async fn a_failed_commit_stops_the_node_with_a_message() {
     let disks = Disks::memory();
     let (group, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
+
     // After a second opening, every operation of the first log fails.
     let _second_log = store::LogFile::open(&disks.log).unwrap();
     assert_eq!(group.propose(join(1, &group)).await, Err(GroupError::Unknown));
@@ -109,6 +114,7 @@ async fn a_failed_commit_stops_the_node_with_a_message() {
         assert!(state.members.is_empty(), "uncommitted changes cannot be read");
         assert_eq!(state.meta.cluster.id, "lab", "the committed state stays readable");
     });
+
     let why = tasks.wait_until_failed().await;
     assert!(why.starts_with("a commit failed"), "{why}");
     group.stopped().cancelled().await;
@@ -120,6 +126,7 @@ async fn a_failed_checkpoint_stops_the_node_and_loses_nothing() {
     let disks = Disks::memory();
     let (group, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
     drop(disks.open(1 << 20).unwrap());
+
     // The log accepts commands until a checkpoint has failed.
     let mut is_acknowledged = false;
     while group.propose(join(1, &group)).await.is_ok() {
@@ -128,9 +135,11 @@ async fn a_failed_checkpoint_stops_the_node_and_loses_nothing() {
         tokio::time::advance(raft::CHECKPOINT_DELAY).await;
         tokio::time::resume();
     }
+
     let why = tasks.wait_until_failed().await;
     assert!(why.starts_with("a commit failed"), "{why}");
     group.stopped().cancelled().await;
+
     let (reopened, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
     assert!(reopened.read(|state| state.members.len()) >= usize::from(is_acknowledged));
     kill(&reopened, &tasks).await;
@@ -153,7 +162,8 @@ async fn a_state_from_a_release_without_a_raft_log_becomes_a_group_of_one() {
     let disks = Disks::memory();
     let create_cluster = new_cluster("lab", 1);
     {
-        let (store, mut state) = (disks.open(1 << 20).unwrap(), State::default());
+        let store = disks.open(1 << 20).unwrap();
+        let mut state = State::default();
         let start_term =
             Command::StartTerm(StartTerm { term: Term(7), leader: create_cluster.founder.node, now_ms: 6 });
         for (command, index) in
@@ -163,6 +173,7 @@ async fn a_state_from_a_release_without_a_raft_log_becomes_a_group_of_one() {
             store.commit(&[Entry { index: LogIndex(index), command }], &outcome.writes).unwrap();
         }
     }
+
     let (group, created, tasks) = start(&disks, create_cluster).await.unwrap();
     assert!(!created);
     assert!(group.leadership().borrow().term > Term(7));

@@ -92,28 +92,35 @@ impl RecordsService {
         if !same_cluster(named, &cluster) && self.group.read(|state| state.ancestors_for(named).is_empty()) {
             return Err(Status::failed_precondition(format!("this super belongs to {cluster}")));
         }
+
         if let Some(about) = request.into_inner().about {
             let about = records::read_node_info(about);
             self.announced.insert(node, about.map_err(|error| Status::invalid_argument(error.to_string()))?);
         }
+
         let envelope = self.key.sign_directory(&directory);
         let envelope = serde_json::to_vec(&envelope).map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(pb::DirectoryAnswer { envelope }))
     }
 
     async fn readers(&self, request: Request<pb::ReadersRequest>) -> Result<Response<pb::ReadersAnswer>, Status> {
-        let (node, pb::ReadersRequest { cluster, keys }) = (caller(&request)?, request.into_inner());
+        let node = caller(&request)?;
+        let pb::ReadersRequest { cluster, keys } = request.into_inner();
         if keys.len() > records::READERS {
             return Err(Status::invalid_argument(format!("a request has at most {} keys", records::READERS)));
         }
+
         let answer = self.group.read(|state| {
+            if !state.is_created() || !same_cluster(&cluster, &state.meta.cluster) {
+                return None;
+            }
+
             // Others must not learn who is a member.
             let may_ask = !state.is_closed() || state.validators.get(&node).is_some();
             let may_read = |key: &Vec<u8>| {
                 may_ask && key.as_slice().try_into().is_ok_and(|key| state.may_read_records(&NodeId(key)))
             };
-            (state.is_created() && same_cluster(&cluster, &state.meta.cluster))
-                .then(|| pb::ReadersAnswer { closed: state.is_closed(), may_read: keys.iter().map(may_read).collect() })
+            Some(pb::ReadersAnswer { closed: state.is_closed(), may_read: keys.iter().map(may_read).collect() })
         });
         answer.map(Response::new).ok_or_else(|| Status::failed_precondition("this super belongs to another cluster"))
     }
@@ -124,6 +131,7 @@ impl RecordsService {
     ) -> Result<Response<ResponseStream<pb::OrderedRecords>>, Status> {
         let node = caller(&request)?;
         let mut inbound = request.into_inner();
+
         // Calls are processed concurrently, and their answers are sent in the order of the calls.
         let (out, answers) = mpsc::channel::<tokio::task::JoinHandle<_>>(QUEUED_ANSWERS);
         let record_orderer = self.record_orderer.clone();
@@ -142,6 +150,7 @@ impl RecordsService {
                         continue;
                     }
                 };
+
                 let record_orderer = record_orderer.clone();
                 let answer = tokio::spawn(async move { record_orderer.submit(node, forwarded_records).await });
                 if out.send(answer).await.is_err() {
@@ -149,6 +158,7 @@ impl RecordsService {
                 }
             }
         });
+
         let stream = tokio_stream::StreamExt::then(ReceiverStream::new(answers), async |answer| match answer.await {
             Ok(answer) => Ok(records::write_forwarded_records_answer(&answer)),
             Err(_) => Err(Status::internal("ordering the records failed")),
@@ -164,11 +174,13 @@ impl RecordsService {
         let mut inbound = request.into_inner();
         let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
         let hub = self.hub.clone();
+
         tokio::spawn(async move {
             let send = async |message: &ToValidator| {
                 let sent = timeout(SEND_TIMEOUT, out.send(Ok(records::write_super_message(message)))).await;
                 matches!(sent, Ok(Ok(())))
             };
+
             let hello = match timeout(HELLO_WITHIN, inbound.message()).await {
                 Ok(Ok(Some(first))) => records::read_validator_message(first),
                 Ok(Ok(None) | Err(_)) | Err(_) => return,
@@ -178,6 +190,7 @@ impl RecordsService {
                 send(&ToValidator::Refused(RecordRejection::new(RejectionCode::Malformed, why))).await;
                 return;
             };
+
             let mut stream = match hub.attach(node, &hello).await {
                 Ok((welcome, stream)) if send(&welcome).await => stream,
                 Ok(_) => return,
@@ -188,6 +201,7 @@ impl RecordsService {
                 }
             };
             tracing::info!(%node, name = hello.name, "validator connected");
+
             loop {
                 tokio::select! {
                     message = stream.out.recv() => match message {
@@ -214,6 +228,7 @@ impl RecordsService {
             }
             tracing::info!(%node, "validator disconnected");
         });
+
         Ok(Response::new(Box::pin(ReceiverStream::new(outbound))))
     }
 }

@@ -59,6 +59,7 @@ impl RoundsService {
         if signed.signer != from {
             return Err(Status::permission_denied(format!("{from} sent a report that {} signed", signed.signer)));
         }
+
         let (accepted, answer) = oneshot::channel();
         self.send(RoundMessage::Report { signed: Box::new(signed), accepted }).await?;
         let taken = answer.await.map_err(|_| Status::unavailable("this super is stopping"))?;

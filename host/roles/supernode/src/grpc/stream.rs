@@ -72,9 +72,12 @@ impl AttachService {
         if !peer.claim_stream() {
             return Err(Status::resource_exhausted("a connection carries one stream; open another connection"));
         }
-        let ((session, out), (answer, answered)) = (self.open(&peer), oneshot::channel());
+
+        let (session, out) = self.open(&peer);
+        let (answer, answered) = oneshot::channel();
         let mut call = GrpcCall { inbound: request.into_inner(), answer: Some(answer) };
         let outbound = stream::once(answered).flat_map(stream::iter).chain(session.outbox.clone());
+
         // The session must send `Detached` to the mailbox even if the request is dropped, so it runs as its own task.
         tokio::spawn(async move {
             session.run(out, &mut call).await;
@@ -133,6 +136,7 @@ impl Session {
             if is_welcomed {
                 self.forward(transport).await;
             }
+
             self.outbox.close();
             if let Ok(permit) = self.mailbox.reserve().await {
                 permit.send(FollowerEvent::Detached { stream: self.stream, node: self.node });
@@ -152,7 +156,9 @@ impl Session {
                 return None;
             }
         };
-        let ((answer, answered), ip) = (oneshot::channel(), self.from.ip().to_canonical());
+
+        let (answer, answered) = oneshot::channel();
+        let ip = self.from.ip().to_canonical();
         let attach = AttachRequest {
             stream: self.stream,
             node: self.node,
@@ -163,6 +169,7 @@ impl Session {
             answer,
         };
         self.mailbox.send(FollowerEvent::Attach(Box::new(attach))).await.ok()?;
+
         // Messages that the node sends before the welcome wait in its flow-control window.
         let Ok(answer) = answered.await else { return Some(false) };
         let is_welcome = answer.is_ok();
@@ -175,6 +182,7 @@ impl Session {
             Poll::Ready(()) => Poll::Ready(None),
             Poll::Pending => transport.poll_receive(cx),
         };
+
         while let Some(message) = poll_fn(&mut receive).await {
             let at = Instant::now();
             let Ok(permit) = self.mailbox.reserve().await else { return };

@@ -33,9 +33,12 @@ impl LagMeter {
         let waker = Waker::from(Arc::clone(self));
         poll_fn(|cx| {
             let mut state = self.0.lock();
-            (state.task, state.serving) = (Some(cx.waker().clone()), state.woken.take());
+            state.task = Some(cx.waker().clone());
+            state.serving = state.woken.take();
             drop(state);
+
             let result = future.as_mut().poll(&mut Context::from_waker(&waker));
+
             let mut state = self.0.lock();
             if let Some(woken) = state.serving.take() {
                 state.longest = state.longest.max(woken.elapsed());
@@ -81,19 +84,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_the_time_after_a_wake_up_is_lag() {
-        let (meter, notify) = (Arc::new(LagMeter::default()), Notify::new());
+        let meter = Arc::new(LagMeter::default());
+        let notify = Notify::new();
         let waiting = pin!(notify.notified());
         let mut measured = pin!(meter.measure(waiting));
         assert!(measured.as_mut().now_or_never().is_none());
         advance(60 * SECOND).await;
         assert_eq!(meter.longest(), Duration::ZERO);
+
         notify.notify_one();
         advance(SECOND).await;
         meter.reset();
         assert_eq!(meter.longest(), SECOND, "the lag still lasts");
+
         measured.await;
         advance(SECOND).await;
         assert_eq!(meter.longest(), SECOND, "the lag has ended");
+
         meter.reset();
         assert_eq!(meter.longest(), Duration::ZERO);
     }

@@ -84,6 +84,7 @@ impl FollowerSender {
         if state.is_closed {
             return Err(StreamClosed);
         }
+
         if state.frames.is_empty() {
             state.frames.reserve(USUAL_BYTES);
         }
@@ -93,6 +94,7 @@ impl FollowerSender {
             self.outbox.close();
             return Err(StreamClosed);
         }
+
         wake(state, is_urgent);
         Ok(())
     }
@@ -190,14 +192,17 @@ mod tests {
 
     #[test]
     fn a_message_that_may_wait_shares_the_next_write_of_a_direct_connection() {
-        let ((out, mut outbox), wake_ups) = (FollowerSender::new(), Arc::new(WakeUps::default()));
+        let (out, mut outbox) = FollowerSender::new();
+        let wake_ups = Arc::new(WakeUps::default());
         let waker = Waker::from(Arc::clone(&wake_ups));
         let mut cx = Context::from_waker(&waker);
         assert!(outbox.poll_closed(&cx).is_pending());
+
         out.send_with_next(ToFollower::Alive).unwrap();
         assert_eq!(wake_ups.0.load(Ordering::Relaxed), 0);
         out.send(ToFollower::Pong { nonce: 1 }).unwrap();
         assert_eq!(wake_ups.0.load(Ordering::Relaxed), 1);
+
         let mut bytes = Vec::new();
         assert!(outbox.take_frames(&mut cx, &mut bytes).is_continue());
         let written = std::iter::from_fn(|| frames::take::<pb::SuperFrame>(&mut bytes).unwrap()?.message);
@@ -207,7 +212,8 @@ mod tests {
 
     #[test]
     fn no_message_waits_in_a_grpc_call() {
-        let ((out, mut outbox), wake_ups) = (FollowerSender::new(), Arc::new(WakeUps::default()));
+        let (out, mut outbox) = FollowerSender::new();
+        let wake_ups = Arc::new(WakeUps::default());
         let waker = Waker::from(Arc::clone(&wake_ups));
         assert!(outbox.poll_next_unpin(&mut Context::from_waker(&waker)).is_pending());
         out.send_with_next(ToFollower::Alive).unwrap();

@@ -20,6 +20,7 @@ pub fn add_forecast(series: &mut Series, network: &NetworkForecast) {
     if network.uptime.iter().any(|uptime| uptime.median_percent.is_some()) {
         series.add("uptime_median_ratio", "Median uptime of the members in the queue, from 0 to 1", medians);
     }
+
     if network.horizons.is_empty() {
         return;
     }
@@ -30,6 +31,7 @@ pub fn add_forecast(series: &mut Series, network: &NetworkForecast) {
         expected.get_or_create(&label).set(horizon.expected_failures);
         at_risk.get_or_create(&label).set(horizon.at_risk.into());
     }
+
     series.add("forecast_expected_failures", "Members that are up and are expected to go down", expected);
     series.add("forecast_members_at_risk", "Members whose chance of going down is 50 % or more", at_risk);
 }

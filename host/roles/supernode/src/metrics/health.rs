@@ -24,18 +24,40 @@ impl Health {
         if self.members.is_empty() {
             return;
         }
+
+        self.add_group(series);
+        self.add_validators(series);
+        self.copies.add_to(series);
+        self.add_problems(series);
+        self.add_times(series);
+        self.add_policies(series);
+        self.add_config_files(series);
+        self.add_forgeries(series);
+        self.checks.add_to(series);
+
+        // Validators report only to the leader, so the reports on another super are outdated.
+        if self.leads {
+            self.add_statement_problems(series);
+        }
+    }
+
+    fn add_group(&self, series: &mut Series) {
         let (voters, answering) = self.voters();
         series.add_gauge("group_members", "Supers in the cluster", Some(self.members.len()));
         series.add_gauge("group_voters", "Supers that vote", Some(voters));
         series.add_gauge("group_voters_answering", "Voting supers that answer", answering);
+
         let has_leader = self.leader.is_some() && self.lost_majority().is_none();
         let help = "1 if this super knows a leader that answers and has a majority";
         series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
+
         let help = "1 if the round trip to another super is too long for cluster.heartbeat_ms";
         series.add_gauge("group_too_distant", help, Some(u32::from(self.distant_member.is_some())));
         let help = "1 while this super is too slow for its rounds";
         series.add_gauge("overloaded", help, Some(u32::from(self.overload.is_some())));
-        let (lags, answers) = (Family::<ByNode, Gauge>::default(), Family::<ByNode, Gauge>::default());
+
+        let lags = Family::<ByNode, Gauge>::default();
+        let answers = Family::<ByNode, Gauge>::default();
         for member in &self.members {
             let label = ByNode { node: member.key.to_string(), name: member.name.clone() };
             if let Some(lag) = member.lag {
@@ -45,45 +67,68 @@ impl Health {
                 answers.get_or_create(&label).set(is_answering.into());
             }
         }
+
         series.add("group_lag_entries", "Log entries that a super has not yet received", lags);
         series.add("group_answers", "1 if a super answers, 0 if not", answers);
+    }
+
+    fn add_validators(&self, series: &mut Series) {
         series.add_gauge("validators", "Validators in the active set", Some(self.validators.len()));
+
         let connected = self.validators.iter().filter(|(_, is_connected)| *is_connected).count();
         let help = "Validators in the active set with a stream to this super";
         series.add_gauge("validators_connected", help, Some(connected));
+
         let help = "Signatures that seal a batch of records";
         series.add_gauge("validators_quorum", help, Some(self.quorum).filter(|_| !self.validators.is_empty()));
-        self.copies.add_to(series);
+    }
+
+    fn add_problems(&self, series: &mut Series) {
         let help = "Batches of records without enough signatures, as seen by the leader; needs an operator if above 0";
         series.add_gauge("records_stuck_batches", help, Some(self.stuck_batches.len()).filter(|_| self.leads));
+
         let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
                     above 0";
         series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
+
         let help = "Members that this super refuses for capacity or for their port, and that answer no other super";
         series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
         let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
         series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));
+
         let help = "1 while a restore from a backup waits for an admin's confirmation";
         series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.is_restore_unconfirmed)));
+    }
+
+    fn add_times(&self, series: &mut Series) {
         let age = ConstGauge::new(self.settled_ago.as_secs_f64());
         series.add_seconds("settled_age", "Time since this super last received a settled round", age);
+
         let help = "Difference between this clock and the cluster's time; 0 within the tolerance";
         let offset = ConstGauge::new(self.clock_off_ms.unwrap_or(0) as f64 / 1_000.0);
         series.add_seconds("clock_offset", help, offset);
         series.add_seconds("round_interval", "Length of a round", ConstGauge::new(self.interval.as_secs_f64()));
+    }
+
+    fn add_policies(&self, series: &mut Series) {
         let held = Family::<Label, Gauge>::default();
         for slot in Slot::ALL.into_iter().filter(|slot| *slot != Slot::Check) {
             held.get_or_create(&[("slot", slot.name())]).set(self.held_slots.contains(&slot).into());
         }
         series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
+
         let failing = Family::<Label, Gauge>::default();
         for slot in Slot::ALL {
             let is_failing = self.failing_policies.iter().any(|policy| policy.slot == slot);
             failing.get_or_create(&[("slot", slot.name())]).set(is_failing.into());
         }
         series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
+
         let help = "1 while nodes are up, and the pay that used to flow has stopped";
         series.add_gauge("pay_stopped", help, Some(u32::from(self.stopped_pay.is_some())));
+    }
+
+    fn add_config_files(&self, series: &mut Series) {
         let unapproved = Family::<Label, Gauge>::default();
         for slot in Slot::ALL {
             let is_waiting = self.config_files.waiting.iter().any(|policy| policy.slot == slot);
@@ -94,22 +139,22 @@ impl Health {
             "1 while the policy in a super's config file waits for approvers, supers or validators",
             unapproved,
         );
+
         let help = "1 while an edit of a policy or cluster setting in a super's config file is rejected or held";
         series.add_gauge("config_not_applied", help, Some(i64::from(self.config_files.not_applied.is_some())));
         let help = "1 while this super's config file is invalid, or has an edit that needs a restart";
         series.add_gauge("config_not_loaded", help, Some(i64::from(self.config_files.not_loaded.is_some())));
+    }
+
+    fn add_forgeries(&self, series: &mut Series) {
         let forged = Family::<ByNode, Gauge>::default();
         for row in &self.forgeries {
             let count = row.forgery.as_ref().map_or(0, |forgery| gauge_value(forgery.count));
             forged.get_or_create(&ByNode { node: row.node.to_string(), name: row.name.clone() }).set(count);
         }
+
         let help = "Requests that a super proposed without their authors' signatures; needs an operator if above 0";
         series.add("forged_commands", help, forged);
-        self.checks.add_to(series);
-        // Validators report only to the leader, so the reports on another super are outdated.
-        if self.leads {
-            self.add_statement_problems(series);
-        }
     }
 
     fn add_statement_problems(&self, series: &mut Series) {

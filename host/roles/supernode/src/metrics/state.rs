@@ -41,6 +41,7 @@ impl StateFigures {
         if !state.is_created() {
             return None;
         }
+
         let mut figures = Self {
             settled_round: state.meta.settled.0,
             leader_term: state.meta.term.0,
@@ -51,12 +52,14 @@ impl StateFigures {
             issued: state.meta.issued.0,
             ..Self::default()
         };
+
         for member in state.members.values() {
             if let Some(count) = figures.members.get_mut(usize::from(member.hot.standing.code())) {
                 *count += 1;
             }
             figures.members_with_strikes += u64::from(member.hot.strikes > 0);
         }
+
         for slot in Slot::ALL {
             let row = &state.slot(slot).row;
             let scheduled = row.scheduled.and_then(|scheduled| scheduled.policy);
@@ -67,6 +70,7 @@ impl StateFigures {
                 }
             }
         }
+
         Some(figures)
     }
 
@@ -77,19 +81,25 @@ impl StateFigures {
         series.add_gauge("leader_term", help, Some(self.leader_term));
         let help = "Suspect rounds in a row, up to the last settled round";
         series.add_gauge("consecutive_suspect_rounds", help, Some(self.consecutive_suspect_rounds));
+
         series.add_gauge("statement_interval_rounds", "Rounds from one statement to the next", self.statement_interval);
         let age = self.statement_round.map(|round| self.settled_round.saturating_sub(round));
         series.add_gauge("statement_age_rounds", "Rounds settled since the round of the last sealed statement", age);
+
         series.add_gauge("queue", "Members in the queue", Some(self.queue));
         series.add_gauge("issued_points", "All points issued so far", Some(self.issued));
+
         let members = Family::<Label, Gauge>::default();
         for (standing, count) in Standing::ALL.into_iter().zip(self.members) {
             members.get_or_create(&[("standing", standing.name())]).set(gauge_value(count));
         }
         series.add("members", "Members by standing, in the queue or not", members);
+
         let help = "Members with at least one strike";
         series.add_gauge("members_with_strikes", help, Some(self.members_with_strikes));
-        let (ready, prepared) = (Family::<TwoLabels, Gauge>::default(), Family::<TwoLabels, Gauge>::default());
+
+        let ready = Family::<TwoLabels, Gauge>::default();
+        let prepared = Family::<TwoLabels, Gauge>::default();
         for (slot, place, supers, is_prepared) in &self.policies {
             let labels = [("slot", slot.name()), ("place", *place)];
             ready.get_or_create(&labels).set(gauge_value(*supers as u64));
@@ -110,6 +120,7 @@ pub fn add_summary(series: &mut Series, summary: &MemberSummary) {
             .set(gauge_value(count));
     }
     series.add("nodes", "Members by state; neither an excuse nor a ban lowers the sum that counts as down", nodes);
+
     let health = Family::<Label, Gauge>::default();
     for state in HealthState::ALL {
         health.get_or_create(&[("state", state.name())]).set((state == summary.health.state).into());

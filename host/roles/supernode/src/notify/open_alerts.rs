@@ -100,9 +100,14 @@ impl OpenAlerts {
         // A leader that is cut off sees every other super and validator as lost, while the rest may work.
         let has_majority = firing.iter().all(|alert| alert.code != AlertCode::NoMajority.name());
         let leader = if has_majority { leader } else { Leader::Unknown };
-        let since = self.leader.filter(|(before, _)| *before == leader).map_or(now, |(_, since)| since);
+
+        let since = match self.leader {
+            Some((before, since)) if before == leader => since,
+            _ => now,
+        };
         self.leader = Some((leader, since));
         let started = *self.first_update.get_or_insert(now);
+
         let mut changes = Vec::new();
         self.open.retain(|open| {
             // A super that has just started needs several rounds to notice that they are late, or that checks have
@@ -116,6 +121,7 @@ impl OpenAlerts {
             if is_unknown || firing.iter().any(|alert| open.is(alert)) {
                 return true;
             }
+
             let note = match leader {
                 _ if is_of_each_super(&open.code) => "",
                 Leader::This => "",
@@ -126,14 +132,18 @@ impl OpenAlerts {
             changes.push(open.change(Kind::Resolved, format!("{}{note}", open.summary)));
             false
         });
+
         for alert in firing.iter().filter(|alert| leader == Leader::This || is_of_each_super(&alert.code)) {
             if !self.open.iter().any(|open| open.is(alert)) {
-                let (code, about, summary) = (alert.code.to_string(), alert.about.clone(), alert.summary.clone());
+                let code = alert.code.to_string();
+                let about = alert.about.clone();
+                let summary = alert.summary.clone();
                 let open = OpenAlert { code, about, summary };
                 changes.push(open.change(Kind::Alert, format!("{}; {}", alert.summary, alert.hint)));
                 self.open.push(open);
             }
         }
+
         changes
     }
 }
@@ -162,7 +172,8 @@ mod tests {
 
     #[test]
     fn a_lost_majority_is_reported_without_a_leader() {
-        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let alerts = &mut OpenAlerts::new(Vec::new());
+        let now = &mut Instant::now();
         assert!(run(alerts, now, &["super_silent"], Leader::Other).is_empty());
         assert_eq!(run(alerts, now, &["super_silent", "no_majority"], Leader::Unknown), ["alert no_majority; hint"]);
         assert_eq!(
@@ -174,29 +185,35 @@ mod tests {
 
     #[test]
     fn a_leader_that_is_cut_off_reports_only_that() {
-        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let alerts = &mut OpenAlerts::new(Vec::new());
+        let now = &mut Instant::now();
         let firing = ["super_silent", "validators_missing", "no_majority"];
         assert_eq!(run(alerts, now, &firing, Leader::This), ["alert no_majority; hint"]);
+
         let returned = alerts.update(&[], Leader::Other, *now);
         assert_eq!(returned.iter().map(|change| change.kind).collect::<Vec<_>>(), [Kind::Resolved]);
     }
 
     #[test]
     fn a_forgery_is_reported_without_the_leader() {
-        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let alerts = &mut OpenAlerts::new(Vec::new());
+        let now = &mut Instant::now();
         assert_eq!(run(alerts, now, &["forged_command"], Leader::Other), ["alert forged_command; hint"]);
     }
 
     #[test]
     fn each_super_reports_its_own_short_history() {
-        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let alerts = &mut OpenAlerts::new(Vec::new());
+        let now = &mut Instant::now();
         assert_eq!(run(alerts, now, &["history_short"], Leader::Other), ["alert history_short; hint"]);
     }
 
     #[test]
     fn a_restart_neither_repeats_an_alert_nor_loses_its_end() {
-        let (mut alerts, now) = (OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let mut alerts = OpenAlerts::new(Vec::new());
+        let now = &mut Instant::now();
         assert_eq!(run(&mut alerts, now, &["batch_stuck", "moves_held", "no_rounds"], Leader::This).len(), 3);
+
         let alerts = &mut restarted(&alerts);
         // No alert fires during the first seconds of a process.
         for _ in 0..=ALERT_DELAY.as_secs() {
@@ -204,15 +221,18 @@ mod tests {
             assert!(alerts.update(&[], Leader::This, *now).is_empty());
         }
         assert_eq!(run(alerts, now, &["moves_held"], Leader::This), ["resolved batch_stuck"]);
+
         alerts.note_round();
         assert_eq!(run(alerts, now, &[], Leader::This), ["resolved moves_held", "resolved no_rounds"]);
     }
 
     #[test]
     fn a_former_leader_resolves_its_alerts_once_another_super_leads() {
-        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let alerts = &mut OpenAlerts::new(Vec::new());
+        let now = &mut Instant::now();
         run(alerts, now, &["validators_missing"], Leader::This);
         assert!(run(alerts, now, &[], Leader::Unknown).is_empty());
+
         let expected =
             "resolved validators_missing; another super leads now, and sends its own alert if the problem lasts";
         assert_eq!(run(alerts, now, &[], Leader::Other), [expected]);

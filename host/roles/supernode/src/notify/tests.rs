@@ -37,10 +37,12 @@ impl Watched {
 
     /// What the watcher sends after it has read the member, from a super to which the member has no stream.
     fn read(&mut self) -> Vec<Kind> {
-        let (node, state) = (self.node, &self.cluster.state);
+        let node = self.node;
+        let state = &self.cluster.state;
         let observation = NodeObservation { now_ms: state.meta.stamp_ms, ..NodeObservation::default() };
         let warning = self.cluster.warnings(8).of(state, &node);
         let detail = NodeDetail::of(&node, &state.members[&node], &observation, warning, state);
+
         let condition = self.condition.updated(&detail, Duration::from_secs(60)).unwrap();
         let changes = condition.changes_since(&self.condition, Subject { node, name: None, time_ms: 0 });
         self.condition = condition;
@@ -62,10 +64,12 @@ impl Watched {
 
     /// What a super sends for all commands so far.
     fn sent_by_super(&self, leader: Leader) -> Vec<Kind> {
-        let (events, (reporter, sent)) = (Events::new(1), reporter());
+        let events = Events::new(1);
+        let (reporter, sent) = reporter();
         let mut members = ReportedMembers::default();
         let all = self.cluster.log.iter().flat_map(|(_, outcome)| &outcome.events);
         all.for_each(|event| events.publish_cluster_event(event, &self.cluster.state));
+
         for event in events.stored().iter() {
             reporter.send(members.after_event(event, &self.cluster.state, |_| None), leader);
         }
@@ -79,11 +83,14 @@ fn a_crash_is_reported_as_offline_although_the_ban_comes_first() {
     let mut watched = Watched::new();
     watched.cluster.down.insert(watched.node);
     assert_eq!(watched.rounds(70), [(1, Warning), (2, Warned), (3, Suspended), (5, Banned), (6, Offline)]);
+
     let late = &mut Watched { condition: Condition::default(), cluster: watched.cluster.clone(), ..watched };
     assert_eq!(late.read(), [Offline, Banned], "a watcher that starts later reports it too");
+
     watched.cluster.down.clear();
     assert!(watched.cluster.join(watched.node));
     assert_eq!(watched.rounds(2), [(1, Recovered), (2, Online), (2, Kind::Cleared)]);
+
     assert_eq!(watched.sent_by_super(Leader::This), [Warned, Suspended, Banned, Recovered]);
     assert_eq!(watched.sent_by_super(Leader::Other), []);
 }
@@ -95,11 +102,13 @@ fn a_banned_node_that_runs_is_offline_only_if_it_does_not_return() {
         assert!(watched.cluster.operate(Operation::Ban { node: watched.node, rounds: 20 }));
         watched.cluster.down.insert(watched.node);
         assert_eq!(watched.rounds(21), [(1, Kind::Banned)]);
+
         if returns {
             watched.cluster.down.clear();
             assert!(watched.cluster.join(watched.node));
             assert_eq!(watched.read(), [Kind::Recovered]);
         }
+
         let kinds: Vec<Kind> = watched.rounds(9).into_iter().map(|(_, kind)| kind).collect();
         assert_eq!(kinds, Vec::from_iter((!returns).then_some(Kind::Offline)));
     }
@@ -120,9 +129,11 @@ fn a_goodbye_is_reported_as_offline_after_the_maintenance() {
 fn an_objection_its_answer_and_a_retirement_are_reported() {
     let mut watched = Watched::new();
     let node = watched.node;
+
     assert!(watched.cluster.operate(Operation::Ban { node, rounds: 20 }));
     watched.act(OwnerAction::Object { reason: "it was up".into() });
     assert_eq!(watched.read(), [Kind::Banned]);
+
     assert!(watched.cluster.operate(Operation::AnswerObjection {
         node,
         accepted: false,
@@ -130,6 +141,7 @@ fn an_objection_its_answer_and_a_retirement_are_reported() {
         number: None
     }));
     assert_eq!(watched.read(), [Kind::Answer]);
+
     watched.act(OwnerAction::Retire { reason: String::new() });
     assert_eq!(watched.rounds(30), [(1, Kind::Retired)]);
     assert_eq!(watched.sent_by_super(Leader::This), [Kind::Banned, Kind::Objection, Kind::Answer, Kind::Retired]);
@@ -224,18 +236,22 @@ impl Operated {
         let mut all = Vec::new();
         for _ in 0..count {
             self.cluster.settle(0);
-            let (events, state) = (Events::new(1), &self.cluster.state);
+
+            let events = Events::new(1);
+            let state = &self.cluster.state;
             for (_, outcome) in self.cluster.log.drain(..) {
                 outcome.events.iter().for_each(|event| events.publish_cluster_event(event, state));
             }
             if state.members[&self.node].hot.strikes == 1 {
                 events.publish_warning(1, state.meta.settled, &self.node, None, "1 of 5 misses");
             }
+
             all.extend(self.members.after_round(state));
             all.extend(events.stored().iter().filter_map(|event| self.members.after_event(event, state, |_| None)));
             self.members = serde_json::from_str(&serde_json::to_string(&self.members).unwrap()).unwrap();
             assert_eq!(self.members.after_round(state), []);
         }
+
         self.symptoms.extend(all.iter().filter(|sent| sent.is_symptom).map(|sent| sent.kind));
         all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind).collect()
     }
@@ -299,9 +315,12 @@ fn a_node_that_left_weeks_ago_is_no_news_and_neither_is_its_removal() {
     for (days, expected) in [(0, &[Kind::Down, Kind::Gone][..]), (20, &[])] {
         let mut operated = Operated::new();
         operated.fail(9);
-        let (mut members, mut state) = (ReportedMembers::default(), operated.cluster.state);
+
+        let mut members = ReportedMembers::default();
+        let mut state = operated.cluster.state;
         state.meta.settled_ms += days * 86_400_000;
         let mut all = members.after_round(&state);
+
         state.members.remove(&operated.node);
         state.meta.settled = state.meta.settled.next();
         all.extend(members.after_round(&state));

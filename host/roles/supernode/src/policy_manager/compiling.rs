@@ -55,7 +55,8 @@ impl PolicyManager {
     }
 
     async fn compile_selected(&self, known: &mut BTreeSet<Digest>, selects: Selection) -> Result<(), PolicyError> {
-        let (now, seat) = (Instant::now(), self.seat());
+        let now = Instant::now();
+        let seat = self.seat();
         let needs_no_work = |preparation: &Preparation| match preparation {
             Preparation::Ready(_) => true,
             Preparation::Failed { retry_at, .. } => *retry_at > now,
@@ -63,6 +64,7 @@ impl PolicyManager {
         let up_to_date: BTreeSet<Digest> = self.read_prepared(|all| {
             all.iter().filter(|(_, preparation)| needs_no_work(preparation)).map(|(digest, _)| *digest).collect()
         });
+
         let (all, missing, limits) = self.inner.group.read(|state| {
             let all: BTreeSet<Digest> = state.policies.keys().copied().collect();
             let mut missing: Vec<_> = state
@@ -75,6 +77,7 @@ impl PolicyManager {
                     Some((*digest, row.slot, Arc::clone(bytes), row.config.clone(), was_admitted))
                 })
                 .collect();
+
             // Compile active policies first, then scheduled ones, then candidates. A leader whose active policies are
             // not compiled delays its rounds.
             missing.sort_by_key(|(digest, slot, ..)| {
@@ -83,16 +86,19 @@ impl PolicyManager {
             });
             (all, missing, state.meta.settings.policy_limits())
         });
+
         for removed in known.difference(&all) {
             self.update_prepared(|prepared| prepared.remove(removed));
         }
         *known = all;
         self.follow_wasi_answers();
+
         // Remove failed policies that are not compiled again, because the state no longer contains them. Otherwise
         // their retry would stay due forever.
         self.update_prepared(|prepared| {
             prepared.retain(|digest, preparation| needs_no_work(preparation) || known.contains(digest))
         });
+
         for (digest, slot, bytes, config, was_admitted) in missing {
             match self.compile(slot, bytes, config, limits, was_admitted).await {
                 Ok(policy) => {
@@ -113,6 +119,7 @@ impl PolicyManager {
                 }
             }
         }
+
         // Repeat acknowledgements that the group did not accept earlier.
         for policy in self.unacknowledged(selects) {
             ignore_retryable(self.acknowledge(policy).await)?;
@@ -176,6 +183,7 @@ impl PolicyManager {
             true => prepare(engine, slot, &bytes, &config, &limits),
             false => admit(engine, slot, &bytes, &config, &limits).map(|admitted| admitted.policy),
         };
+
         match self.with_engine(size, run).await {
             Ok(prepared) => prepared.map_err(CompileError::Rejected),
             Err(_) => Err(CompileError::Panicked),
@@ -220,6 +228,7 @@ impl PolicyManager {
         let mut cluster_events = self.inner.group.events();
         let mut applied = self.inner.group.applied();
         let mut known = BTreeSet::new();
+
         loop {
             // Compiling can take minutes, which is longer than a node may drain.
             tokio::select! {
@@ -235,6 +244,7 @@ impl PolicyManager {
                         None => std::future::pending().await,
                     }
                 };
+
                 let event = tokio::select! {
                     () = draining.cancelled() => return Ok(()),
                     () = retry_due => break,
@@ -250,6 +260,7 @@ impl PolicyManager {
                     }
                     event = cluster_events.recv() => event,
                 };
+
                 match event {
                     Ok(event) if matches!(*event, ClusterEvent::Policy { .. } | ClusterEvent::Changed(_)) => break,
                     Ok(_) => {}
@@ -278,6 +289,7 @@ fn record_failure(all: &mut BTreeMap<Digest, Preparation>, policy: Digest) -> Du
         Some(Preparation::Failed { tries, .. }) => *tries,
         None => 0,
     };
+
     let wait = doubled(FIRST_WAIT, before, LONGEST_WAIT);
     all.insert(policy, Preparation::Failed { tries: before.saturating_add(1), retry_at: Instant::now() + wait });
     wait

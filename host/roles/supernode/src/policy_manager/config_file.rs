@@ -60,11 +60,13 @@ impl PolicyManager {
     pub(crate) async fn load_file(&self, config: &Config) -> Result<(), PolicyError> {
         let mut reading = FileReading::new(self.inner.node, &config.configured_settings);
         let mut policies = BTreeMap::new();
+
         for slot in Slot::ALL {
             let Some(source) = config.policies.get(&slot) else {
                 reading.entries.insert(FileKey::Policy(slot), FileEntry::default());
                 continue;
             };
+
             let mut policy = FilePolicy { source: source.clone(), change: None, result: None, settings_version: 0 };
             match self.read_source(source).await? {
                 Ok(bytes) => {
@@ -79,10 +81,14 @@ impl PolicyManager {
             }
             policies.insert(slot, policy);
         }
+
         let mut file = self.file();
         reading.is_new_super = file.as_ref().is_some_and(|file| file.reading.is_new_super);
-        let (first_entries, not_loaded) =
-            file.take().map_or_else(|| (reading.entries.clone(), None), |file| (file.first_entries, file.not_loaded));
+        let (first_entries, not_loaded) = match file.take() {
+            Some(before) => (before.first_entries, before.not_loaded),
+            None => (reading.entries.clone(), None),
+        };
+
         let edited = reading.entries.iter().filter(|(key, entry)| first_entries.get(key) != Some(entry));
         reading.unreported = edited.map(|(key, _)| key.clone()).collect();
         *file = Some(LoadedFile { reading, first_entries, policies, not_loaded, loaded: Instant::now() });
@@ -106,7 +112,8 @@ impl PolicyManager {
     /// Whether this super commits without others. The seats would not tell, because a super that joins sees only the
     /// founder in the first entries of the log.
     pub(crate) fn is_alone(&self) -> bool {
-        let (members, replica) = (self.inner.group.members().unwrap_or_default(), self.inner.group.replica());
+        let members = self.inner.group.members().unwrap_or_default();
+        let replica = self.inner.group.replica();
         matches!(members.as_slice(), [only] if Some(only.replica) == replica)
     }
 
@@ -123,8 +130,10 @@ impl PolicyManager {
         if !self.inner.group.read(State::is_created) {
             return Ok(ReloadResult::default());
         }
+
         self.inner.group.linearizable().await?;
         let settings = self.apply_edits().await?;
+
         for slot in Slot::ALL {
             match self.stage_last_resort(slot).await {
                 Err(error @ PolicyError::Rejected { .. }) => {
@@ -133,6 +142,7 @@ impl PolicyManager {
                 result => result?,
             }
         }
+
         Ok(ReloadResult { slots: self.compare_file(), settings })
     }
 
@@ -149,6 +159,7 @@ impl PolicyManager {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
+
         tokio::select! {
             biased;
             () = draining.cancelled() => Ok(()),
@@ -174,6 +185,7 @@ impl PolicyManager {
             let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: group.now_ms() };
             self.propose("raising the feature level", Command::RaiseLevel(raise)).await?;
         }
+
         let Some(reading) = self.file().as_ref().map(|file| file.reading.clone()) else { return Ok(()) };
         if group
             .read(|state| state.accepts_file_of(reading.node) && (reading.is_new_super || !state.knows_file(&reading)))
@@ -188,14 +200,18 @@ impl PolicyManager {
 
     async fn apply_settings(&self) -> Result<usize, PolicyError> {
         let due = self.inner.group.read(|state| {
-            let changes = Some(state.pending_file_settings()).filter(|changes| !changes.is_empty())?;
-            state.check_file_settings(&changes).ok()?;
+            let changes = state.pending_file_settings();
+            if changes.is_empty() || state.check_file_settings(&changes).is_err() {
+                return None;
+            }
+
             let mut effects = state.preview_settings(&changes).unwrap_or_default();
             // The file's check is staged after its settings. If it has none, an alert reports that.
             effects.retain(|effect| effect.setting != "checks.mode" || state.active(Slot::Check).is_some());
             Some((changes, effects))
         });
         let Some((changes, effects)) = due else { return Ok(0) };
+
         match self.operate(AuthMethod::File, "config file", Operation::ChangeSettings(changes.clone())).await {
             // Another super was first, or the attempt has opened a request for approvals, which an alert reports.
             Err(PolicyError::Rejected { reject, .. }) => {
@@ -204,8 +220,10 @@ impl PolicyManager {
             }
             result => result?,
         };
+
         for effect in effects {
-            let (setting, members) = (effect.setting, effect.members);
+            let setting = effect.setting;
+            let members = effect.members;
             tracing::warn!(setting, members, "the config file changes a setting: {}", effect.text);
         }
         for change in &changes {
@@ -221,17 +239,20 @@ impl PolicyManager {
         else {
             return Ok(());
         };
+
         let (is_wanted, settings_version) =
             self.inner.group.read(|state| (change.ending(state).is_none(), state.meta.settings_version));
         if !is_wanted || matches!(before, Some(ProposalResult::Refused { .. })) && tried == settings_version {
             return Ok(());
         }
+
         let result = self.advance(&mut change).await?;
         let is_repeated = matches!((&before, &result), (Some(ProposalResult::Waiting(old)), ProposalResult::Waiting(new))
             if discriminant(&old.obstacle) == discriminant(&new.obstacle));
         if !is_repeated {
             log_result(slot, &source, &result);
         }
+
         if let Some(file) = self.file().as_mut() {
             file.policies
                 .insert(slot, FilePolicy { source, change: Some(change), result: Some(result), settings_version });
@@ -243,6 +264,7 @@ impl PolicyManager {
     fn compare_file(&self) -> Vec<(Slot, ProposalResult)> {
         let file = self.file();
         let Some(LoadedFile { reading, policies, .. }) = file.as_ref() else { return Vec::new() };
+
         self.inner.group.read(|state| {
             for (key, entry) in reading.entries.iter().filter(|(_, entry)| entry.written != FileValue::Absent) {
                 if !state.agrees_with_file(key, entry) && !state.is_pending_edit(key, &entry.effective) {
@@ -250,6 +272,7 @@ impl PolicyManager {
                     tracing::warn!(%key, command, "config file differs from the cluster; the cluster's value applies");
                 }
             }
+
             let result = |policy: &FilePolicy| policy.result.clone().or_else(|| policy.change.as_ref()?.ending(state));
             policies.iter().filter_map(|(slot, policy)| Some((*slot, result(policy)?))).collect()
         })
@@ -261,6 +284,7 @@ impl PolicyManager {
     async fn stage_last_resort(&self, slot: Slot) -> Result<(), PolicyError> {
         let is_missing = self.inner.group.read(|state| state.slot(slot).row.builtin.is_none());
         let Some(builtin) = builtin::for_slot(slot).filter(|_| is_missing) else { return Ok(()) };
+
         let policy = digest_of(builtin.component, builtin.config);
         if !self.inner.group.read(|state| state.policies.contains_key(&policy))
             && let Err(findings) =
@@ -273,6 +297,7 @@ impl PolicyManager {
             );
             return Ok(());
         }
+
         self.operate(AuthMethod::File, "builtin", Operation::SetBuiltin { slot, policy }).await.map(drop)
     }
 }
@@ -302,7 +327,8 @@ pub(super) fn command_for(key: &FileKey, entry: &FileEntry, own: &BTreeMap<Slot,
 }
 
 fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
-    let (slot, component) = (slot.name(), source.component.to_string());
+    let slot = slot.name();
+    let component = source.component.to_string();
     match outcome {
         ProposalResult::Unchanged { .. } | ProposalResult::OverriddenByCluster { .. } => {}
         // The log of the start names the policies of a new cluster.

@@ -44,7 +44,10 @@ impl PolicyManager {
     pub fn file_alerts(&self) -> FileAlerts {
         let file = self.file();
         let Some(file) = file.as_ref() else { return FileAlerts::default() };
-        let (mut waiting, mut shared, mut local) = (Vec::new(), Vec::new(), load_problems(file));
+
+        let mut waiting = Vec::new();
+        let mut shared = Vec::new();
+        let mut local = load_problems(file);
         self.inner.group.read(|state| {
             let node = file.reading.node;
             for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
@@ -58,6 +61,7 @@ impl PolicyManager {
                 }
             }
         });
+
         FileAlerts {
             waiting,
             not_applied: combine(AlertCode::ConfigNotApplied, &shared),
@@ -84,6 +88,7 @@ fn waiting_policy(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Opt
     else {
         return None;
     };
+
     match (Obstacle::of(state, slot, policy), own_result(file, edit)) {
         (Some(obstacle), _) => Some(Waiting { slot, policy, obstacle }),
         (None, Some(ProposalResult::Waiting(waiting))) => Some(waiting.clone()),
@@ -125,11 +130,13 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
             ),
         },
     };
+
     let name = |node| {
         let seat = state.meta.seats.iter().find(|row| row.holder.node == node);
         seat.map_or_else(|| "this super".into(), |row| row.holder.display_name())
     };
     let supers = edit.supers.iter().copied().map(name).collect::<Vec<_>>().join(", ");
+
     let kind = match (&edit.entry.written, &edit.key) {
         // A new cluster gets the default of a section that its file never had.
         (FileValue::Absent, FileKey::Policy(slot)) if state.slot(*slot).row.target().is_none() => "default",
@@ -137,6 +144,7 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
         _ if edit.hold == Some(Hold::FirstFiles) => "value",
         _ => "edit",
     };
+
     FileProblem {
         what: format!("the {kind} of {} in the config file of {supers} has not applied: {why}", edit.key),
         remedy,
@@ -170,6 +178,7 @@ fn load_problems(file: &LoadedFile) -> Vec<FileProblem> {
             remedy: "restart this super".into(),
         },
     });
+
     let unreadable = file.policies.iter().filter(|(_, policy)| policy.change.is_none());
     let of_components = unreadable.map(|(slot, _)| {
         invalid(format!("this super cannot read the component of [policy.{slot}] in its config file"))

@@ -83,33 +83,42 @@ impl PolicyManager {
         {
             return Ok(ending);
         }
+
         result.or_else(|error| self.result_of_error(change, error))
     }
 
     async fn stage_and_activate(&self, change: &mut PendingChange) -> Result<ProposalResult, PolicyError> {
-        let (group, slot, policy) = (&self.inner.group, change.slot, change.policy);
+        let group = &self.inner.group;
+        let slot = change.slot;
+        let policy = change.policy;
         if let Some(result) = group.read(|state| change.result_in(state)) {
             return Ok(result);
         }
+
         // A super that is behind must not stage an edit that has ended.
         group.linearizable().await?;
-        if group.read(|state| {
+        let needs_staging = group.read(|state| {
             change.ending(state).is_none() && state.policies.get(&policy).is_none_or(|row| row.slot != slot)
-        }) && let Err(findings) =
-            self.stage(slot, Arc::clone(&change.bytes), &change.source.config, change.by, None).await?
+        });
+        if needs_staging
+            && let Err(findings) =
+                self.stage(slot, Arc::clone(&change.bytes), &change.source.config, change.by, None).await?
         {
             return Ok(change.refused(lines(&findings)));
         }
+
         // This super's own acknowledgement may complete the majority.
         group.linearizable().await?;
         if let Some(result) = group.read(|state| change.result_in(state)) {
             return Ok(result);
         }
+
         let name = group.read(|state| {
             let row = state.policies.get(&policy);
             row.map(|row| format!("{} {}", row.description.name, row.description.version)).unwrap_or_default()
         });
         let memory = group.read(|state| state.incoming_memory(slot, policy));
+
         let operation = Operation::Activate { slot, policy, round: None };
         let reply = self.operate(change.by, &change.source.component.to_string(), operation).await?;
         let Reply::From { round: first_round, strikes_reset, .. } = reply else {

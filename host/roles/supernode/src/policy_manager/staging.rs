@@ -84,6 +84,7 @@ impl PolicyManager {
             Ok(bytes) => bytes,
             Err(refused) => return Ok(refused),
         };
+
         let mut change = PendingChange::new(slot, source, bytes, by);
         let began = Instant::now();
         loop {
@@ -127,15 +128,18 @@ impl PolicyManager {
         // A super of an earlier release could not decode a command that names a newer slot.
         self.require(&format!("the slot {slot}"), slot.feature())?;
         self.require("a component of more than 4 MiB", feature_for_size(bytes.len()))?;
+
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
+
         self.require("the policy", admitted.description.feature())?;
         if admitted.imports_wasi {
             self.require("a policy that imports WASI", Feature::WasiImports)?;
         }
+
         if slot == Slot::Check
             && let Some(request) = sample_request(admitted.policy.clone(), config).await
         {
@@ -148,6 +152,7 @@ impl PolicyManager {
                 self.require("a check with two requests", Feature::SecondCheckRequest)?;
             }
         }
+
         let policy = admitted.digest;
         self.upload(admitted.component, &bytes).await?;
         let stage = Stage {
@@ -159,6 +164,7 @@ impl PolicyManager {
             now_ms: self.inner.group.now_ms(),
             author,
         };
+
         // Cache the compiled policy before the state contains it. Otherwise the task that watches the state would
         // compile it again.
         self.update_prepared(|all| all.insert(policy, Preparation::Ready(admitted.policy)));
@@ -175,6 +181,7 @@ impl PolicyManager {
         let Reply::Staged { memory_empty, strikes_reset, removed, .. } = reply else {
             return Err(unexpected_reply("staging", &reply));
         };
+
         // The leader can answer before this super has applied the command, and the next steps read the local state.
         self.inner.group.linearizable().await?;
         ignore_retryable(self.acknowledge(policy).await)?;
@@ -218,6 +225,7 @@ impl PolicyManager {
         let refused = |finding: String| {
             Ok(Err(ProposalResult::Refused { component: source.component.to_string(), findings: vec![finding] }))
         };
+
         match &source.component {
             Component::Builtin(name) => match builtin::find(name) {
                 Some(builtin) => Ok(Ok(builtin.component.into())),
@@ -251,10 +259,12 @@ pub fn describe_handover(memory: Option<IncomingMemory>, strikes_reset: u64) -> 
         IncomingMemory::Restored => "its memory is restored as it left it".to_owned(),
         IncomingMemory::Empty => "its memory starts empty".to_owned(),
     });
+
     let strikes = (strikes_reset > 0).then(|| {
         let nodes = pluralize(&strikes_reset, "node", "nodes");
         format!("strikes of {nodes} start at 0 or at this policy's saved values, because each policy counts its own")
     });
+
     memory.into_iter().chain(strikes).reduce(|memory, strikes| format!("{memory}; {strikes}"))
 }
 

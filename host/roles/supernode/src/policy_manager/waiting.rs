@@ -72,6 +72,7 @@ impl Waiting {
                 (format!("waits for the cluster: {error}"), "correct the cause if it persists".to_owned())
             }
         };
+
         let summary = format!("the {slot} policy {policy} of the config file {status}");
         AlertCode::PolicyUnapproved
             .alert(summary, format!("{remedy}; a super with that file then activates it"))

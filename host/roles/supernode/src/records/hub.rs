@@ -19,7 +19,7 @@ use kernel::policies::upload::feature_for_size;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
-use kernel::{ClusterEvent, Command, Feature, FeatureLevel, NodeId, Rejection};
+use kernel::{ClusterEvent, Command, Digest, Feature, FeatureLevel, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
 use storage::ValidatorStorage;
@@ -168,6 +168,7 @@ impl Hub {
         if LostAttempts::need_current_state(hello.lost.as_ref()) && group.linearizable().await.is_err() {
             return refused(RejectionCode::NoLeader, "this super cannot confirm the last batch; connect again".into());
         }
+
         let (cluster, validator) = group.read(|state| {
             let validator = state
                 .validators
@@ -175,6 +176,7 @@ impl Hub {
                 .map(|row| (row.has_connected, state.lost_attempts(row, hello.lost.as_ref())));
             (state.meta.cluster.clone(), validator)
         });
+
         if cluster.id.is_empty() {
             return refused(RejectionCode::NoLeader, "this super has not joined a group yet".into());
         }
@@ -186,6 +188,7 @@ impl Hub {
                 format!("{node} is not in the set; add it on a super: pingward validators add {node}@HOST:PORT");
             return refused(RejectionCode::NotAValidator, detail);
         };
+
         if !has_connected {
             // Write this to the log before the validator signs anything. If the validator later loses its signature
             // table, the cluster knows that it may have signed batches before.
@@ -197,6 +200,7 @@ impl Hub {
                 );
             }
         }
+
         let (out, receiver) = mpsc::channel(OUTBOUND_CAPACITY);
         static NUMBERS: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(1);
         let number = NUMBERS.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -208,10 +212,12 @@ impl Hub {
             lost: lost.clone(),
             sent: SentState::default(),
         };
+
         self.inner.last_messages.lock().insert(node, Instant::now());
         self.begin_reports(node, hello);
         self.attached().insert(node, stream);
         self.inner.changed.notify_one();
+
         let welcome = ToValidator::Welcome { cluster: cluster.to_string(), lost };
         Ok((welcome, StreamHandle { out: receiver, number, node, hub: self.clone() }))
     }
@@ -240,29 +246,7 @@ impl Hub {
                 }
             }
             FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
-            FromValidator::PolicyReadiness { policy, error } => {
-                // An older release does not know the policy's interface or size, and blames the component.
-                let needed = group.read(|state| {
-                    let row = state.policies.get(&policy)?;
-                    Some(row.description.feature().max(feature_for_size(state.uploaded_bytes(&row.component))))
-                });
-                let is_too_old = self
-                    .attached()
-                    .get(&node)
-                    .is_some_and(|stream| needed.is_some_and(|feature| !stream.level.has(feature)));
-                let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
-                let readiness = PolicyReadiness { validator: node, policy, error };
-                match group.propose(Command::PolicyReadiness(readiness)).await {
-                    Ok(Ok(_)) => {}
-                    Ok(Err(reject)) => tracing::debug!(%node, ?reject, "policy readiness of a validator rejected"),
-                    Err(error) => {
-                        tracing::debug!(%node, %error, "cannot write a validator's policy readiness to the log");
-                        if let Some(stream) = self.attached().get_mut(&node) {
-                            stream.repeat_policy(&policy);
-                        }
-                    }
-                }
-            }
+            FromValidator::PolicyReadiness { policy, error } => self.propose_readiness(node, policy, error).await,
             FromValidator::Evidence(evidence) => self.report_equivocation(node, *evidence).await,
             FromValidator::Seal(mut seal) => {
                 let batch = seal.batch;
@@ -272,6 +256,7 @@ impl Hub {
                 if is_sealed {
                     return;
                 }
+
                 match group.propose(Command::Seal(seal)).await {
                     Ok(Ok(_)) => {}
                     // Meanwhile the validator set or the attempt has changed, or the batch is gone. The next collector
@@ -284,6 +269,32 @@ impl Hub {
         }
     }
 
+    /// Writes to the log whether the validator `node` can run a policy.
+    async fn propose_readiness(&self, node: NodeId, policy: Digest, error: Option<String>) {
+        let group = &self.inner.group;
+
+        // An older release does not know the policy's interface or size, and blames the component.
+        let needed = group.read(|state| {
+            let row = state.policies.get(&policy)?;
+            Some(row.description.feature().max(feature_for_size(state.uploaded_bytes(&row.component))))
+        });
+        let is_too_old =
+            self.attached().get(&node).is_some_and(|stream| needed.is_some_and(|feature| !stream.level.has(feature)));
+        let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
+
+        let readiness = PolicyReadiness { validator: node, policy, error };
+        match group.propose(Command::PolicyReadiness(readiness)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(reject)) => tracing::debug!(%node, ?reject, "policy readiness of a validator rejected"),
+            Err(error) => {
+                tracing::debug!(%node, %error, "cannot write a validator's policy readiness to the log");
+                if let Some(stream) = self.attached().get_mut(&node) {
+                    stream.repeat_policy(&policy);
+                }
+            }
+        }
+    }
+
     /// Handles evidence of equivocation: removes a validator that signed two roots for one batch.
     async fn report_equivocation(&self, by: NodeId, evidence: Evidence) {
         let group = &self.inner.group;
@@ -291,10 +302,12 @@ impl Hub {
             tracing::warn!(%by, why = why.to_string(), "ignoring invalid evidence");
             return;
         }
+
         let validator = evidence.validator;
         if group.read(|state| state.validators.get(&validator).is_none()) {
             return;
         }
+
         let evidence = Evidence { now_ms: group.now_ms(), ..evidence };
         match group.propose(Command::Evidence(Box::new(evidence))).await {
             Ok(Ok(_)) => tracing::warn!(%validator, %by, "removed a validator for signing conflicting roots"),
@@ -319,9 +332,12 @@ impl Hub {
         metrics: Arc<SuperMetrics>,
         stop: CancellationToken,
     ) -> anyhow::Result<()> {
-        let (group, node) = (self.inner.group.clone(), self.inner.node);
-        let (mut cluster_events, mut leadership) = (group.events(), group.leadership());
+        let group = self.inner.group.clone();
+        let node = self.inner.node;
+        let mut cluster_events = group.events();
+        let mut leadership = group.leadership();
         let started = Instant::now();
+
         loop {
             let leads = {
                 let leadership = leadership.borrow_and_update();
@@ -332,6 +348,7 @@ impl Hub {
                 self.inner.stuck.send_if_modified(|stuck| !std::mem::take(stuck).is_empty());
                 self.inner.unsealed.lock().clear();
             }
+
             let delay = self.update_streams(leads, started, &events, &metrics);
             self.deliver_earlier_seals();
             tokio::select! {
@@ -358,6 +375,7 @@ impl Hub {
             for node in dropped {
                 attached.remove(&node);
             }
+
             let validators: Attached<'_> = attached.iter().map(|(node, stream)| (*node, &stream.lost)).collect();
             let steps = if leads { self.inner.collectors.lock().tick(now_us, state, &validators) } else { Vec::new() };
             let mut unsealed = self.inner.unsealed.lock();
@@ -365,6 +383,7 @@ impl Hub {
             metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
             (steps, state.meta.settings.turn_ms)
         });
+
         for step in steps {
             match step {
                 CollectorStep::Assign { batch, validator } => {
@@ -391,12 +410,14 @@ impl Hub {
             }
         }
         drop(attached);
+
         let stuck: Vec<u64> = self.inner.collectors.lock().stuck().collect();
         self.inner.stuck.send_if_modified(|known| {
             let has_changed = *known != stuck;
             *known = stuck;
             has_changed
         });
+
         (Duration::from_millis(turn_ms) / CHECKS_PER_TURN).clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL)
     }
 }

@@ -77,10 +77,12 @@ impl RecordOrderer {
         });
         let (forward, submitted) = self.check(forwarded_records).await?;
         let forward = Arc::new(forward);
+
         let mut answers = Vec::new();
         let mut rest = VecDeque::from(submitted);
         while !rest.is_empty() {
-            let (mut records, mut bytes) = (Vec::new(), 0);
+            let mut records = Vec::new();
+            let mut bytes = 0;
             while let Some(next) = rest.front().map(|next| next.record.payload.len()) {
                 if !records.is_empty() && (records.len() >= batch_records || bytes + next > batch_bytes) {
                     break;
@@ -88,6 +90,7 @@ impl RecordOrderer {
                 bytes += next;
                 records.extend(rest.pop_front());
             }
+
             let (answer, answered) = oneshot::channel();
             let part = BatchPart { forward: Arc::clone(&forward), records, bytes, answer };
             self.queue
@@ -96,6 +99,7 @@ impl RecordOrderer {
                 .map_err(|_| RecordRejection::new(RejectionCode::Stopping, "this super is stopping"))?;
             answers.push(answered);
         }
+
         let mut all = Vec::new();
         for answered in answers {
             all.extend(
@@ -116,6 +120,7 @@ impl RecordOrderer {
             if member == Some(true) || state.validators.get(by).is_some() {
                 return Ok(());
             }
+
             let why = "only validators and followers in the queue may forward records; this node is neither";
             Err(RecordRejection::new(RejectionCode::NotANode, why))
         })
@@ -130,10 +135,12 @@ impl RecordOrderer {
         let now_ms = self.group.now_ms();
         let permit = Arc::clone(&self.checks).acquire_owned().await;
         let permit = permit.map_err(|_| RecordRejection::new(RejectionCode::Stopping, "this super is stopping"))?;
+
         let checked = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let ForwardedRecords { forward, records, .. } = forwarded_records;
             let forged = |why: String| RecordRejection::new(RejectionCode::Forged, why);
+
             let all: Vec<_> = records.iter().collect();
             let forwarded = forward.check(&cluster, &all).map_err(|why| forged(why.to_string()))?;
             if forwarded.expires_ms <= now_ms {
@@ -142,6 +149,7 @@ impl RecordOrderer {
                     "the forward has expired: check the forwarding node's clock",
                 ));
             }
+
             let submitted = records.into_iter().map(|record| {
                 let header = header::read(&record, &cluster).map_err(|why| forged(why.to_string()))?;
                 Ok(SubmittedRecord { record, forward: 0, expires_ms: header.expires_ms })
@@ -165,6 +173,7 @@ async fn order_all(group: Group, parts: mpsc::Receiver<BatchPart>, stop: Cancell
             }
         })
     };
+
     while let Some(Some((parts, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
         let group = group.clone();
         tokio::spawn(async move {
@@ -200,6 +209,7 @@ async fn order_batch(group: &Group, parts: Vec<BatchPart>) -> Option<u64> {
             .records
             .extend(records.into_iter().map(|submitted| SubmittedRecord { forward: forward_index, ..submitted }));
     }
+
     let reply = group.propose(Command::Order(Box::new(order))).await;
     let mut batch = None;
     let mut results = match reply {
@@ -221,6 +231,7 @@ async fn order_batch(group: &Group, parts: Vec<BatchPart>) -> Option<u64> {
         )),
         Err(error) => Err(RecordRejection::new(RejectionCode::NoLeader, error.to_string())),
     };
+
     for (answer, count) in answers {
         let part = results.as_mut().map(|results| results.by_ref().take(count).collect());
         let _gone = answer.send(part.map_err(|refused| refused.clone()));

@@ -95,6 +95,7 @@ fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Res
     if !later.state.complements(backup) {
         return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
     }
+
     let mut payout_rows = BTreeMap::new();
     for (number, payout) in later.state.payouts.iter().filter(|(_, it)| backup.same_payout(it).is_none()) {
         payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);

@@ -111,6 +111,7 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
         seats = other_supers::of_state(&stopped.state);
         applied.map(|()| stopped)
     });
+
     // When the command is repeated, only the token that it has left names the others.
     if !has_state && let Some(token) = read_token(&token_file(&config.data_dir)) {
         seats = token.supers;
@@ -123,7 +124,7 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
         Err(refusal) => return Err(refusal),
     };
 
-    let replaced = has_state.then(|| old_folders::move_away(&config.data_dir)).transpose()?;
+    let replaced = if has_state { Some(old_folders::move_away(&config.data_dir)?) } else { None };
     files::create_private_dir(&config.data_dir)?;
     files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
 

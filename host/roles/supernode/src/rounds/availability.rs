@@ -74,9 +74,11 @@ impl Supernode {
         if is_behind {
             return;
         }
+
         self.pending = None;
         let Some(queue) = self.queues.get(open.base).map(Arc::clone) else { return };
         self.last_opened = (open.term, open.round);
+
         // After a pause of this process the message may be as old as the pause.
         let at_us = self.now_us().saturating_sub(self.lag_us);
         self.availability.note_round(at_us);
@@ -92,6 +94,7 @@ impl Supernode {
             let accept = settings.accept_versions.to_string();
             (Timing::of(settings), meta.settings_version, meta.level, accept, WelcomeContent::of(state))
         });
+
         let before = std::mem::replace(&mut self.welcome_content, welcome_content);
         if before != welcome_content {
             self.welcome_version += 1;
@@ -99,11 +102,13 @@ impl Supernode {
         if welcome_content.policies_differ(&before) {
             self.queue_policy_change();
         }
+
         if timing.interval_us < self.timing.interval_us {
             self.availability.apply_shorter_interval(self.now_us());
         }
         self.timing = timing;
         self.shorten_walks();
+
         if self.settings_version != version {
             self.settings_version = version;
             // A change of the accepted versions applies at once.
@@ -114,6 +119,7 @@ impl Supernode {
         if std::mem::replace(&mut self.level, level) != level {
             self.commit_services();
         }
+
         self.open_pending();
     }
 
@@ -141,9 +147,11 @@ impl Supernode {
         let was_open = self.availability.open_since_us().is_some();
         let is_open = self.availability.update(now_us, self.timing.interval_us, row.as_ref());
         self.metrics.open.set(i64::from(is_open));
+
         let next_check_us = now_us.saturating_add(self.timing.timeout_us / 2);
         let due_us = self.availability.due_us(self.timing.interval_us).unwrap_or(next_check_us);
         self.availability_due_us = due_us.clamp(now_us + 1, next_check_us.max(now_us + 1));
+
         if is_open && !was_open {
             self.open_since_ms = self.group.now_ms().max(self.open_since_ms + 1);
             tracing::debug!(since_ms = self.open_since_ms, "open for attaching");
@@ -157,6 +165,7 @@ impl Supernode {
                 self.close(&node, None);
             }
         }
+
         self.process_hellos(now_us, is_open);
         if self.unprepared_us.is_some() {
             self.run_leader_steps();

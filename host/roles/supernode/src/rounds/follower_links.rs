@@ -99,7 +99,9 @@ impl FollowerLinks {
         if let Some(before) = self.detach(&node) {
             self.record_replacement((node, &before), (link.ip, link.declared_port), link.answered_us);
         }
-        let (ip, port) = (link.ip, link.port);
+
+        let ip = link.ip;
+        let port = link.port;
         let connected = ConnectionInfo { since_ms: now_ms, last_pong_ms: None, rtt_us: None, ip, port, same_key: None };
         self.streams.write(|all| all.insert(node, connected));
         self.ports.insert((ip, port), node);
@@ -191,6 +193,7 @@ impl FollowerLinks {
         let Some(link) = self.links.get_mut(node) else { return };
         link.answered_us = at_us;
         let rtt_us = u32::try_from(at_us.saturating_sub(link.pinged_us)).unwrap_or(u32::MAX).max(1);
+
         self.streams.write(|all| {
             if let Some(connected) = all.get_mut(node) {
                 connected.last_pong_ms = Some(now_ms);
@@ -249,7 +252,8 @@ mod tests {
     pub(super) fn link(stream: u64, port: u16) -> (FollowerLink, Outbox) {
         let (out, end) = FollowerSender::new();
         let ip = IpAddr::from([127, 0, 0, 1]);
-        let (stream, version) = (StreamId(stream), ProtocolVersion::OURS);
+        let stream = StreamId(stream);
+        let version = ProtocolVersion::OURS;
         let link = FollowerLink {
             stream,
             out,
@@ -275,6 +279,7 @@ mod tests {
         let (second, _second_end) = link(2, 7101);
         attached.attach(node, first, 1);
         attached.attach(node, second, 2);
+
         assert!(first_end.poll_closed(&Context::from_waker(Waker::noop())).is_ready());
         assert!(!attached.handle_end(&node, StreamId(1)), "the end of the old stream does not detach the node");
         assert!(attached.is_attached(&node));
@@ -283,10 +288,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_routine_status_after_a_routine_one_waits() {
-        let (node, mut attached) = (NodeId([1; 32]), FollowerLinks::default());
+        let node = NodeId([1; 32]);
+        let mut attached = FollowerLinks::default();
         let (link, outbox) = link(1, 7101);
         attached.attach(node, link, 1);
-        let (good, up) = (Standing::Good, Presence::Up);
+
+        let good = Standing::Good;
+        let up = Presence::Up;
         for (standing, presence, warning, waits) in [
             (good, up, None, false),
             (good, up, None, true),
@@ -300,10 +308,15 @@ mod tests {
             let meter = std::sync::Arc::new(LagMeter::default());
             let session = std::pin::pin!(std::future::poll_fn(|cx| outbox.poll_closed(cx)));
             assert!(meter.measure(session).now_or_never().is_none());
-            let (round, reason, earned, wallet) = (RoundId(1), String::new(), Points::ZERO, Points::ZERO);
+
+            let round = RoundId(1);
+            let reason = String::new();
+            let earned = Points::ZERO;
+            let wallet = Points::ZERO;
             let status = MemberStatus { node, round, presence, standing, reason, earned, wallet, until: None };
             let status =
                 FollowerStatus { status, until_ms: None, warning, checks: None, maintenance: None, state: None };
+
             assert!(attached.send_status(&node, status.clone()));
             tokio::time::advance(Duration::from_secs(1)).await;
             assert_eq!(meter.longest().is_zero(), waits, "{status:?}");
@@ -312,13 +325,16 @@ mod tests {
 
     #[test]
     fn a_port_belongs_to_one_key_until_its_stream_ends() {
-        let (a, b) = (NodeId([1; 32]), NodeId([2; 32]));
+        let a = NodeId([1; 32]);
+        let b = NodeId([2; 32]);
         let ip = IpAddr::from([127, 0, 0, 1]);
         let mut attached = FollowerLinks::default();
         let (first, _end) = link(1, 7101);
         attached.attach(a, first, 1);
+
         assert!(attached.is_port_taken(&b, ip, 7101));
         assert!(!attached.is_port_taken(&a, ip, 7101), "a node may reconnect from its own port");
+
         attached.detach(&a);
         assert!(!attached.is_port_taken(&b, ip, 7101));
     }

@@ -38,19 +38,23 @@ impl Supernode {
         self.excluded_members = self.group.read(State::excluded_members);
         self.spare_streams = None;
         self.group.read(|state| self.refused_members.update(state));
+
         let row = self.seat_row();
         self.availability.note_settlement(round, row.as_ref());
         self.followers.forget_replacements(self.now_us());
+
         self.pending_statuses = self.followers.nodes().into();
         self.awaiting_warnings.clear();
         // The notification about the settlement includes the policy change.
         self.pending_policy_changes.clear();
         self.leader_due_us = self.leader_rounds.as_ref().map(|_| self.now_us());
+
         if self.group.read(State::check_mode) == CheckMode::Off {
             self.checker.set_latest(None);
         } else if self.checker.latest().is_none_or(|checked| checked.round < round) {
             self.awaiting_checks_us = Some(self.now_us().saturating_add(CHECKS_WAIT_US));
         }
+
         self.commit_services();
     }
 
@@ -71,11 +75,14 @@ impl Supernode {
     pub(super) fn send_next_statuses(&mut self) {
         let nodes: Vec<NodeId> =
             self.pending_statuses.drain(..self.pending_statuses.len().min(MAX_UPDATES_PER_TICK)).collect();
-        let (warnings, checked) = (self.warnings.borrow().clone(), self.checker.latest());
+        let warnings = self.warnings.borrow().clone();
+        let checked = self.checker.latest();
         let actions: Vec<StreamAction> = self
             .group
             .read(|state| nodes.iter().map(|node| stream_action(state, &warnings, checked.as_deref(), node)).collect());
-        let (welcome, now_us) = (self.changed_welcome(&nodes), self.now_us());
+
+        let welcome = self.changed_welcome(&nodes);
+        let now_us = self.now_us();
         for (node, action) in nodes.iter().zip(actions) {
             match action {
                 StreamAction::SendStatus(mut status) => {
@@ -116,10 +123,13 @@ impl Supernode {
         let has_changed = nodes
             .iter()
             .any(|node| self.followers.welcome_version(node).is_some_and(|version| version != self.welcome_version));
-        has_changed.then(|| {
-            let (spread_ms, now_ms) = (self.spread_ms(), system_time_ms());
-            self.group.read(|state| state.welcome(spread_ms, now_ms, self.public_url.clone()))
-        })
+        if !has_changed {
+            return None;
+        }
+
+        let spread_ms = self.spread_ms();
+        let now_ms = system_time_ms();
+        Some(self.group.read(|state| state.welcome(spread_ms, now_ms, self.public_url.clone())))
     }
 
     fn send_changed_welcome(&mut self, node: &NodeId, welcome: Option<&Welcome>) {
@@ -134,6 +144,7 @@ impl Supernode {
         let actions: Vec<(NodeId, StreamAction)> = self
             .group
             .read(|state| nodes.iter().map(|node| (*node, stream_action(state, &warnings, None, node))).collect());
+
         for (node, action) in actions {
             match action {
                 StreamAction::Close(refusal) => self.close(&node, refusal),
@@ -168,7 +179,9 @@ fn stream_action(
     if warnings.round < state.meta.settled && state.members.get(node).is_some_and(|member| state.is_missing(member)) {
         return StreamAction::AwaitWarning;
     }
-    let (warning, checks) = (warnings.of(state, node), own_checks(state, checked, node));
+
+    let warning = warnings.of(state, node);
+    let checks = own_checks(state, checked, node);
     let report = StateView::report(node, checked, state).map(Box::new);
     StreamAction::SendStatus(Box::new(FollowerStatus { warning, checks, state: report, ..status }))
 }

@@ -11,7 +11,8 @@ use crate::rounds::main_loop::{Supernode, TaskResult};
 impl Supernode {
     /// Handles the goodbye of an attached follower.
     pub(super) fn handle_goodbye(&self, node: NodeId, stream: StreamId) {
-        let (group, results) = (self.group.clone(), self.results_tx.clone());
+        let group = self.group.clone();
+        let results = self.results_tx.clone();
         self.tasks.spawn_connection("goodbye", async move {
             let answer = commit_goodbye(&group, node).await;
             let _stopped = results.send(TaskResult::Left { node, stream, answer }).await;
@@ -23,6 +24,7 @@ impl Supernode {
         if !self.followers.is_current(&node, stream) {
             return;
         }
+
         match answer {
             Ok(answer) => {
                 let _sent = self.followers.send(&node, ToFollower::Goodbye(answer));
@@ -58,5 +60,6 @@ async fn commit_goodbye(group: &Group, node: NodeId) -> Result<GoodbyeAnswer, Gr
             return Ok(answer);
         }
     }
+
     Ok(GoodbyeAnswer::of(&group.propose(Command::Leave(Leave { node, now_ms: group.now_ms() })).await?))
 }

@@ -24,6 +24,7 @@ impl Supernode {
         if attach.hello.role != Role::Follower {
             return self.refuse(*attach, HelloRejection::WrongRole);
         }
+
         let hello = self.kernel_hello(&attach);
         let checked = self.group.read(|state| state.check_hello(&hello));
         if attach.hello.intent == Intent::Leave && !matches!(checked, Err(HelloRejection::WrongCluster { .. })) {
@@ -32,14 +33,18 @@ impl Supernode {
         if !is_current && checked.as_ref().is_err_and(HelloRejection::may_be_stale) {
             return self.catch_up(attach);
         }
-        let (from, now_us) = ((attach.ip, hello.join.port), self.now_us());
+
+        let from = (attach.ip, hello.join.port);
+        let now_us = self.now_us();
         // This lookup also records the attempt, which a refused hello must not do.
-        let same_key = checked
-            .as_ref()
-            .ok()
-            .and_then(|_| self.followers.check_duplicate(&node, from, now_us, self.timing.interval_us));
+        let same_key = if checked.is_ok() {
+            self.followers.check_duplicate(&node, from, now_us, self.timing.interval_us)
+        } else {
+            None
+        };
         let is_open = self.availability.open_since_us().is_some();
         let arrival = Arrival { same_key, is_attached: self.followers.is_attached(&node), is_open };
+
         match self.load().answer_hello(checked, arrival) {
             HelloAnswer::Welcome => self.accept(*attach),
             HelloAnswer::Wait => self.queue_hello(attach),
@@ -54,7 +59,8 @@ impl Supernode {
             },
             HelloAnswer::Join => {
                 self.followers.begin_join(node, attach.stream);
-                let (group, results) = (self.group.clone(), self.results_tx.clone());
+                let group = self.group.clone();
+                let results = self.results_tx.clone();
                 self.tasks.spawn_connection("join", async move {
                     let reply = group.propose(Command::Join(hello.join)).await;
                     // The receiver is gone when the node has stopped.
@@ -78,8 +84,10 @@ impl Supernode {
         if self.load().has_too_many_joins() {
             return self.refuse_for_now(*attach);
         }
+
         self.followers.begin_join(attach.node, attach.stream);
-        let (group, results) = (self.group.clone(), self.results_tx.clone());
+        let group = self.group.clone();
+        let results = self.results_tx.clone();
         self.spawn_until_drain("catching up for a hello", async move {
             let is_current = group.linearizable().await.is_ok();
             let _stopped = results.send(TaskResult::CaughtUp { attach, is_current }).await;
@@ -102,11 +110,13 @@ impl Supernode {
     /// The follower that must give its place to this hello.
     fn take_spare_stream(&mut self, attach: &AttachRequest) -> Option<NodeId> {
         let seat = self.seat_row()?.seat;
-        let (followers, spare) = (&self.followers, &mut self.spare_streams);
+        let followers = &self.followers;
+        let spare = &mut self.spare_streams;
         self.group.read(|state| {
             if !state.may_displace(&attach.node, attach.hello.intent, seat) {
                 return None;
             }
+
             let nodes = followers.iter().map(|(node, _)| *node);
             let spare = spare.get_or_insert_with(|| nodes.filter(|node| state.has_spare_stream(node, seat)).collect());
             // A stream that is newer than the last round may be its member's only one.
@@ -151,6 +161,7 @@ impl Supernode {
                 "this super is full; sending followers to other supers"
             );
         }
+
         let what = format!("the super: {} followers", self.max_followers);
         self.note_refused(&attach, &HelloRejection::Full { what, retry_ms: 0 });
         self.refuse(attach, refusal);
@@ -166,6 +177,7 @@ impl Supernode {
             // The node disconnected, or reconnected on a newer stream.
             return;
         }
+
         let load = self.load();
         let refusal = match reply {
             Ok(Ok(_)) => return self.accept(*attach),
@@ -189,12 +201,14 @@ impl Supernode {
         let (welcome, requires_declared_port) = self.group.read(|state| {
             (state.welcome(spread_ms, now_ms, self.public_url.clone()), state.meta.settings.requires_declared_port())
         });
+
         // Another key may have connected from this address and port while the join was in progress.
         if requires_declared_port && self.followers.is_port_taken(&node, ip, source_port) {
             self.metrics.count_rejection(HelloRejection::PortTaken.code());
             let _gone = answer.send(Err(self.load().refusal_message(HelloRejection::PortTaken)));
             return;
         }
+
         if answer.send(Ok(welcome)).is_ok() {
             let link = FollowerLink {
                 stream,
@@ -224,11 +238,13 @@ impl Supernode {
         {
             walk.count_refusal();
         }
+
         self.note_refused(&attach, &refusal);
         // The member's other super can judge it. An excuse here would hide its misses there.
         if attach.hello.intent != Intent::Additional {
             self.excuse_until_retry(attach.node, &refusal);
         }
+
         let _gone = attach.answer.send(Err(self.load().refusal_message(refusal)));
     }
 

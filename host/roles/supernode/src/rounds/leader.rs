@@ -50,6 +50,7 @@ impl Supernode {
                 tracing::warn!(%error, "ignoring invalid partial report");
             }
         }
+
         self.run_leader_steps();
     }
 
@@ -60,12 +61,14 @@ impl Supernode {
             let prepare_to_open = self.prepare_to_open(now_us);
             let Some(leader_rounds) = &mut self.leader_rounds else { return };
             leader_rounds.set_prepared(prepare_to_open);
+
             let step = self.group.read(|state| {
                 self.queues.store(state);
                 let step = leader_rounds.step(now_us, state);
                 self.leader_due_us = leader_rounds.next_due_us(state.meta.settled);
                 step
             });
+
             match step {
                 Some(LeaderStep::Open { open, queue, waited_us }) => {
                     tracing::debug!(round = open.round.0, term = open.term.0, members = queue.len(), "round open");
@@ -89,12 +92,14 @@ impl Supernode {
             self.unprepared_us = None;
             return true;
         }
+
         let first = self.unprepared_us.is_none();
         let since_us = *self.unprepared_us.get_or_insert(now_us);
         if first {
             tracing::warn!("an active policy is not compiled here; transferring leadership to another super");
             self.transfer_leadership(None);
         }
+
         now_us.saturating_sub(since_us) >= self.timing.interval_us.saturating_mul(UNPREPARED_INTERVALS)
     }
 
@@ -142,15 +147,18 @@ impl Supernode {
             Ok(Comparison::Disputed { differing, missing }) => (differing, missing),
             Ok(Comparison::Outvoted { .. }) | Err(_) => return false,
         };
+
         // The state of this leader is in doubt too.
         if self.count_diverged(differing.len() + 1) {
             tracing::error!(supers = self.super_names(&differing), hint = DISPUTE_HINT, "{DISPUTE_SUMMARY}");
         }
+
         let retry_us = self.now_us().saturating_add(self.timing.interval_us);
         if let Some(leader_rounds) = &mut self.leader_rounds {
             leader_rounds.retry_settlement(gathered.open.round, retry_us);
             self.leader_due_us = Some(retry_us);
         }
+
         // A super that has returned never reports a round that it has missed. As the leader, it opens the round again,
         // and all supers report.
         let members = self.group.members().unwrap_or_default();
@@ -181,14 +189,20 @@ impl Supernode {
         if !self.prepare_to_settle(&gathered) {
             return;
         }
+
         self.settling = Some(PendingSettlement { round, since: Instant::now() });
-        let (group, policies, metrics) = (self.group.clone(), self.policies.clone(), Arc::clone(&self.metrics));
-        let (results, clock_was_off, events) =
-            (self.results_tx.clone(), Arc::clone(&self.clock_was_off), self.events.clone());
+        let group = self.group.clone();
+        let policies = self.policies.clone();
+        let metrics = Arc::clone(&self.metrics);
+        let results = self.results_tx.clone();
+        let clock_was_off = Arc::clone(&self.clock_was_off);
+        let events = self.events.clone();
         let new_level = self.group.read(|state| gathered.supported_level(state));
+
         let name = "settle";
         self.tasks.spawn(name, async move {
             group.follow_own_clock().await;
+
             let (settlement_tx, settlement_rx) = oneshot::channel();
             let policy_group = group.clone();
             let decide = move || {
@@ -202,10 +216,12 @@ impl Supernode {
                     &gathered,
                 ));
             };
+
             std::thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(decide)?;
             let Ok(settle) = settlement_rx.await else {
                 anyhow::bail!("the thread that decides round {round} panicked");
             };
+
             let reply = group.propose(Command::Settle(Box::new(settle))).await;
             if reply.is_ok()
                 && let Some(level) = new_level
@@ -213,6 +229,7 @@ impl Supernode {
                 // If this command fails, the leader proposes it again in the next round.
                 let _reply = group.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: group.now_ms() })).await;
             }
+
             let _gone = results.send(TaskResult::Settled { round, reply }).await;
             anyhow::Ok(())
         });
@@ -272,13 +289,15 @@ fn build_settlement(
         (stamp, inputs, policies.limits(state.meta.settings.policy_limits()))
     });
     check_clock(stamp, clock_was_off, events);
+
     let (ban, reward) = inputs.policies();
     let ban = prepared(policies, Slot::Ban, ban, &limits);
     let reward = prepared(policies, Slot::Reward, reward, &limits);
-    let (ban, reward) =
-        (ban.map(|policy| TimedPolicy { policy, metrics }), reward.map(|policy| TimedPolicy { policy, metrics }));
+    let ban = ban.map(|policy| TimedPolicy { policy, metrics });
+    let reward = reward.map(|policy| TimedPolicy { policy, metrics });
     let ban = ban.as_ref().map(|policy| policy as &dyn Policy);
     let reward = reward.as_ref().map(|policy| policy as &dyn Policy);
+
     let (settle, logs) = inputs.run(ban, reward, policy::engine_name());
     for (slot, line) in &logs {
         log(*slot, line);
@@ -350,10 +369,12 @@ mod tests {
 
     #[test]
     fn a_wrong_clock_is_reported_once_and_again_after_it_was_right() {
-        let (events, was_off) = (Events::new(1), AtomicBool::new(false));
+        let events = Events::new(1);
+        let was_off = AtomicBool::new(false);
         for off_ms in [None, Some(-40_000), Some(-40_001), None, Some(31_000)] {
             check_clock(Stamp { now_ms: 9, off_ms }, &was_off, &events);
         }
+
         let reported: Vec<_> = events.stored().iter().map(|e| (e.kind.name(), e.data().to_owned())).collect();
         assert_eq!(reported.len(), 2, "{reported:?}");
         for ((kind, data), off_ms) in reported.iter().zip([-40_000, 31_000]) {

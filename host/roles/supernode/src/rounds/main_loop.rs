@@ -233,6 +233,7 @@ impl Supernode {
             let accepted_versions = settings.accept_versions.to_string();
             (Timing::of(settings), state.meta.settings_version, accepted_versions, WelcomeContent::of(state))
         });
+
         Self {
             node: parts.key.id(),
             open_since_ms: 0,
@@ -303,16 +304,22 @@ impl Supernode {
     /// # Errors
     /// When the group, the gRPC server or another part that it needs has ended.
     pub async fn run(mut self) -> anyhow::Result<()> {
-        let (mut applied, mut leadership) = (self.group.applied(), self.group.leadership());
-        let (draining, events, warnings) = (self.tasks.draining(), self.group.events(), self.warnings.clone());
+        let mut applied = self.group.applied();
+        let mut leadership = self.group.leadership();
+        let draining = self.tasks.draining();
+        let events = self.group.events();
+        let warnings = self.warnings.clone();
         let checks_ended = self.checker.ended();
         let mut checks_end = pin!(checks_ended.notified());
+
         let mut settled = applied.borrow_and_update().settled;
         self.handle_leadership(*leadership.borrow_and_update());
+
         let mut changes = pin!(ChangeSources { draining, leadership, applied, events, warnings }.into_stream());
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         // The time in which the super prepared its policies, or waited to join, is no lag: nothing was due.
         self.wake_due_us = self.now_us();
+
         loop {
             self.tick();
             self.wake_due_us = self.due_us();
@@ -320,6 +327,7 @@ impl Supernode {
             if timer.deadline() != due {
                 timer.as_mut().reset(due);
             }
+
             // Messages carry the time at which they were read, so they can wait for a step that is due anyway.
             let is_idle = self.wake_due_us > self.now_us().saturating_add(self.step_us());
             tokio::select! {
@@ -359,6 +367,7 @@ impl Supernode {
                 () = &mut timer => {}
             }
         }
+
         self.finish().await;
         Ok(())
     }
@@ -368,6 +377,7 @@ impl Supernode {
         self.walks.clear();
         let deadline = tokio::time::sleep(SETTLEMENT_TIMEOUT);
         tokio::pin!(deadline);
+
         while self.settling.is_some() {
             tokio::select! {
                 done = self.results.recv() => match done {
@@ -403,6 +413,7 @@ impl Supernode {
     fn tick(&mut self) {
         let now_us = self.now_us();
         self.record_lag(now_us.saturating_sub(self.wake_due_us));
+
         while let Ok(message) = self.super_messages.try_recv() {
             self.handle_super_message(message);
         }
@@ -412,33 +423,44 @@ impl Supernode {
                 Err(_) => break,
             }
         }
-        let mailbox_lag_us = self.oldest_message_us.take().map_or(0, |at_us| now_us.saturating_sub(at_us));
-        let mut pings = Vec::new();
-        for at in 0..self.walks.len() {
-            let Some(open_walk) = self.walks.get_mut(at) else { break };
-            let walk = &mut open_walk.walk;
-            // The loop may be on time while a ping or its answer waits in the mailbox, an outbox or a socket.
-            let stream_lag = walk.silent_members(now_us).filter_map(|node| self.followers.lag(node)).max();
-            let stream_lag_us = u64::try_from(stream_lag.unwrap_or_default().as_micros()).unwrap_or(u64::MAX);
-            walk.handle_lag(now_us, mailbox_lag_us.max(stream_lag_us));
-            walk.tick(now_us, &mut pings);
-            let (OpenRound { round, term, .. }, next_within_ms) = (walk.open(), walk.next_ping_within_ms(now_us));
-            for PingOut { node, nonce } in pings.drain(..) {
-                self.metrics.pings.inc();
-                // A follower that does not read loses its stream and misses its turn.
-                let ping = Ping { round, term, nonce, next_within_ms };
-                let _sent = self.followers.ping(&node, ping, now_us, self.timing.timeout_us);
-            }
-            if open_walk.is_ready_to_report() {
-                self.finish_walk(at);
-            }
-        }
+
+        self.advance_walks(now_us);
+
         self.awaiting_checks_us.take_if(|until_us| *until_us <= now_us);
         if self.leader_due_us.is_some_and(|due_us| due_us <= now_us) {
             self.run_leader_steps();
         }
         if self.availability_due_us <= now_us {
             self.update_availability();
+        }
+    }
+
+    /// Sends the pings that are due, and reports the walks that have ended.
+    fn advance_walks(&mut self, now_us: u64) {
+        let mailbox_lag_us = self.oldest_message_us.take().map_or(0, |at_us| now_us.saturating_sub(at_us));
+        let mut pings = Vec::new();
+        for at in 0..self.walks.len() {
+            let Some(open_walk) = self.walks.get_mut(at) else { break };
+            let walk = &mut open_walk.walk;
+
+            // The loop may be on time while a ping or its answer waits in the mailbox, an outbox or a socket.
+            let stream_lag = walk.silent_members(now_us).filter_map(|node| self.followers.lag(node)).max();
+            let stream_lag_us = u64::try_from(stream_lag.unwrap_or_default().as_micros()).unwrap_or(u64::MAX);
+            walk.handle_lag(now_us, mailbox_lag_us.max(stream_lag_us));
+
+            walk.tick(now_us, &mut pings);
+            let OpenRound { round, term, .. } = walk.open();
+            let next_within_ms = walk.next_ping_within_ms(now_us);
+            for PingOut { node, nonce } in pings.drain(..) {
+                self.metrics.pings.inc();
+                // A follower that does not read loses its stream and misses its turn.
+                let ping = Ping { round, term, nonce, next_within_ms };
+                let _sent = self.followers.ping(&node, ping, now_us, self.timing.timeout_us);
+            }
+
+            if open_walk.is_ready_to_report() {
+                self.finish_walk(at);
+            }
         }
     }
 

@@ -69,7 +69,8 @@ impl Peers {
     /// Sends a report to the leader of its round, until the leader accepts it or the round is over.
     pub async fn report(self, to: NodeId, open: OpenRound, signed: SignedPartialReport, within: Duration) {
         let send = || {
-            let (client, report) = (self.client(to), rounds::write_partial_report(&signed));
+            let client = self.client(to);
+            let report = rounds::write_partial_report(&signed);
             async move { client?.report(report).await.map(|answer| answer.into_inner().taken) }
         };
         self.retry_until_over(open, within, send).await;
@@ -90,6 +91,7 @@ impl Peers {
                 sleep(within / RETRY_DIVISOR).await;
             }
         };
+
         tokio::select! {
             () = sending => {}
             () = self.wait_until_over(open) => {}
@@ -98,7 +100,8 @@ impl Peers {
 
     /// Waits until a round is settled, or its term is over.
     async fn wait_until_over(&self, open: OpenRound) {
-        let (mut applied, mut leadership) = (self.group.applied(), self.group.leadership());
+        let mut applied = self.group.applied();
+        let mut leadership = self.group.leadership();
         let settled = applied.wait_for(|now| now.settled >= open.round);
         let new_term = leadership.wait_for(|now| now.term > open.term);
         // Both waits fail if the group has ended. The round is then over too.
@@ -113,6 +116,7 @@ impl Peers {
         // If a key has two replicas, the newer one is running.
         let member = members.into_iter().rfind(|member| member.key == to);
         let member = member.ok_or_else(|| Status::not_found("the receiver is not a super of this group"))?;
+
         let mut channels = self.channels.lock();
         let channel = match channels.get(&to) {
             Some((address, channel)) if *address == member.address => channel.clone(),
@@ -120,13 +124,15 @@ impl Peers {
                 if channels.len() >= CHANNELS {
                     channels.clear();
                 }
-                let (name, address) = (String::new(), member.address.clone());
+                let name = String::new();
+                let address = member.address.clone();
                 let replica = Replica { key: to, address, name };
                 let channel = raft::connect(Arc::clone(&self.connector), &replica, Lane::Rounds);
                 channels.insert(to, (member.address, channel.clone()));
                 channel
             }
         };
+
         Ok(SuperClient::new(channel)
             .max_decoding_message_size(rounds::MESSAGE_BYTES)
             .max_encoding_message_size(rounds::MESSAGE_BYTES))

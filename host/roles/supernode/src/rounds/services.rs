@@ -26,11 +26,13 @@ impl Supernode {
         if self.uncommitted_services.is_empty() || self.is_committing_services {
             return;
         }
+
         let now_ms = self.group.now_ms();
         let joins: Vec<Command> = self.group.read(|state| {
             if !state.has(Feature::Checks) {
                 return Vec::new();
             }
+
             // A follower with two supers gets its service from either of them.
             self.uncommitted_services.retain(|node, service| state.needs_service(node, Some(service)));
             let join = |(node, service): (&NodeId, &Service)| {
@@ -42,8 +44,10 @@ impl Supernode {
         if joins.is_empty() {
             return;
         }
+
         self.is_committing_services = true;
-        let (group, results) = (self.group.clone(), self.results_tx.clone());
+        let group = self.group.clone();
+        let results = self.results_tx.clone();
         self.spawn_until_drain("committing services", async move {
             let has_progress = group.propose_many(joins).await.iter().any(|reply| matches!(reply, Ok(Ok(_))));
             // The receiver is gone when the node has stopped.

@@ -52,6 +52,7 @@ impl Supernode {
             }
             self.carry = self.walks.pop_front().map(|mut open_walk| open_walk.walk.carry()).unwrap_or_default();
         }
+
         // A super whose seat is newer than the round does not participate in it.
         let Some(row) = self.seat_row().filter(|row| row.takes_part(&open)) else { return };
         let mut secret = [0; 16];
@@ -59,6 +60,7 @@ impl Supernode {
             self.tasks.fail(format!("cannot generate the secret of a round: {error}"));
             return;
         }
+
         let (cluster, timing, contacts, holdings_digest) = self.group.read(|state| {
             let contacts = contacts(state, &queue, row.seat, |node| self.followers.ip(node).map(Into::into));
             (
@@ -69,6 +71,7 @@ impl Supernode {
             )
         });
         let checks = self.checker.start(&open, &queue, secret, self.started, self.gate.open_connections());
+
         let now_us = self.now_us();
         let mut walk = Walk::new(WalkStart {
             cluster,
@@ -87,29 +90,35 @@ impl Supernode {
             contacts,
             holdings_digest,
         });
+
         for (node, _) in self.followers.iter() {
             walk.attach(node);
         }
         self.excused.retain(|_, until_us| *until_us > now_us);
         self.excused.keys().for_each(|node| walk.excuse_member(node));
+
         self.orders.push_back(PingOrder { round: open.round, nodes: walk.order().collect() });
         while self.orders.len() > MAX_ORDERS {
             self.orders.pop_front();
         }
+
         self.walks.push_back(OpenWalk { walk, leader, is_reported: false, checks });
         self.shorten_walks();
     }
 
     /// Shortens the open walks if a shorter interval is active or scheduled.
     pub(super) fn shorten_walks(&mut self) {
-        let (now_us, shortest) = (self.now_us(), self.group.read(Timing::shortest));
+        let now_us = self.now_us();
+        let shortest = self.group.read(Timing::shortest);
         let end_us = now_us.saturating_add(shortest.interval_us);
+
         // If all walks are over, the leader must open the next round early.
         let mut wakes_leader = shortest.interval_us < self.timing.interval_us;
         for open_walk in &mut self.walks {
             wakes_leader |= open_walk.walk.shorten(now_us, &shortest);
             wakes_leader |= open_walk.checks.as_mut().is_some_and(|checks| checks.shorten(end_us));
         }
+
         if wakes_leader && self.leader_rounds.is_some() {
             self.leader_due_us = Some(now_us);
         }
@@ -126,11 +135,13 @@ impl Supernode {
 
         let Some(open_walk) = self.walks.get_mut(at) else { return };
         open_walk.is_reported = true;
+
         let rejected = self.gate.overloaded();
         // The limit saves work. The exact number matters little, because the grace period depends only on whether there
         // were any.
         (self.rejected_handshakes..rejected).take(1_000).for_each(|_| open_walk.walk.count_refusal());
         self.rejected_handshakes = rejected;
+
         let mut partial = self.group.read(|state| {
             open_walk.walk.build_partial(|node, address| {
                 let member = state.members.get(node);
@@ -149,6 +160,7 @@ impl Supernode {
         if self.level.has(Feature::LinkDoubts) {
             self.link_watch.note_round(&doubts);
         }
+
         if let Some(checks) = &partial.checks {
             self.metrics.checks.count(&checks.columns);
             if let Some(fault) = &checks.fault {
@@ -158,6 +170,7 @@ impl Supernode {
                 );
             }
         }
+
         partial.coarsen_times(self.group.read(|state| state.meta.level));
         if self.availability.note_walk_end(open_walk.walk.lost_followers()) {
             self.open_since_ms = self.group.now_ms().max(self.open_since_ms + 1);
@@ -167,6 +180,7 @@ impl Supernode {
         }
         // The report contains the value from the start of the walk, which may have changed since.
         partial.open_since_ms = self.open_since_ms;
+
         let lag_ms = i64::try_from(partial.lag_ms).unwrap_or(i64::MAX);
         self.metrics.loop_lag_ms.set(lag_ms);
         let is_lagging = self.group.read(|state| is_lagging(partial.lag_ms, &state.meta.settings));
@@ -174,7 +188,9 @@ impl Supernode {
         let missed = partial.pinged.count().saturating_sub(partial.answered.count());
         (0..missed).for_each(|_| self.metrics.count_ping(PingOutcome::Missed));
         (0..partial.void.count()).for_each(|_| self.metrics.count_ping(PingOutcome::Void));
-        let (open, leader) = (partial.open, open_walk.leader);
+
+        let open = partial.open;
+        let leader = open_walk.leader;
         self.availability.note_report(open.round, partial.lag_ms.saturating_mul(1_000));
         let signed = self.key.sign_partial(partial.payload());
         self.submit_report(leader, open, signed);

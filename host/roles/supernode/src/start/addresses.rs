@@ -25,7 +25,8 @@ pub(super) struct SuperAddresses {
 
 impl SuperAddresses {
     pub(super) async fn of(config: &Config, node: NodeId, grpc: SocketAddr) -> Self {
-        let (mut others, mut own) = (Vec::new(), config.advertise.as_ref().map(host_port));
+        let mut others = Vec::new();
+        let mut own = config.advertise.as_ref().map(host_port);
         for address in &config.supers {
             if config.advertise.as_ref() == Some(address) || is_own_address(address, node, grpc).await {
                 own.get_or_insert_with(|| PeerAddress { key: None, ..address.clone() }.to_string());
@@ -33,6 +34,7 @@ impl SuperAddresses {
                 others.push(address.clone());
             }
         }
+
         if own.is_none() && grpc.ip().is_unspecified() {
             tracing::warn!(
                 %grpc,
@@ -40,6 +42,7 @@ impl SuperAddresses {
                  public address"
             );
         }
+
         // After a restore, the token may lead to a super that the config does not name.
         let token = read_token(&token_file(&config.data_dir));
         let invited = token.into_iter().flat_map(|token| token.supers).filter(|address| address.key != Some(node));
@@ -48,6 +51,7 @@ impl SuperAddresses {
             others.retain(|named| host_port(named) != host_port(&address));
             others.push(address);
         }
+
         Self { address: own.unwrap_or_else(|| grpc.to_string()), others, is_first }
     }
 

@@ -16,6 +16,7 @@ pub(super) fn determine(max_followers: u64, descriptors: u64) -> anyhow::Result<
         descriptors >= MIN_DESCRIPTORS,
         "a super cannot run with a limit of {descriptors} open files; {raise}"
     );
+
     let capacity = Capacity::new(max_followers, descriptors);
     if is_too_low(capacity.followers, max_followers) {
         let cure = format!("{raise}, or lower listen.max_followers");

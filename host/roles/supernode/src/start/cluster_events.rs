@@ -6,7 +6,7 @@ use api::text::capture_hint;
 use api::view::cause_names;
 use kernel::policies::decide::Slot;
 use kernel::records::fee::RecordFee;
-use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, State};
+use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, RoundRecord, State};
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +25,7 @@ pub(super) async fn publish_cluster_events(
     let mut cluster_events = group.events();
     let mut causes = 0;
     let mut fee = group.read(|state| RecordFee::of(&state.meta.tariff));
+
     loop {
         let event = tokio::select! {
             () = draining.cancelled() => return,
@@ -45,6 +46,7 @@ pub(super) async fn publish_cluster_events(
                         group.read(|state| suspect_hint(state, causes))
                     );
                 }
+
                 if group.read(|state| is_first_setup(&event, state)) {
                     tracing::debug!(?event, "setting up a new cluster");
                 } else {
@@ -81,49 +83,7 @@ fn is_first_setup(event: &ClusterEvent, state: &State) -> bool {
 
 fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
     match event {
-        ClusterEvent::Round(record) => {
-            metrics.count_round(record.guard_result.causes);
-            for (kind, decisions) in [("held", record.held), ("deferred", record.deferred), ("clamped", record.clamped)]
-            {
-                metrics.count_limited_decisions(kind, decisions);
-            }
-            for slot in &record.slots {
-                // The record of a round does not have the calls of checks.
-                if slot.called && slot.slot != Slot::Check {
-                    metrics.count_policy_call(slot.slot, slot.fuel);
-                }
-                if let Some(fault) = &slot.fault {
-                    metrics.count_policy_fault(slot.slot, fault.kind);
-                    // A super logs the faults of its own checks when it reports them.
-                    if slot.slot == Slot::Check {
-                        continue;
-                    }
-                    let policy = slot.policy.as_ref().map(Digest::to_string).unwrap_or_default();
-                    let hint = capture_hint(slot.slot, record.round);
-                    tracing::warn!(
-                        slot = slot.slot.name(),
-                        round = record.round.0,
-                        policy,
-                        kind = fault.kind.name(),
-                        fault.message,
-                        hint,
-                        "policy failed; using the neutral decision for this round"
-                    );
-                }
-            }
-            let (up, down, unknown) = record.counts;
-            metrics.record_presence(up, down, unknown);
-            let suspect = record.guard_result.is_suspect();
-            tracing::debug!(
-                round = record.round.0,
-                up,
-                down,
-                unknown,
-                suspect,
-                issued = record.issued.0,
-                "round settled"
-            );
-        }
+        ClusterEvent::Round(record) => count_round(record, metrics),
         ClusterEvent::Moved(moved) => {
             metrics.count_standing_change(moved.to);
             tracing::info!(
@@ -156,4 +116,42 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
         | ClusterEvent::Ordered(_)
         | ClusterEvent::Sealed(_) => {}
     }
+}
+
+fn count_round(record: &RoundRecord, metrics: &SuperMetrics) {
+    metrics.count_round(record.guard_result.causes);
+    for (kind, decisions) in [("held", record.held), ("deferred", record.deferred), ("clamped", record.clamped)] {
+        metrics.count_limited_decisions(kind, decisions);
+    }
+
+    for slot in &record.slots {
+        // The record of a round does not have the calls of checks.
+        if slot.called && slot.slot != Slot::Check {
+            metrics.count_policy_call(slot.slot, slot.fuel);
+        }
+
+        let Some(fault) = &slot.fault else { continue };
+        metrics.count_policy_fault(slot.slot, fault.kind);
+        // A super logs the faults of its own checks when it reports them.
+        if slot.slot == Slot::Check {
+            continue;
+        }
+
+        let policy = slot.policy.as_ref().map(Digest::to_string).unwrap_or_default();
+        let hint = capture_hint(slot.slot, record.round);
+        tracing::warn!(
+            slot = slot.slot.name(),
+            round = record.round.0,
+            policy,
+            kind = fault.kind.name(),
+            fault.message,
+            hint,
+            "policy failed; using the neutral decision for this round"
+        );
+    }
+
+    let (up, down, unknown) = record.counts;
+    metrics.record_presence(up, down, unknown);
+    let suspect = record.guard_result.is_suspect();
+    tracing::debug!(round = record.round.0, up, down, unknown, suspect, issued = record.issued.0, "round settled");
 }

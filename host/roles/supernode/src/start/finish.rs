@@ -37,13 +37,17 @@ impl Startup {
     /// Prepares the policies, opens the API, and starts `rounds`. A super that waits to be added to a cluster has no
     /// state yet. It opens its API at once, and does the rest in a task, once it has joined.
     pub async fn finish(self, base: Base, context: &Arc<Context>, rounds: Box<Supernode>) -> anyhow::Result<Node> {
-        let (group, tasks, config) = (self.part.group.clone(), base.tasks.clone(), base.config.clone());
+        let group = self.part.group.clone();
+        let tasks = base.tasks.clone();
+        let config = base.config.clone();
+
         base.startup_router.set_waiting_for("the super is preparing its policies");
         self.part.policies.load_file(&config).await?;
         self.part.policies.set_new_super(self.replica.joins);
         let has_state = group.read(State::is_created);
         let prepared = if has_state && group.exclusion().is_none() { self.prepare(&config).await } else { Ok(()) };
         self.part.alerts.begin_watching();
+
         // A super that is excluded from its group serves only its own API, which shows the reason. This is checked
         // again, because the super may learn of its exclusion while it prepares its policies.
         if let Some(why) = group.exclusion() {
@@ -51,6 +55,7 @@ impl Startup {
             return Ok(base.finish(context, Some(self.grpc))?.with_replica(self.part));
         }
         prepared?;
+
         let running = base.finish(context, Some(self.grpc))?.with_replica(self.part.clone());
         let events = context.events.clone();
         if has_state {
@@ -58,6 +63,7 @@ impl Startup {
             tasks.spawn("the super's loop", Box::pin(rounds.run()));
             return Ok(running);
         }
+
         if self.waits_for_operator {
             self.replica.addresses.log_waiting(&config, self.part.node);
         }
@@ -71,6 +77,7 @@ impl Startup {
                 () = draining.cancelled() => return Ok(()),
                 prepared = self.prepare(&config) => prepared?,
             }
+
             self.run_policies(events, &tasks);
             rounds.run().await
         });
@@ -78,7 +85,9 @@ impl Startup {
     }
 
     async fn prepare(&self, config: &Config) -> anyhow::Result<()> {
-        let (part, replica) = (&self.part, &self.replica);
+        let part = &self.part;
+        let replica = &self.replica;
+
         // Compile the active policies before any round opens, even if this super reported them as ready before it
         // restarted.
         part.policies.compile_for_start().await?;
@@ -86,20 +95,25 @@ impl Startup {
         if part.policies.is_alone() {
             self.apply_file().await?;
         }
-        let (checks, store) = (part.checks.clone(), Arc::clone(&part.store));
+
+        let checks = part.checks.clone();
+        let store = Arc::clone(&part.store);
         if let Err(error) = tokio::task::spawn_blocking(move || checks.load_latest(&store)).await? {
             tracing::warn!(%error, "cannot read the checks of the last round; results are missing until the next one");
         }
+
         self.update_own_address().await;
         part.listed.set(config);
         if replica.addresses.is_alone() {
             addresses::warn_missing_supers(&part.group, part.node);
         }
+
         if let Some(marker) = &replica.marker {
             let cluster = part.group.read(|state| state.meta.cluster.clone());
             marker.write(&cluster.to_string());
             server::write_identity(&config.data_dir, &cluster, part.node);
         }
+
         log_start(config, part, self.grpc, self.rest, replica.created);
         Ok(())
     }
@@ -115,6 +129,7 @@ impl Startup {
             tokio::time::sleep(Duration::from_secs(1)).await;
             reload = part.policies.apply_file().await?;
         }
+
         check_founder_policies(&part.group, &reload)
     }
 
@@ -129,6 +144,7 @@ impl Startup {
             metrics: Arc::clone(&part.metrics),
             shadows: part.shadows.clone(),
         });
+
         tasks.spawn("shadows", shadow::run(runner, tasks.draining()));
         tasks.spawn("spot checks", part.checks.clone().run_spot_checks(part.node, tasks.draining()));
         tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
@@ -138,12 +154,14 @@ impl Startup {
     /// Updates the address of this super in the cluster's state, and so in the directory, after the super has moved.
     /// This happens only if it is the only super. In a larger group an operator has to change the address.
     async fn update_own_address(&self) {
-        let (ours, address) = (self.part.node, &self.replica.addresses.address);
+        let ours = self.part.node;
+        let address = &self.replica.addresses.address;
         let before = self.part.group.read(|state| match state.meta.seats.as_slice() {
             [row] if row.holder.node == ours => Some(row.holder.address.clone()),
             _ => None,
         });
         let Some(before) = before.filter(|before| before != address) else { return };
+
         match self.part.group.add(ours, address.clone()).await {
             Ok(_) => {
                 tracing::info!(from = before, to = address, "this super's address changed; updated it in the cluster")
@@ -189,11 +207,13 @@ fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAd
     for note in &config.warnings {
         tracing::warn!(note, "config warning");
     }
+
     let (cluster, settled, members) =
         part.group.read(|state| (state.meta.cluster.to_string(), state.meta.settled.0, state.queue.len()));
     let message = if created { "created a new cluster" } else { "opened the existing cluster" };
     let public_url = part.public_url.as_deref();
     tracing::info!(cluster, node = %part.node, %grpc, %rest, public_url, settled, members, "{message}");
+
     for slot in Slot::ALL {
         let active = part.group.read(|state| {
             state
@@ -206,6 +226,7 @@ fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAd
             None => tracing::warn!(slot = slot.name(), "no active policy; the slot is neutral"),
         }
     }
+
     if created {
         let scheme = if config.tls.is_some() { "https" } else { "http" };
         let console = public_url.map_or_else(|| format!("{scheme}://{rest}"), String::from);

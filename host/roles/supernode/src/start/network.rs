@@ -46,12 +46,15 @@ pub(super) fn serve(
     listener: TcpListener,
     gate: Arc<Gate>,
 ) -> anyhow::Result<Inbox> {
-    let (group, draining) = (&part.group, base.tasks.draining());
+    let group = &part.group;
+    let draining = base.tasks.draining();
     let (followers_tx, followers) = mpsc::channel(MAILBOX_CAPACITY);
     let (supers_tx, supers) = mpsc::channel(SUPER_MESSAGE_CAPACITY);
     let (learned_tx, learned) = watch::channel(());
+
     let (orderer, ordering) = RecordOrderer::new(group.clone(), draining.clone());
     base.tasks.spawn("ordering records", infallible(ordering));
+
     let records =
         grpc::records::server(orderer, part.hub.clone(), group.clone(), Arc::clone(&part.key), part.announced.clone());
     let statements = statements::service::server(
@@ -61,14 +64,17 @@ pub(super) fn serve(
         draining.clone(),
     );
     let setup = joining::server(part, connector.clone(), Trials::new(part.checks.clone(), base.config.name.clone()));
+
     let clock = group.clone();
     let services = Services {
         followers: AttachService::new(followers_tx),
         nodes: NodeServices::default().with(records).with(statements).with(setup).with_time(move || clock.now_ms()),
         supers: Some(super_services(group, connector, supers_tx, learned)),
     };
+
     let served = grpc::serve(listener, gate, tls::super_config(&base.key)?, services, draining.clone());
     base.tasks.spawn_dependency("gRPC", infallible(served));
+
     let learning = group::learn_new_supers(group.clone(), connector.clone(), base.key.clone(), learned_tx);
     base.tasks.spawn_connection("learning of new supers", run_until(draining, learning));
     Ok(Inbox { followers, supers })
@@ -81,7 +87,8 @@ fn super_services(
     super_messages_tx: mpsc::Sender<RoundMessage>,
     learned: watch::Receiver<()>,
 ) -> SuperServices {
-    let (members, connector) = (group.clone(), connector.clone());
+    let members = group.clone();
+    let connector = connector.clone();
     SuperServices {
         raft: group.server(),
         rounds: rounds::server(super_messages_tx),
@@ -108,6 +115,7 @@ pub(super) fn ask_to_join(base: &Base, replica: &Replica) -> bool {
     let Replica { group, connector, addresses, .. } = replica;
     let application = Application::of(&base.config, &base.key, TrustedRole::Super, addresses.address.clone());
     let Some(application) = application else { return false };
+
     let applying = application.run(
         KnownPeers::read_only(&base.config.data_dir),
         addresses.others.clone(),
@@ -139,8 +147,11 @@ impl Candidacy for Candidate {
 
 /// Announces this super to the others, for their lists of nodes.
 pub(super) fn announce_to_supers(base: &Base, group: Group, info: NodeInfo) {
-    let (key, network_faults) = (base.key.clone(), base.options.network_faults.clone());
-    let (node, dialer) = (key.id(), Dialer { key, known: KnownPeers::in_memory(), network_faults });
+    let key = base.key.clone();
+    let network_faults = base.options.network_faults.clone();
+    let node = key.id();
+    let dialer = Dialer { key, known: KnownPeers::in_memory(), network_faults };
+
     let announced_to = Box::new(move || group.read(|state| other_supers(state, node)));
     let announcing = announce::run(dialer, base.config.cluster_id.clone(), announced_to, info, base.tasks.draining());
     base.tasks.spawn("announcing this node", infallible(announcing));

@@ -43,27 +43,34 @@ impl Replica {
             Storage::Disk => Disks::folder(&config.data_dir),
             Storage::Memory => Disks::memory(),
         });
+
         let opened = Self::open_disks(base, disks.clone(), in_memory, grpc).await;
         // After the background verification has found damage, every operation fails without naming the cause.
         opened.map_err(|error| disks.damage().map_or(error, |damage| StoreError::from(damage).into()))
     }
 
     async fn open_disks(base: &Base, disks: Disks, in_memory: bool, grpc: SocketAddr) -> anyhow::Result<Self> {
-        let (config, node) = (&base.config, base.key.id());
+        let config = &base.config;
+        let node = base.key.id();
+
         base.startup_router.set_waiting_for("the super is verifying its state and history");
         let store = open_store(disks.clone(), config).await?;
         let is_empty = store.cluster()?.id.is_empty();
+
         let addresses = SuperAddresses::of(config, node, grpc).await;
         base.startup_router.set_waiting_for("the super waits until all supers in cluster.supers answer");
         let creates_cluster = is_empty && addresses.may_create_cluster(config, &base.key).await;
+
         base.startup_router.set_waiting_for("the super is opening its log");
         if creates_cluster && !config.missing_components.is_empty() {
             return Err(ConfigError::new(config.missing_components.clone()).into());
         }
+
         let marker = (base.has_folder && !in_memory).then(|| ClusterMarker::beside(&config.key_file));
-        if let Some(marker) = marker.as_ref().filter(|_| creates_cluster) {
+        if creates_cluster && let Some(marker) = &marker {
             marker.check_unused(&config.data_dir)?;
         }
+
         let metrics = Arc::new(SuperMetrics::new());
         let connector = SuperConnector::new(base.key.clone(), &config.supers, base.options.network_faults.clone());
         let setup = GroupSetup {
@@ -76,11 +83,13 @@ impl Replica {
             heartbeat: Duration::from_millis(config.heartbeat_ms),
             metrics: Arc::clone(&metrics),
         };
+
         let (group, created) = group::open(setup, &base.tasks).await.map_err(|error| {
             let may_be_full = matches!(error, StartError::Core(_));
             let error = anyhow::Error::new(error);
             if may_be_full { error.context(disk_space::describe(&config.data_dir)) } else { error }
         })?;
+
         Ok(Self {
             store,
             group,
@@ -105,6 +114,7 @@ async fn open_store(disks: Disks, config: &Config) -> anyhow::Result<Arc<Store>>
             None => open(),
         }
     });
+
     let opened = opened.await?;
     Ok(Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?))
 }
@@ -121,6 +131,7 @@ fn open_and_shrink(disks: &Disks, limits: (u64, StatementLimits)) -> Result<Stor
             store = open(disks, limits)?;
         }
     }
+
     store.verify_in_background()?;
     Ok(store)
 }
@@ -143,6 +154,7 @@ fn new_cluster(config: &Config, node: NodeId, address: &str) -> anyhow::Result<C
     let mut genesis = [0; 16];
     getrandom::fill(&mut genesis)
         .map_err(|error| anyhow::anyhow!("cannot get random bytes from the system: {error}"))?;
+
     Ok(CreateCluster {
         cluster: ClusterId { id: config.cluster_id.clone(), genesis: Genesis(genesis) },
         founder: Super { node, name: config.name.clone(), address: address.to_owned() },

@@ -41,7 +41,8 @@ pub struct StatementsService {
 
 /// Creates the service.
 pub fn server(group: Group, store: Arc<Store>, reports: AuditReports, stop: CancellationToken) -> StatementsServer {
-    let (reads, sealing) = (Arc::new(Semaphore::new(1)), Mutex::default());
+    let reads = Arc::new(Semaphore::new(1));
+    let sealing = Mutex::default();
     StatementsServer::new(StatementsService { group, store, reports, stop, reads, sealing })
         .max_decoding_message_size(statements::REQUEST_BYTES)
         .max_encoding_message_size(statements::ANSWER_BYTES)
@@ -64,11 +65,13 @@ impl StatementsService {
         &self,
         read: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Status> {
-        let (store, permit) = (Arc::clone(&self.store), Arc::clone(&self.reads).acquire_owned().await);
+        let store = Arc::clone(&self.store);
+        let permit = Arc::clone(&self.reads).acquire_owned().await;
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             read(&store)
         });
+
         read.await.map_err(stopping)?.map_err(|error| {
             tracing::error!(%error, "cannot read history for a validator");
             Status::internal("the super cannot read its history")
@@ -97,7 +100,9 @@ impl StatementsService {
                 }))
             });
             let Some(seal) = sealable.await? else { return Ok(()) };
-            let (round, root) = (seal.signed.statement.round.0, seal.signed.statement.root);
+
+            let round = seal.signed.statement.round.0;
+            let root = seal.signed.statement.root;
             // Validators repeat their signatures in each round, so a failed proposal is retried then.
             match self.group.propose(Command::SealStatement(Box::new(seal))).await {
                 Ok(Ok(_)) => tracing::info!(round, %root, "statement sealed"),
@@ -128,16 +133,20 @@ impl StatementsService {
         self.validator(&request).await?;
         let (is_on, meta) =
             self.state(|state| (state.statement_rounds().is_some(), Box::new(state.meta.clone()))).await?;
-        let (checkpoint, settled) = (request.get_ref().checkpoint, meta.settled);
+        let checkpoint = request.get_ref().checkpoint;
+        let settled = meta.settled;
+
         let read = move |store: &Store| {
             let sealed = meta.statement.map(|link| store.sealed_statement(link, link.round)).transpose()?.flatten();
             let sealed = sealed.filter(|sealed| sealed.statement.cluster == meta.cluster);
+
             // The validator can verify a state that is before its checkpoint, or before a sealed statement.
             let anchors = [checkpoint, sealed.as_ref().map_or(0, |sealed| sealed.statement.index.0), u64::MAX];
             let mut before = anchors.into_iter().filter_map(|index| index.checked_sub(1));
             let state = before.find_map(|index| store.packed_state(LogIndex(index)).transpose()).transpose()?;
             Ok(AuditStart { state, sealed })
         };
+
         let start = if is_on { self.history(read).await? } else { AuditStart::default() };
         if start.state.is_none() {
             self.wait_for_round_after(settled).await?;
@@ -147,13 +156,16 @@ impl StatementsService {
 
     async fn rounds(&self, request: Request<pb::AuditRoundsRequest>) -> Result<Response<pb::AuditRounds>, Status> {
         self.validator(&request).await?;
-        let (applied, settled) = (LogIndex(request.get_ref().applied), RoundId(request.get_ref().settled));
+        let applied = LogIndex(request.get_ref().applied);
+        let settled = RoundId(request.get_ref().settled);
         if self.state(State::statement_rounds).await?.is_none() {
             return Err(Status::out_of_range("the cluster makes no statements"));
         }
+
         if !self.wait_for_round_after(settled).await? {
             return Ok(Response::new(pb::AuditRounds::default()));
         }
+
         let rounds = self.history(move |store| read_rounds(store, applied, settled)).await?;
         if rounds.is_empty() {
             return Err(Status::out_of_range(format!("history no longer has round {}", settled.next())));
@@ -179,11 +191,13 @@ impl StatementsService {
         if !report.signatures.iter().all(|(statement, signature)| statement.is_signed_by(&node, signature)) {
             return Err(Status::invalid_argument("a signature does not verify"));
         }
+
         let has_signatures = !report.signatures.is_empty();
         if self.reports.lock().insert(node, report).is_none() {
             let set = self.state(|state| state.validators.keys()).await?;
             self.reports.lock().retain(|node, _| set.contains(node));
         }
+
         if has_signatures {
             self.seal().await?;
         }
@@ -192,7 +206,8 @@ impl StatementsService {
 }
 
 fn read_rounds(store: &Store, mut applied: LogIndex, mut settled: RoundId) -> Result<Vec<pb::AuditRound>, StoreError> {
-    let (mut rounds, mut bytes) = (Vec::new(), 0);
+    let mut rounds = Vec::new();
+    let mut bytes = 0;
     // An incomplete round has reached the limit of bytes, so it is the last one.
     while bytes < PAGE_BYTES
         && rounds.len() < PAGE_ROUNDS

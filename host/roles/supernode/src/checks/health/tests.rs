@@ -33,7 +33,8 @@ fn round(state: &State, number: u64, seats: &[[Verdict; 4]]) -> CheckedRound {
 
 /// The alerts after two such rounds, without that about the pool, which is always empty here.
 fn alerts(seats: &[[Verdict; 4]]) -> Vec<Alert> {
-    let (state, mut watch) = (state("observe"), CheckWatch::default());
+    let state = state("observe");
+    let mut watch = CheckWatch::default();
     watch.update(&state, Some(&round(&state, 1, seats)));
     let mut alerts = watch.update(&state, Some(&round(&state, 2, seats))).alerts;
     assert_eq!(alerts.pop().unwrap().code, "pool_empty");
@@ -42,10 +43,12 @@ fn alerts(seats: &[[Verdict; 4]]) -> Vec<Alert> {
 
 #[test]
 fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
-    let (state, mut watch) = (state("enforce"), CheckWatch::default());
+    let state = state("enforce");
+    let mut watch = CheckWatch::default();
     let [first, second] = [1, 2].map(|number| round(&state, number, &[[HostReason::Refused.with(80); 4]]));
     assert_eq!(watch.update(&state, Some(&first)).alerts, []);
     assert_eq!(watch.update(&state, Some(&first)).alerts, [], "the same round counts once");
+
     let health = watch.update(&state, Some(&second));
     assert_eq!(health.alerts[0].summary, "the pool is empty; nodes in the last round: 0 passed, 4 failed, 0 unknown");
     assert_eq!(watch.update(&self::state("off"), Some(&second)).alerts, []);
@@ -71,6 +74,7 @@ fn listed_members_that_nothing_checks_are_an_alert() {
         assert!(cluster.operate(Operation::ChangeList(part.into())));
     }
     cluster.settle(0);
+
     let health = CheckWatch::default().update(&cluster.state, None);
     let [alert] = health.alerts.as_slice() else { panic!("{:?}", health.alerts) };
     assert_eq!(alert.code, "check_missing");
@@ -142,6 +146,7 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
         member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
         let failure = Failure { since: RoundId(1), cause, is_own: false, is_accepted: false, has_replied: true };
         member.profile.service.get_or_insert_default().failure = Some(failure);
+
         let checked = round(&state, 2, &[[HostReason::Refused.with(80), PASSED, PASSED, PASSED]]);
         assert_eq!(common_cause(&state, &checked).is_some(), is_alert, "{kind} with {cause:?}");
     }
@@ -154,12 +159,15 @@ fn a_single_node_that_no_super_can_judge_is_an_alert() {
     let mut columns = CheckColumns::unchecked(9);
     (1..9).for_each(|at| columns.set(at, PASSED.into()));
     columns.set(0, Verdict::from(HostReason::NoRoute).into());
-    let (mut watch, mut alerts) = (CheckWatch::default(), Vec::new());
+
+    let mut watch = CheckWatch::default();
+    let mut alerts = Vec::new();
     for number in [1, 2] {
         let mut checked = round(&state, number, &[]);
         checked.checks.seats.push((Seat(0), columns.clone()));
         alerts = watch.update(&state, Some(&checked)).alerts;
     }
+
     let summary = &alerts.iter().find(|alert| alert.code == "checks_void").unwrap().summary;
     assert!(summary.starts_with("no super can judge") && summary.ends_with("no route to the address"), "{summary}");
 }

@@ -18,10 +18,12 @@ const HANG: Duration = Duration::from_secs(60);
 
 /// Starts a group of one super, and the policy manager of that super.
 async fn start_super(disk: &Disks) -> (Tasks, Group, PolicyManager) {
-    let (tasks, node) = (Tasks::new(), NodeKey::from_seed(&[1; 32]).id());
+    let tasks = Tasks::new();
+    let node = NodeKey::from_seed(&[1; 32]).id();
     let create_cluster = testing::creation(node, Settings::default(), 0);
     let store = Arc::new(disk.open(1 << 20).unwrap());
     let (group, _) = group::open_single(disk, store, create_cluster, Arc::default(), &tasks).await.unwrap();
+
     group.propose(testing::raise_level(FeatureLevel::NEWEST, group.now_ms())).await.unwrap().unwrap();
     let policies = PolicyManager::new(group.clone(), node, Engine::new().unwrap());
     (tasks, group, policies)
@@ -51,6 +53,7 @@ async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
     policies.update_prepared(|all| all.insert(Digest::of(b"gone"), failed(Duration::ZERO)));
     policies.update_prepared(|all| all.insert(active, failed(Duration::from_millis(500))));
     assert!(policies.prepared(&active).is_none());
+
     tasks.spawn("preparing policies", policies.clone().run(tasks.draining()));
     timeout(HANG, async {
         while policies.prepared(&active).is_none() {
@@ -71,7 +74,8 @@ async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
 
 #[test]
 fn the_wait_between_retries_doubles_up_to_its_limit() {
-    let (mut all, policy) = (BTreeMap::new(), Digest::of(b"x"));
+    let mut all = BTreeMap::new();
+    let policy = Digest::of(b"x");
     let waits: Vec<u64> = (0..12).map(|_| record_failure(&mut all, policy).as_secs()).collect();
     assert_eq!(waits, [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 300]);
 }
@@ -91,8 +95,10 @@ async fn an_active_policy_runs_after_a_restart_even_if_a_limit_was_lowered() {
         let row = &state.policies[&active];
         (Arc::clone(&state.components[&row.component]), row.config.clone())
     });
+
     assert!(policies.compile(Slot::Ban, Arc::clone(&bytes), config.clone(), limits, false).await.is_err());
     assert!(policies.compile(Slot::Ban, bytes, config, limits, true).await.is_ok());
+
     policies.compile_missing(&mut BTreeSet::new()).await.unwrap();
     assert!(policies.prepared(&active).is_some());
     end(&tasks, &group).await;

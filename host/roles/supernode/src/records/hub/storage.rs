@@ -29,8 +29,10 @@ impl Hub {
     pub(super) fn begin_reports(&self, node: NodeId, hello: &ValidatorHello) {
         let (connected_at, set) =
             self.inner.group.read(|state| (state.meta.records.sealed_at, state.validators.keys()));
-        let (holdings, stored_to) = (hello.holdings.clone(), hello.stored_up_to);
+        let holdings = hello.holdings.clone();
+        let stored_to = hello.stored_up_to;
         let report = StorageReport { holdings, stored_to, connected_at, is_connected: true };
+
         let mut storage = self.inner.storage.lock();
         storage.retain(|known, _| set.contains(known));
         storage.insert(node, ValidatorStorage { report, is_disk_low: false, directories: Vec::new() });
@@ -58,6 +60,7 @@ impl Hub {
             Ok(opened) => opened,
             Err(error) => return tracing::warn!(validator = %node, %error, "ignoring an earlier directory"),
         };
+
         let (facts, is_trusted) =
             self.inner.group.read(|state| (earlier_facts(state, &directory), state.vouches_for_sets(signer)));
         let Some(facts) = facts else { return };
@@ -68,6 +71,7 @@ impl Hub {
                  records cannot be verified or copied until an admin runs `pingward record import --keys FILE` on a super"
             );
         }
+
         let mut storage = self.inner.storage.lock();
         if let Some(ValidatorStorage { directories, .. }) = storage.get_mut(&node) {
             // Imports send further directories on the same stream.
@@ -81,7 +85,8 @@ impl Hub {
     /// A function that counts the copies of a state's sealed records, by the reports of this moment. The reports are
     /// copied, because the hub's locks must not be taken while the state is read.
     pub fn copy_counter(&self) -> impl Fn(&State) -> Copies + Send + use<> {
-        let (streams, now_ms) = (self.streams(), self.inner.group.now_ms());
+        let streams = self.streams();
+        let now_ms = self.inner.group.now_ms();
         let current = |(node, storage): (&NodeId, &ValidatorStorage)| {
             (*node, StorageReport { is_connected: streams.contains(node), ..storage.report.clone() })
         };
@@ -138,10 +143,12 @@ impl Hub {
         let count_copies = self.copy_counter();
         let directories: Vec<_> =
             self.inner.storage.lock().values().flat_map(|storage| storage.directories.clone()).collect();
+
         self.inner.group.read(|state| {
             if !state.has(Feature::KeptRecords) {
                 return Vec::new();
             }
+
             let trusted = directories.into_iter().filter(|(signer, _)| state.vouches_for_sets(*signer));
             let copies = count_copies(state);
             let mut counted = copies.facts();

@@ -59,6 +59,7 @@ impl ValidatorStream {
                 return false;
             }
         }
+
         !leads
             || self.send_setup(state) && self.send_policies(state) && self.send_batches(state) && self.send_seals(state)
     }
@@ -90,9 +91,11 @@ impl ValidatorStream {
         if self.sent.setup == setup && self.sent.fee == fee && self.sent.past == state.validators.past {
             return true;
         }
+
         self.sent.setup = setup;
         self.sent.fee = fee;
         self.sent.past.clone_from(&state.validators.past);
+
         self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
             validators: Validators { earlier: None, past: None, ..state.validators.clone() },
             quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
@@ -105,6 +108,7 @@ impl ValidatorStream {
     fn send_policies(&mut self, state: &State) -> bool {
         let current = signing_policies(state);
         self.sent.policies.retain(|digest| current.contains(digest));
+
         // The active policy comes first, because batches wait for it.
         for digest in state.slot(Slot::Signing).row.active.into_iter().chain(current) {
             if self.sent.policies.contains(&digest) {
@@ -112,6 +116,7 @@ impl ValidatorStream {
             }
             let Some(row) = state.policies.get(&digest) else { continue };
             let Some(component) = state.components.get(&row.component) else { continue };
+
             let config = row.config.clone();
             let answers_wasi = row.description.answers_wasi;
             let policy = if !self.level.has(row.description.feature()) {
@@ -123,11 +128,13 @@ impl ValidatorStream {
             } else {
                 ToValidator::Policy { digest, component: component.to_vec(), config, answers_wasi }
             };
+
             if !self.send(policy) {
                 return false;
             }
             self.sent.policies.insert(digest);
         }
+
         true
     }
 
@@ -137,6 +144,7 @@ impl ValidatorStream {
             if self.sent.batches.contains(&(batch.number, batch.attempt)) {
                 continue;
             }
+
             let Some(contents) = state.contents_to_judge(batch) else { continue };
             let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new(contents));
             if !self.send(message) {
@@ -144,6 +152,7 @@ impl ValidatorStream {
             }
             self.sent.batches.insert((batch.number, batch.attempt));
         }
+
         true
     }
 
@@ -152,6 +161,7 @@ impl ValidatorStream {
         if state.meta.records.sealed_at <= from {
             return true;
         }
+
         let new_seals: Vec<(LogIndex, u64)> =
             state.record_index.seals.range(LogIndex(from.0 + 1)..).map(|(at, n)| (*at, *n)).collect();
         // Send only the last `MAX_SENT_SEALS` batches, and only if the state still has their records. The validator
@@ -163,6 +173,7 @@ impl ValidatorStream {
             }
             self.sent.sealed = *at;
         }
+
         self.sent.sealed = state.meta.records.sealed_at;
         true
     }

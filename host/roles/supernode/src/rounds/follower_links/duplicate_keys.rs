@@ -52,6 +52,7 @@ impl FollowerLinks {
         if before == now {
             return;
         }
+
         let new = DuplicateKey { first: before, other: now, changes: 0, last_us: now_us };
         let duplicate = self.duplicate_keys.entry(node).or_insert(new);
         if duplicate.is_recent(now_us) && [(before, now), (now, before)].contains(&(duplicate.first, duplicate.other)) {
@@ -60,6 +61,7 @@ impl FollowerLinks {
         } else {
             *duplicate = DuplicateKey { changes: 1, ..new };
         }
+
         if duplicate.changes == CHANGES {
             tracing::warn!(
                 %node,
@@ -89,6 +91,7 @@ impl FollowerLinks {
         if (link.ip, link.declared_port) != duplicate.first || from != duplicate.other || !answers {
             return None;
         }
+
         duplicate.last_us = now_us;
         Some(endpoint_text(duplicate.first))
     }
@@ -101,6 +104,7 @@ impl FollowerLinks {
         if from.is_none() {
             self.duplicate_keys.remove(node);
         }
+
         self.streams.write(|all| {
             if let Some(connected) = all.get_mut(node) {
                 connected.same_key.clone_from(&from);
@@ -139,14 +143,17 @@ mod tests {
 
     #[test]
     fn the_first_of_two_machines_with_one_key_stays() {
-        let (node, mut attached) = (NodeId([1; 32]), FollowerLinks::default());
+        let node = NodeId([1; 32]);
+        let mut attached = FollowerLinks::default();
         let now_us = attach(&mut attached, node, &[7101, 7102, 7101, 7102]);
         assert_eq!(attached.check_duplicate(&node, at(7101), now_us, SECOND), None);
+
         let now_us = now_us + attach(&mut attached, node, &[7101]) - SECOND;
         assert_eq!(attached.same_key(&node, now_us), Some("127.0.0.1:7102".into()));
         attached.record_pong(&node, 0, now_us);
         assert_eq!(attached.check_duplicate(&node, at(7102), now_us, SECOND), Some("127.0.0.1:7101".into()));
         assert_eq!(attached.check_duplicate(&node, at(7101), now_us, SECOND), None, "the first one may connect again");
+
         let later_us = now_us + 3 * SECOND;
         assert_eq!(
             attached.check_duplicate(&node, at(7102), later_us, SECOND),
@@ -159,7 +166,8 @@ mod tests {
     #[test]
     fn a_node_that_moves_or_reconnects_is_no_duplicate() {
         for ports in [&[7101; 9][..], &[7101, 7102], &[7101, 7102, 7103, 7104, 7105, 7106], &[7101, 7102, 7101, 7102]] {
-            let (node, mut attached) = (NodeId([1; 32]), FollowerLinks::default());
+            let node = NodeId([1; 32]);
+            let mut attached = FollowerLinks::default();
             let now_us = attach(&mut attached, node, ports);
             assert_eq!(attached.same_key(&node, now_us), None, "{ports:?}");
             assert_eq!(attached.check_duplicate(&node, at(7102), now_us, SECOND), None, "{ports:?}");

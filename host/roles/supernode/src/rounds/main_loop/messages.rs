@@ -29,6 +29,7 @@ impl Supernode {
 
     fn handle_message(&mut self, node: NodeId, stream: StreamId, at_us: u64, message: &FromFollower) {
         let Some(version) = self.followers.version(&node, stream) else { return };
+
         let result = match message {
             FromFollower::Pong(pong) => {
                 let result = self.walk_of((pong.round, pong.term)).map(|walk| walk.receive_pong(&node, pong, at_us));
@@ -70,6 +71,7 @@ impl Supernode {
                 self.newest_walk().map(|walk| walk.receive_malformed(&node))
             }
         };
+
         if let Some(outcome) = result.and_then(ping_outcome) {
             self.metrics.count_ping(outcome);
         }

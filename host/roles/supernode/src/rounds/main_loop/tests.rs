@@ -46,16 +46,18 @@ async fn rig_with_rounds(interval_ms: u64) -> (Rig, Supernode) {
 
 async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode) {
     let key = Arc::new(NodeKey::from_seed(&[1; 32]));
-    let (tasks, metrics) = (Tasks::new(), Arc::new(SuperMetrics::new()));
+    let tasks = Tasks::new();
+    let metrics = Arc::new(SuperMetrics::new());
     let create_cluster = testing::creation(key.id(), Settings { interval_ms, ..Settings::default() }, 0);
     let disks = Disks::memory();
     let store = Arc::new(disks.open(1 << 20).unwrap());
     let (group, _) = group::open_single(&disks, store, create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
     group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();
+
     let (mailbox_sender, mailbox) = mpsc::channel(4 * MAX_MESSAGES_PER_TICK);
     let (other_supers, super_messages) = mpsc::channel(1);
-    let (policies, streams) =
-        (PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap()), ConnectedFollowers::default());
+    let policies = PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap());
+    let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerParts {
         group: group.clone(),
         policies: policies.clone(),
@@ -63,6 +65,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
         engine: checks::Engine::default(),
         descriptors: 0,
     });
+
     let supernode = Supernode::new(SupernodeParts {
         warnings: watch::channel(Arc::default()).1,
         peers: Peers::new(group.clone(), Arc::new(group::SuperConnector::none())),
@@ -203,10 +206,12 @@ async fn only_the_first_goodbye_of_a_stream_reaches_the_log() {
     rig.run(supernode).await;
     let from = rig.attach(1).await;
     let joined = rig.group.applied().borrow().index;
+
     for _ in 0..=kernel::base::limits::UNSOLICITED_MESSAGES + 1 {
         rig.send(1, FromFollower::Goodbye).await;
     }
     rig.wait_until_closed(from).await;
+
     // Wait until the only goodbye is applied.
     let mut applied = rig.group.applied();
     timeout(HANG_TIMEOUT, applied.wait_for(|applied| applied.index.0 > joined.0)).await.unwrap().unwrap();
@@ -247,12 +252,15 @@ async fn a_node_that_a_lagging_super_does_not_know_yet_is_not_refused() {
     let (rig, mut supernode) = rig().await;
     let close = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
     rig.operate(Operation::ChangeSettings(vec![close])).await;
+
     let Client { mut attach, welcome, from: _open } = hello(1);
     attach.hello.invitation = Some(b"secret".into());
     supernode.handle_hello(attach);
+
     let terms = Terms::default();
     rig.operate(Operation::Invite { digest: Digest::of(b"secret"), valid_ms: 3_600_000, uses: 1, terms }).await;
     rig.run(supernode).await;
+
     let answer = timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap();
     assert!(answer.is_ok(), "{answer:?}");
     rig.end().await;
@@ -265,6 +273,7 @@ async fn too_many_unsolicited_messages_close_the_stream() {
     let again = hello(0).attach.hello;
     let ping = Ping { round: RoundId(1), term: Term(1), nonce: 7, next_within_ms: 0 };
     let kinds = [FromFollower::Return, FromFollower::Hello(again), FromFollower::Ping(ping)];
+
     for (stream, message) in (1..).zip(kinds) {
         let from = rig.attach(stream).await;
         let before = rig.group.applied().borrow().index;
@@ -274,6 +283,7 @@ async fn too_many_unsolicited_messages_close_the_stream() {
         rig.wait_until_closed(from).await;
         assert_eq!(rig.group.applied().borrow().index, before, "{message:?}");
     }
+
     rig.end().await;
 }
 
@@ -284,12 +294,14 @@ async fn a_full_mailbox_does_not_starve_results() {
     supernode.followers.begin_join(FOLLOWER, StreamId(1));
     let reply = Ok(Ok(Reply::Done));
     assert!(supernode.results_tx.try_send(TaskResult::Joined { attach, reply }).is_ok());
+
     // A flood, followed by the end of the waiting stream. A loop that reads all messages first would not answer the
     // hello.
     for _ in 0..3 * MAX_MESSAGES_PER_TICK {
         rig.send(77, FromFollower::Return).await;
     }
     rig.mailbox.send(FollowerEvent::Detached { stream: StreamId(1), node: FOLLOWER }).await.unwrap();
+
     rig.tasks.spawn("loop", supernode.run());
     assert!(timeout(HANG_TIMEOUT, welcome).await.unwrap().is_ok_and(|welcome| welcome.is_ok()));
     rig.end().await;
@@ -303,8 +315,10 @@ async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises()
     rig.propose(Command::Join(join)).await;
     let declared = || rig.group.read(|state| state.members[&FOLLOWER].profile.declared_service().cloned());
     assert_eq!(declared(), None);
+
     supernode.note_service(FOLLOWER, Some(service.clone()));
     rig.run(supernode).await;
+
     let mut applied = rig.group.applied();
     let committed = async {
         while declared().is_none() {
@@ -336,9 +350,12 @@ async fn a_policy_change_is_sent_at_once_and_not_only_after_a_settlement() {
     rig.run(supernode).await;
     let policy = rig.stage_policy().await;
     let mut from = rig.attach(1).await;
+
     // The next settlement is an hour away.
-    let (slot, round) = (Slot::Ban, Some(RoundId(20)));
+    let slot = Slot::Ban;
+    let round = Some(RoundId(20));
     rig.operate(Operation::Activate { slot, policy, round }).await;
+
     let (policies, slot) = next_policies(&mut from).await;
     assert_eq!((policies.settled, slot.active), (RoundId(1), None));
     let scheduled = slot.scheduled.unwrap();
@@ -371,6 +388,7 @@ async fn a_closed_network_admits_an_invited_key_and_logs_nothing_for_strangers()
     rig.operate(Operation::ChangeSettings(vec![close])).await;
     let terms = Terms { class: 7, ..Terms::default() };
     rig.operate(Operation::Invite { digest: Digest::of(b"secret"), valid_ms: 3_600_000, uses: 1, terms }).await;
+
     assert_eq!(rig.refusal(20, Some(b"secret")).await, None);
     assert_eq!(rig.group.read(|state| state.members[&NodeId([20; 32])].profile.class), 7);
 
@@ -392,6 +410,7 @@ async fn an_expelled_follower_is_disconnected_at_once_with_the_reason() {
     let (rig, supernode) = rig().await;
     rig.run(supernode).await;
     let mut from = rig.attach(1).await;
+
     rig.operate(Operation::Expel(FOLLOWER)).await;
     let refused = async {
         loop {
@@ -400,9 +419,11 @@ async fn an_expelled_follower_is_disconnected_at_once_with_the_reason() {
             }
         }
     };
+
     let message = timeout(HANG_TIMEOUT, refused).await.unwrap();
     assert_eq!(message.refusal, HelloRejection::NotAdmitted(AdmissionError::Expelled));
     assert_eq!(message.retry_ms, Some(kernel::base::limits::REFUSED_WAIT_MS));
+
     rig.wait_until_closed(from).await;
     assert_eq!(rig.refusal(FOLLOWER.0[0], None).await, Some(message.refusal));
     rig.end().await;
@@ -413,9 +434,11 @@ async fn a_full_super_refuses_further_followers_as_busy_and_lets_its_own_reconne
     let (rig, mut supernode) = rig().await;
     supernode.max_followers = 1;
     rig.run(supernode).await;
+
     let _first = rig.attach(1).await;
     assert!(matches!(rig.refusal(20, None).await, Some(HelloRejection::Busy { .. })));
     assert_eq!(rig.group.read(|state| state.members.len()), 1);
+
     let _second = rig.attach(2).await;
     rig.mailbox.send(FollowerEvent::Detached { stream: StreamId(2), node: FOLLOWER }).await.unwrap();
     assert_eq!(rig.refusal(21, None).await, None);
@@ -427,11 +450,14 @@ async fn a_ping_is_void_if_the_task_of_its_stream_does_not_run() {
     let (rig, supernode) = rig_with_rounds(500).await;
     rig.run(supernode).await;
     let Client { attach, welcome, mut from } = hello(1);
+
     // The stream's task waits for its first ping, and never runs again.
-    let (lag, outbox) = (Arc::clone(attach.out.lag()), from.clone());
+    let lag = Arc::clone(attach.out.lag());
+    let outbox = from.clone();
     assert!(lag.measure(pin!(poll_fn(|cx| outbox.poll_closed(cx)))).now_or_never().is_none());
     rig.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
     timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap().unwrap();
+
     let mut applied = rig.group.applied();
     let presence = || rig.group.read(|state| state.members[&FOLLOWER].hot.presence);
     let mut pings = 0;
