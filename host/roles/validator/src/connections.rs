@@ -30,9 +30,12 @@ impl ValidatorConnections {
 
     async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, SignatureError> {
         let known = self.channels.lock().get(&node).cloned();
-        if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
+        if let Some((known_address, channel)) = known
+            && known_address == address
+        {
             return Ok(channel);
         }
+
         let to = config::parse_address(address)
             .map_err(|source| SignatureError::Address { address: address.to_owned(), source })?;
         let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;

@@ -32,9 +32,11 @@ impl SignerMetrics {
         series.add_gauge("validator_supers_connected", "Supers that this validator is connected to", Some(supers));
         let help = "1 if this validator is in the active set";
         series.add_gauge("validator_in_set", help, figures.is_in_set.map(u32::from));
+
         series.add("validator_signatures", "Signatures for batches of records", self.signatures.clone());
         let help = "Requests for a signature that this validator refused";
         series.add("validator_signatures_refused", help, self.signatures_refused.clone());
+
         let help = "Batches that this validator has received and that are not sealed";
         series.add_gauge("validator_pending_batches", help, Some(figures.pending_batches));
         let help = "Signing policies that cannot run on this validator";

@@ -41,7 +41,9 @@ impl Readers {
         directory_cache: &DirectoryCache,
     ) -> (Self, impl Future<Output = ()> + use<>) {
         let (checks, waiting) = mpsc::channel(READERS);
-        let (cluster, directory, stale) = (cluster.to_string(), directory_cache.directory(), directory_cache.stale());
+        let cluster = cluster.to_string();
+        let directory = directory_cache.directory();
+        let stale = directory_cache.stale();
         let checker = Checker { dialer, cluster, supers, directory, stale, connection: None, is_closed: None };
         (Self(checks), checker.run(waiting))
     }
@@ -69,11 +71,14 @@ struct Checker {
 
 impl Checker {
     async fn run(mut self, mut waiting: mpsc::Receiver<Check>) {
-        let (mut checks, mut open_until) = (Vec::new(), Instant::now());
+        let mut checks = Vec::new();
+        let mut open_until = Instant::now();
         while waiting.recv_many(&mut checks, READERS).await > 0 {
             let mut may_read = Vec::new();
             let is_listed_closed = self.directory.borrow().as_ref().is_some_and(|directory| directory.closed);
-            let is_open = (Instant::now() < open_until && !is_listed_closed) || {
+            let is_open = if Instant::now() < open_until && !is_listed_closed {
+                true
+            } else {
                 let answer = self.ask(checks.iter().map(|(node, _)| node.0.to_vec()).collect()).await;
                 let is_open = !self.update_closed(answer.as_ref().map(|answer| answer.closed));
                 if is_open {
@@ -82,6 +87,7 @@ impl Checker {
                 may_read = answer.unwrap_or_default().may_read;
                 is_open
             };
+
             for (position, (_, answer)) in checks.drain(..).enumerate() {
                 let _gone = answer.send(verdict(is_open, may_read.get(position).copied()));
             }
@@ -101,12 +107,14 @@ impl Checker {
     /// Asks the leader, and the other supers if it fails or is slow.
     async fn ask(&mut self, keys: Vec<Vec<u8>>) -> Option<pb::ReadersAnswer> {
         let request = pb::ReadersRequest { cluster: self.cluster.clone(), keys };
-        let (supers, last) = (self.supers.borrow().clone(), self.connection.take());
+        let supers = self.supers.borrow().clone();
+        let last = self.connection.take();
         let calls = supers.into_iter().map(|to| {
             let channel = last.as_ref().filter(|(address, _)| *address == to).map(|(_, channel)| channel.clone());
             call(self.dialer.clone(), to, channel, request.clone())
         });
         let calls: Vec<_> = calls.collect();
+
         let (connection, answer) = timeout(CALL_TIMEOUT, first_success(calls)).await.ok()?.ok()?;
         self.connection = Some(connection);
         Some(answer)
@@ -125,6 +133,7 @@ async fn call(
     {
         return Ok(((to, channel), answer.into_inner()));
     }
+
     let (channel, _) = dialer.connect(&to).await?;
     let answer = IntakeClient::new(channel.clone()).readers(request).await?;
     Ok(((to, channel), answer.into_inner()))
@@ -152,7 +161,8 @@ mod tests {
 
     #[test]
     fn without_a_super_a_network_is_open_only_if_all_that_is_known_says_so() {
-        let (open, closed) = (Some(false), Some(true));
+        let open = Some(false);
+        let closed = Some(true);
         assert!(may_be_closed(open, closed) && may_be_closed(closed, open) && may_be_closed(None, None));
         assert!(!may_be_closed(open, open) && !may_be_closed(None, open) && !may_be_closed(open, None));
     }

@@ -69,7 +69,8 @@ pub fn server(
     streams: usize,
     stop: CancellationToken,
 ) -> KeeperServer {
-    let (following, repairing) = (Turns::new(streams), Turns::new(streams));
+    let following = Turns::new(streams);
+    let repairing = Turns::new(streams);
     let search_permits = Arc::new(Semaphore::new(MAX_SEARCHES));
     let fetch_permits = Arc::new(Semaphore::new(MAX_WAITING_FETCHES));
     KeeperServer::new(RecordServer {
@@ -138,9 +139,11 @@ impl RecordServer {
     }
 
     async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<FollowStream>, Status> {
-        let (node, request) = (caller(&request)?, request.into_inner());
+        let node = caller(&request)?;
+        let request = request.into_inner();
         self.admit(node, &request.cluster).await?;
         let wanted = records::read_follow_request(&request).map_err(invalid)?;
+
         let turns = if matches!(wanted, Wanted::After(_)) { self.following.clone() } else { self.repairing.clone() };
         // The other validators have the copies that count, so followers must not hold them up.
         let permit = match self.signer.validators().get(&node) {
@@ -153,6 +156,7 @@ impl RecordServer {
                 }
             },
         };
+
         let (out, parts) = mpsc::channel(OUTBOUND_CAPACITY);
         let stream = BatchStream { server: self.clone(), node, takes_withheld: request.takes_withheld, out };
         let takes_turns = permit.is_some();
@@ -164,6 +168,7 @@ impl RecordServer {
                 () = stream.server.stop.cancelled() => {}
             }
         });
+
         // The turn lasts until the node has received the waiting batches, because they take memory.
         Ok(Response::new(Box::pin(ReceiverStream::new(parts).map(move |part| {
             let _held = &permit;
@@ -180,20 +185,25 @@ impl RecordServer {
     async fn search(&self, request: Request<pb::SearchRequest>) -> Result<Response<pb::SearchAnswer>, Status> {
         self.admit(caller(&request)?, &request.get_ref().cluster).await?;
         let query = records::read_search_request(request.get_ref()).map_err(invalid)?;
-        let (sync, permit) = (self.sync.clone(), Arc::clone(&self.search_permits).acquire_owned().await);
+
+        let sync = self.sync.clone();
+        let permit = Arc::clone(&self.search_permits).acquire_owned().await;
         let page = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             sync.search_store(&query, SEARCH_BYTES)
         });
+
         let mut page = page.await.map_err(read_failed)?.map_err(read_failed)?;
         page.records.iter_mut().for_each(RecordWithProof::withhold_if_refused);
         Ok(Response::new(records::write_search_answer(&page)))
     }
 
     async fn fetch(&self, request: Request<pb::FetchRequest>) -> Result<Response<pb::FetchAnswer>, Status> {
-        let (node, request) = (caller(&request)?, request.into_inner());
+        let node = caller(&request)?;
+        let request = request.into_inner();
         self.admit(node, &request.cluster).await?;
         let digest = records::read_fetch_request(&request).map_err(invalid)?;
+
         let wait = Duration::from_millis(request.wait_ms).min(MAX_FETCH_WAIT);
         let deadline = Instant::now() + wait;
         let mut has_waited = false;
@@ -203,6 +213,7 @@ impl RecordServer {
             if matches!(stored, Fetched::Found(_)) {
                 break stored;
             }
+
             // If too many fetches are waiting, answer at once. The client can retry.
             let Ok(_permit) = self.fetch_permits.try_acquire() else { break stored };
             has_waited = true;
@@ -224,6 +235,7 @@ impl RecordServer {
                 fetched = Fetched::Missing(None);
             }
         }
+
         Ok(Response::new(records::write_fetch_answer(&fetched)))
     }
 }

@@ -38,15 +38,18 @@ impl Reports {
     }
 
     async fn report_records(mut self) {
-        let (folder, cluster) = (self.folder.take(), self.cluster.clone());
+        let folder = self.folder.take();
+        let cluster = self.cluster.clone();
         let read = tokio::task::spawn_blocking(move || folder.map(|folder| earlier_directories(&folder, &cluster)));
         for envelope in read.await.ok().flatten().unwrap_or_default() {
             self.send(&FromValidator::EarlierDirectory(envelope)).await;
         }
+
         self.imported_keys.mark_changed();
         while !self.out.is_closed() {
             self.send_imported_keys().await;
             sleep(REPORT_INTERVAL).await;
+
             // A store that cannot be read is no copy. The task that reopens it logs the failure.
             let holdings = self.stores.holdings().unwrap_or_default();
             if holdings != self.reported {

@@ -194,6 +194,7 @@ impl Signer {
             log_limiter: Mutex::default(),
             stop: CancellationToken::new(),
         };
+
         let stop = inner.stop.clone().drop_guard();
         let writing = async move {
             let _stop = stop;
@@ -241,7 +242,9 @@ impl Signer {
         let failed = |policies: &BTreeMap<Digest, Preparation>| {
             policies.values().filter(|preparation| matches!(preparation, Preparation::Failed(_))).count()
         };
-        let (failed_policies, stored_to) = (failed(&self.inner.policies.borrow()), *self.feed().complete_to().borrow());
+        let failed_policies = failed(&self.inner.policies.borrow());
+        let stored_to = *self.feed().complete_to().borrow();
+
         let state = self.lock();
         SignerFigures {
             is_in_set: (state.validators.version > 0).then(|| state.validators.get(&self.inner.key.id()).is_some()),
@@ -263,6 +266,7 @@ impl Signer {
         if setup.validators.version < state.validators.version {
             return;
         }
+
         state.quorum = setup.quorum as usize;
         state.collector_timeout = Duration::from_millis(setup.collect_timeout_ms);
         state.limits = setup.limits;
@@ -270,6 +274,7 @@ impl Signer {
         let SignerState { equivocations, validators, .. } = &mut *state;
         equivocations.retain(|node, _| validators.get(node).is_some());
         drop(state);
+
         self.inner.policies.send_if_modified(|all| {
             let before = all.len();
             all.retain(|digest, _| setup.policies.contains(digest));
@@ -322,6 +327,7 @@ impl Signer {
             let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?.with_wasi_answers(answers_wasi);
             Ok(Ready { policy, component: component_digest, config: config.into() })
         });
+
         let (preparation, result) = match compiled.await.unwrap_or(Err(PrepareError::Panicked)) {
             Ok(ready) => (Preparation::Ready(Box::new(ready)), Ok(())),
             Err(error) => (Preparation::Failed(error.clone()), Err(error)),

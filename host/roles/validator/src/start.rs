@@ -61,12 +61,14 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     for note in &config.warnings {
         tracing::warn!(note, "config warning");
     }
+
     let listener = bind(config.grpc, "listen.grpc").await?;
     let grpc = listener.local_addr()?;
     let folder = (options.records.is_none() && config.storage == Storage::Disk).then_some(config.data_dir.as_path());
     let dialer = open_dialer(&base, folder)?;
     let directory_cache = DirectoryCache::open(dialer.clone(), &config.cluster_id, folder);
     let cluster = learn_cluster(&base, &dialer.known, &directory_cache).await?;
+
     let budget = BudgetSource::of_validator(&config.records);
     let retention = Retention::new(budget, config.records.keep_days, directory_cache.directory());
     let stores = open_records(&base, options.records, folder, &cluster, retention).await?;
@@ -91,6 +93,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let directory = (directory_cache.directory(), directory_cache.stale());
     let sync = RecordSync::new(SyncMode::Validator, dialer.clone(), cluster.clone(), directory, stores, feed.clone());
     let startup = Startup { base: &base, folder, dialer, directory_cache, cluster, sync, signer, view, supers };
+
     let records = startup.start_records(feed);
     startup.start_statements(engine);
     startup.connect_to_supers();
@@ -101,7 +104,9 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let events = Events::new(system_time_ms());
     records.publish_events(events.clone(), &base.tasks);
     let context = base.context(events, Arc::new(ValidatorPart { view: view.subscribe(), signer, records }));
-    let (node, rest) = (base.key.id(), base.rest_address);
+
+    let node = base.key.id();
+    let rest = base.rest_address;
     tracing::info!(%node, name = config.name, %cluster, %grpc, %rest, "starting validator");
     base.finish(&context, Some(grpc))
 }
@@ -126,6 +131,7 @@ async fn learn_cluster(base: &Base, known: &KnownPeers, directory_cache: &Direct
     if let Some(cluster) = known.cluster() {
         return Ok(cluster);
     }
+
     tracing::info!("requesting the directory");
     base.startup_router
         .set_waiting_for("no super or bootstrap node has answered yet; is one of cluster.supers running?");
@@ -134,6 +140,7 @@ async fn learn_cluster(base: &Base, known: &KnownPeers, directory_cache: &Direct
         directory = directory_cache.fetch_first(&sources) => directory,
         () = draining.cancelled() => bail!("stopped before a super or bootstrap node answered"),
     };
+
     let cluster: ClusterId = directory.cluster.parse().context("the directory has an invalid cluster id")?;
     known.pin_cluster(&cluster)?;
     Ok(cluster)
@@ -176,6 +183,7 @@ impl Startup<'_> {
         let Base { config, tasks, options, .. } = self.base;
         let (ingress, forwarding) = Ingress::new(self.dialer.clone(), self.supers.clone(), tasks.draining());
         tasks.spawn("forwarding records", infallible(forwarding));
+
         let folder = self.folder.map(Path::to_path_buf);
         let stores = self.sync.stores();
         let recovering = recovery::keep_open(stores.clone(), folder, options.restart.clone(), tasks.draining());
@@ -183,6 +191,7 @@ impl Startup<'_> {
         let pruning = retention::run(stores.clone(), tasks.draining());
         tasks.spawn("limiting stored records", infallible(pruning));
         tasks.spawn("fetching missing batches", infallible(self.sync.clone().run(tasks.draining())));
+
         RecordsPart {
             cluster: watch::channel(Some(self.cluster.clone())).1,
             ingress,
@@ -218,6 +227,7 @@ impl Startup<'_> {
         let announcing =
             announce::run(self.dialer.clone(), config.cluster_id.clone(), announced_to, info, tasks.draining());
         tasks.spawn("announcing this node", infallible(announcing));
+
         let (_, is_needed) = watch::channel(true);
         let refreshing = self.directory_cache.clone().run(
             self.supers.clone(),
@@ -227,6 +237,7 @@ impl Startup<'_> {
             tasks.draining(),
         );
         tasks.spawn("the directory", infallible(refreshing));
+
         let streams = SuperStreams {
             dialer: self.dialer.clone(),
             name: config.name.clone(),
@@ -247,10 +258,12 @@ impl Startup<'_> {
         let Base { config, tasks, key, metrics, .. } = self.base;
         let gate = Gate::new(self.base.grpc_limits(), metrics.connections_refused.clone());
         let max_streams = usize::try_from(config.records.streams).unwrap_or(usize::MAX);
-        let (cluster, sync) = (self.cluster.clone(), self.sync.clone());
+        let cluster = self.cluster.clone();
+        let sync = self.sync.clone();
         let (readers, checking) =
             crate::readers::Readers::new(self.dialer.clone(), &cluster, self.supers.clone(), &self.directory_cache);
         tasks.spawn_connection("checking readers", run_until(tasks.draining(), checking));
+
         let service = record_server::server(cluster, self.signer.clone(), readers, sync, max_streams, tasks.draining());
         let services = NodeServices::default().with(service).with_max_calls(KEEPER_CALLS);
         tasks.spawn("gRPC", infallible(services.serve(listener, gate, tls::server_config(key)?, tasks.draining())));

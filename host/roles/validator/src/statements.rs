@@ -87,9 +87,11 @@ impl StatementSigner {
     /// Follows the leader until `stop`.
     pub async fn run(self, stop: CancellationToken) {
         let Self { dialer, cluster, mut view, engine, file, accepted } = self;
-        let (key, report) = (dialer.key.clone(), AuditReport::default());
+        let key = dialer.key.clone();
+        let report = AuditReport::default();
         let work = Work { key, cluster, engine, file, accepted, checkpoint: None, running: None, report };
         let session = Session { dialer, work: Arc::new(Mutex::new(work)) };
+
         loop {
             let leader = leader_of(&view.borrow_and_update());
             tokio::select! {
@@ -120,12 +122,14 @@ impl Session {
     /// Never returns.
     async fn follow(&self, leader: Option<&(NodeId, String)>) {
         let Some((key, address)) = leader else { return std::future::pending().await };
-        let (mut call_retry, mut problem_retry) = (CALL_RETRY, PROBLEM_RETRY);
+        let mut call_retry = CALL_RETRY;
+        let mut problem_retry = PROBLEM_RETRY;
         loop {
             let Some(mut client) = self.connect(*key, address).await else {
                 sleep(call_retry.after_failure()).await;
                 continue;
             };
+
             let Err(interruption) = self.exchange(&mut client, &mut call_retry).await;
             let retry =
                 if matches!(interruption, Interruption::Call(_)) { &mut call_retry } else { &mut problem_retry };
@@ -135,6 +139,7 @@ impl Session {
                     Ok(())
                 })
                 .await;
+
             let _best_effort = self.report(&mut client).await;
             drop(client);
             sleep(retry.after_failure()).await;
@@ -158,6 +163,7 @@ impl Session {
                 self.work(|work| work.start(start)).await?;
                 continue;
             };
+
             let page = call(client.rounds(position)).await?;
             if let Some(digest) = self.work(|work| work.check(page)).await? {
                 let answer = call(client.component(pb::AuditComponentRequest { digest: digest.0.to_vec() })).await?;
@@ -178,7 +184,8 @@ impl Session {
         &self,
         step: impl FnOnce(&mut Work) -> Result<T, Interruption> + Send + 'static,
     ) -> Result<T, Interruption> {
-        let (work, span) = (Arc::clone(&self.work), tracing::Span::current());
+        let work = Arc::clone(&self.work);
+        let span = tracing::Span::current();
         let run = move || span.in_scope(|| step(&mut work.lock()));
         tokio::task::spawn_blocking(run).await.unwrap_or_else(|error| Err(Interruption::Local(error.to_string())))
     }
@@ -210,7 +217,9 @@ impl Work {
 
     /// Returns the log index of the checkpoint; 0 = none.
     fn load_checkpoint(&mut self) -> Result<u64, Interruption> {
-        if let Some(file) = self.file.as_ref().filter(|_| self.checkpoint.is_none()) {
+        if self.checkpoint.is_none()
+            && let Some(file) = &self.file
+        {
             let failed = |why: &str| Interruption::Local(format!("cannot read {CHECKPOINT_FILE}: {why}"));
             let damaged = || failed("it is damaged; delete it to start like a new validator");
             let stored = match std::fs::read(file) {
@@ -220,12 +229,14 @@ impl Work {
             };
             self.checkpoint = stored.filter(|stored| stored.statement.cluster == self.cluster);
         }
+
         Ok(self.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.statement.index.0))
     }
 
     fn start(&mut self, start: AuditStart) -> Result<(), Interruption> {
         let Some((index, row)) = start.state else { return Ok(()) };
-        let (state, checkpoint) = (unpack_state(index, &row)?, self.checkpoint.clone());
+        let state = unpack_state(index, &row)?;
+        let checkpoint = self.checkpoint.clone();
         let cosigner = Cosigner::start(self.cluster.clone(), state, start.sealed, checkpoint, self.accepted)?;
         if self.report.problem.is_none() {
             tracing::info!(from_round = cosigner.first_round().0, "checking rounds for statements");
@@ -239,12 +250,14 @@ impl Work {
         // Only a successful step puts the cosigner back, so none is used after a difference.
         let Some(mut running) = self.running.take() else { return Ok(None) };
         let (cosigner, policies) = &mut *running;
+
         let applied = page.rounds.into_iter().try_for_each(|round| {
             apply_round(cosigner, policies, round)?;
             self.note_progress(cosigner);
             Ok(())
         });
         self.sign(cosigner)?;
+
         let missing = match (applied, policies.take_missing()) {
             (Ok(()), _) => None,
             (Err(Interruption::Stopped(Stop::PolicyUnavailable { .. })), Some(component)) => Some(component),
@@ -272,6 +285,7 @@ impl Work {
             }
             self.checkpoint = Some(checkpoint.clone());
         }
+
         let signed = cosigner.statements().map(|due| (due.clone(), self.key.sign(STATEMENT_TYPE, &due.payload())));
         self.report.signatures = signed.collect();
         Ok(())
@@ -292,6 +306,7 @@ impl Work {
         } else {
             "this validator retries within five minutes"
         };
+
         let problem = match interruption {
             Interruption::Call(status) => {
                 // A super of an earlier release has no such service. The streams to the supers report lost connections.
@@ -304,10 +319,13 @@ impl Work {
             Interruption::Stopped(stop) => stop.to_string(),
             Interruption::Local(problem) => problem,
         };
+
         if self.report.problem.as_ref() != Some(&problem) {
             tracing::error!(problem, hint, "not signing statements");
         }
-        (self.running, self.report.problem, self.report.is_difference) = (None, Some(problem), is_difference);
+        self.running = None;
+        self.report.problem = Some(problem);
+        self.report.is_difference = is_difference;
     }
 }
 
@@ -319,6 +337,7 @@ fn apply_round(
     let row = read_row(round.settlement.unwrap_or_default());
     let settlement = unpack_command(&row)?;
     cosigner.announce(row.0, &settlement)?;
+
     for row in round.commands.into_iter().map(read_row) {
         cosigner.apply(row.0, &unpack_command(&row)?, policies)?;
     }

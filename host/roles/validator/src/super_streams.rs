@@ -149,8 +149,10 @@ impl SuperStreams {
     /// Maintains a stream to every super until `stop`.
     pub async fn run(self, stop: CancellationToken) {
         let mut streams: BTreeMap<String, tokio::task::AbortHandle> = BTreeMap::new();
-        let (mut tasks, locks) = (JoinSet::new(), StreamLocks::default());
+        let mut tasks = JoinSet::new();
+        let locks = StreamLocks::default();
         let mut supers = self.supers.clone();
+
         loop {
             let wanted: BTreeMap<String, PeerAddress> =
                 supers.borrow_and_update().iter().map(|to| (to.to_string(), to.clone())).collect();
@@ -164,6 +166,7 @@ impl SuperStreams {
             for (entry, to) in wanted {
                 streams.entry(entry).or_insert_with(|| tasks.spawn(self.clone().maintain(to, locks.clone())));
             }
+
             tokio::select! {
                 () = stop.cancelled() => return,
                 // The leader may be a super that has joined since the directory was fetched.
@@ -190,6 +193,7 @@ impl SuperStreams {
         let address = host_port(&to);
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut last_error = None;
+
         loop {
             let began = Instant::now();
             let result = match self.dialer.connect(&to).await {
@@ -204,6 +208,7 @@ impl SuperStreams {
                 },
                 Err(error) => Err(error.into()),
             };
+
             match result {
                 Ok(()) if began.elapsed() >= STABLE_AFTER => retry.reset(),
                 Ok(()) => {}
@@ -229,13 +234,16 @@ impl SuperStreams {
             .max_encoding_message_size(MESSAGE_BYTES);
         let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
         let send = |message: FromValidator| out.try_send(write_validator_message(&message)).is_ok();
+
         // A super needs this index only when it becomes the leader, to send the later seals. So it is not sent with
         // each batch, but while the super does not lead.
         let complete_to = self.signer.feed().complete_to();
         let report_stored = || send(FromValidator::StoredUpTo(*complete_to.borrow()));
+
         let mut handshake = Some(self.handshake_lock.lock().await);
         let stores = self.sync.stores();
-        let (known_lost, holdings) = (stores.current().lost_attempts()?, stores.holdings()?);
+        let known_lost = stores.current().lost_attempts()?;
+        let holdings = stores.holdings()?;
         send(FromValidator::Hello(ValidatorHello {
             cluster: self.cluster.to_string(),
             lost: known_lost.clone(),
@@ -245,6 +253,7 @@ impl SuperStreams {
             level: FeatureLevel::NEWEST,
             holdings: Some(holdings.clone()),
         }));
+
         // The timeout matters, because the other streams wait for this handshake.
         let answer = timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound)))
             .await
@@ -252,7 +261,9 @@ impl SuperStreams {
         let answer = answer.map_err(CallError::Status)?;
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
-        let (folder, cluster) = (self.folder.clone(), self.cluster.clone());
+
+        let folder = self.folder.clone();
+        let cluster = self.cluster.clone();
         let imported_keys = self.sync.imported_keys().subscribe();
         let reports =
             Reports { out: out.clone(), stores: stores.clone(), reported: holdings, folder, cluster, imported_keys };
@@ -263,9 +274,12 @@ impl SuperStreams {
             PeerAddress { key: Some(key), ..to.clone() },
             out.clone(),
         );
-        let (mut is_accepted, mut heartbeat_sent) = (false, false);
+
+        let mut is_accepted = false;
+        let mut heartbeat_sent = false;
         // Whether this super is the leader, and the validators whose equivocation was reported to it.
-        let (mut is_leader, mut reported) = (false, BTreeSet::new());
+        let mut is_leader = false;
+        let mut reported = BTreeSet::new();
         loop {
             let next = match timeout(HEARTBEAT_INTERVAL, inbound.message()).await {
                 Ok(Ok(Some(next))) => {
@@ -284,6 +298,7 @@ impl SuperStreams {
                     continue;
                 }
             };
+
             match read_super_message(next).map_err(CallError::Malformed)? {
                 ToValidator::Welcome { cluster, lost } => {
                     if cluster != self.cluster.to_string() {
@@ -308,7 +323,8 @@ impl SuperStreams {
                     return Err(error);
                 }
                 ToValidator::IsLeader(leads) => {
-                    (is_leader, reported) = (leads, BTreeSet::new());
+                    is_leader = leads;
+                    reported = BTreeSet::new();
                     if !leads {
                         report_stored();
                     }
@@ -339,7 +355,8 @@ impl SuperStreams {
                 }
                 ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
                 ToValidator::BecomeCollector { batch, attempt } => {
-                    let (signer, out) = (self.signer.clone(), out.clone());
+                    let signer = self.signer.clone();
+                    let out = out.clone();
                     self.signer.spawn(async move {
                         let result = match signer.gather(batch, attempt).await {
                             Ok(seal) => FromValidator::Seal(Box::new(seal)),
@@ -356,7 +373,8 @@ impl SuperStreams {
                 ToValidator::Sealed(batch) => {
                     self.signer.detect_equivocation(&batch);
                     // Store the batch in the background. Batches that arrive meanwhile can then share its transaction.
-                    let (signer, sync) = (self.signer.clone(), self.sync.clone());
+                    let signer = self.signer.clone();
+                    let sync = self.sync.clone();
                     self.signer.spawn(async move {
                         if !signer.store_sealed(*batch).await {
                             sync.report_gap();
@@ -368,12 +386,14 @@ impl SuperStreams {
                 }
                 ToValidator::Alive => {}
             }
+
             for evidence in self.signer.equivocations().into_iter().filter(|_| is_leader) {
                 if reported.insert(evidence.validator) {
                     send(FromValidator::Evidence(Box::new(evidence)));
                 }
             }
         }
+
         if is_accepted { Ok(()) } else { Err(StreamError::NoWelcome) }
     }
 
@@ -381,7 +401,8 @@ impl SuperStreams {
     async fn handle_welcome(&self, reported: Option<&LostAttempts>, welcome: LostAttempts) -> Result<(), StreamError> {
         let lost = LostAttempts::after_welcome(reported, welcome);
         if reported != Some(&lost) {
-            let (store, row) = (Arc::clone(self.sync.stores().current()), lost.clone());
+            let store = Arc::clone(self.sync.stores().current());
+            let row = lost.clone();
             let stored = tokio::task::spawn_blocking(move || store.set_lost_attempts(&row));
             stored.await.map_err(|_| StreamError::StorePanicked)??;
             if lost.last_batch > 0 {
@@ -391,6 +412,7 @@ impl SuperStreams {
                 );
             }
         }
+
         self.signer.abstain_from(lost);
         Ok(())
     }

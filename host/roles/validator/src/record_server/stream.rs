@@ -44,7 +44,9 @@ impl BatchStream {
         let store = Arc::clone(self.server.sync.stores().current());
         let mut reader = self.server.signer.feed().read_after(after, store);
         // An earlier release takes the first heartbeat for the end of its catching up, and needs none before it is due.
-        let (mut has_caught_up, mut has_sent) = (!self.takes_withheld, false);
+        let mut has_caught_up = !self.takes_withheld;
+        let mut has_sent = false;
+
         loop {
             let wait = if has_caught_up || reader.is_behind() { HEARTBEAT_INTERVAL } else { Duration::ZERO };
             let page = match timeout(wait, reader.next()).await {
@@ -63,6 +65,7 @@ impl BatchStream {
                     continue;
                 }
             };
+
             self.server.readers.check(self.node).await?;
             for batch in page {
                 if self.takes_withheld || batch.records.iter().all(|record| record.whole().is_some()) {
@@ -83,7 +86,8 @@ impl BatchStream {
             let ranges: Vec<_> = records.within(genesis).ranges().rev().collect();
             for (_, mut left) in ranges {
                 while !left.is_empty() {
-                    let (store, range) = (Arc::clone(&store), left.clone());
+                    let store = Arc::clone(&store);
+                    let range = left.clone();
                     let page =
                         tokio::task::spawn_blocking(move || store.newest_within(range, PAGE_BYTES, PAGE_BATCHES));
                     let page = page.await.map_err(read_failed)?.map_err(read_failed)?;
@@ -91,6 +95,7 @@ impl BatchStream {
                         break;
                     };
                     left = *left.start()..=below;
+
                     self.server.readers.check(self.node).await?;
                     for batch in page {
                         self.send_batch(batch).await?;

@@ -72,7 +72,8 @@ mod tests {
 
     /// Holds a stream until its turn ends.
     async fn stream(turns: &Turns) -> tokio::task::JoinHandle<()> {
-        let (permit, turns) = (turns.take().await.unwrap(), turns.clone());
+        let permit = turns.take().await.unwrap();
+        let turns = turns.clone();
         tokio::spawn(async move {
             turns.wait_for_end().await;
             drop(permit);
@@ -81,23 +82,27 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_waiting_node_ends_the_oldest_stream_after_its_turn_and_no_other() {
-        let (turns, start) = (Turns::new(2), Instant::now());
+        let turns = Turns::new(2);
+        let start = Instant::now();
         let oldest = stream(&turns).await;
         sleep(TURN / 5).await;
         let second = stream(&turns).await;
         let third = stream(&turns).await;
         assert_eq!(start.elapsed(), TURN);
+
         sleep(TURN * 10).await;
         assert_eq!([&oldest, &second, &third].map(|stream| stream.is_finished()), [true, false, false]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_queue_and_the_wait_have_limits() {
-        let (turns, start) = (Turns::new(1), Instant::now());
+        let turns = Turns::new(1);
+        let start = Instant::now();
         let never_ends = turns.take().await;
         let (waited, refused) = tokio::join!(turns.take(), async { (turns.take().await, start.elapsed()) });
         assert!(waited.is_none() && refused.0.is_none());
         assert_eq!((start.elapsed(), refused.1), (MAX_WAIT, Duration::ZERO));
+
         drop(never_ends);
         let next = stream(&turns).await;
         sleep(TURN * 10).await;

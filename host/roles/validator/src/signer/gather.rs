@@ -46,11 +46,13 @@ impl Signer {
                         return (batch, result);
                     }
                 }
+
                 if changed.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }
         };
+
         timeout(within, waiting).await.ok()
     }
 
@@ -98,9 +100,11 @@ impl Signer {
         if !request.attestation.is_signed_by(&from, &request.signature) {
             return Err(AttestError::InvalidSignature);
         }
+
         let within = self.lock().collector_timeout.min(MAX_ATTEST_WAIT);
         let Attestation { batch: number, attempt, .. } = request.attestation;
         let result = self.wait_for_result(number, attempt, within).await;
+
         // Record only attestations for batches that this validator has received. The number of stored attestations is
         // limited, and a validator that invents batches must not displace the others.
         if let Some((batch, _)) = &result
@@ -108,6 +112,7 @@ impl Signer {
         {
             self.record_attestation(from, &request.attestation, request.signature);
         }
+
         let (batch, root) = match result {
             Some((batch, JudgeResult::Persisted { root, .. })) => (batch, root),
             Some((_, JudgeResult::Abstains(why))) => return Err(why.into()),
@@ -115,10 +120,12 @@ impl Signer {
                 return Err(AttestError::Abstains(self.pending_reason(number, attempt).into()));
             }
         };
+
         let ours = self.attestation(&batch, root);
         if ours == request.attestation {
             return Ok(self.sign(&ours, batch.ordered_ms));
         }
+
         if (ours.attempt, &ours.cluster) == (request.attestation.attempt, &request.attestation.cluster)
             && ours.root != request.attestation.root
         {
@@ -141,6 +148,7 @@ impl Signer {
                 state.validators.set.clone(),
             )
         };
+
         let pending = || GatherError::Abstains(self.pending_reason(number, attempt).into());
         let (batch, result) = self.wait_for_result(number, attempt, timeout_per_validator).await.ok_or_else(pending)?;
         let (codes, root) = match result {
@@ -151,10 +159,13 @@ impl Signer {
         if batch.attempt != attempt {
             return Err(GatherError::AttemptEnded { requested: attempt, current: batch.attempt });
         }
+
         let attestation = self.attestation(&batch, root);
         let Attested { signature, time } = self.sign(&attestation, batch.ordered_ms);
-        let (mut signatures, mut times) = (vec![(self.inner.key.id(), signature)], Vec::from_iter(time));
+        let mut signatures = vec![(self.inner.key.id(), signature)];
+        let mut times = Vec::from_iter(time);
         self.inner.metrics.signatures.inc();
+
         let request = AttestRequest { signature, attestation: attestation.clone() };
         #[cfg(feature = "testing")]
         let request = if self.inner.faults.sends_wrong_root.load(std::sync::atomic::Ordering::Relaxed) {
@@ -163,6 +174,7 @@ impl Signer {
         } else {
             request
         };
+
         let others = set.into_iter().filter(|other| other.node != self.inner.key.id());
         let mut answers: FuturesUnordered<_> = others
             .map(|other| {
@@ -171,6 +183,7 @@ impl Signer {
                 async move { (other.node, name, timeout(timeout_per_validator, answer).await) }
             })
             .collect();
+
         let mut missing = Vec::new();
         while times.len() < quorum {
             let next = if signatures.len() < quorum {
@@ -179,6 +192,7 @@ impl Signer {
                 timeout(TIME_WAIT, answers.next()).await.unwrap_or_default()
             };
             let Some((node, name, answer)) = next else { break };
+
             let why = match answer {
                 Ok(Ok(Attested { signature, time })) if attestation.is_signed_by(&node, &signature) => {
                     self.record_attestation(node, &attestation, signature);
@@ -198,13 +212,16 @@ impl Signer {
             tracing::debug!(batch = number, %node, why = why.to_string(), "no signature");
             missing.push((name, why));
         }
+
         if signatures.len() < quorum {
             return Err(GatherError::NoQuorum { signatures: signatures.len(), quorum, missing, codes: codes.to_vec() });
         }
+
         if self.lock().witness.has_conflict(&attestation) {
             // A validator has signed another root for this batch. If it also signs this root, that proves equivocation,
             // so receive the remaining answers in the background.
-            let (signer, attestation) = (self.clone(), attestation.clone());
+            let signer = self.clone();
+            let attestation = attestation.clone();
             self.spawn(async move {
                 while let Some((node, _, answer)) = answers.next().await {
                     if let Ok(Ok(Attested { signature, .. })) = answer
@@ -215,10 +232,12 @@ impl Signer {
                 }
             });
         }
+
         #[cfg(feature = "testing")]
         if self.inner.faults.withholds_certificate.load(std::sync::atomic::Ordering::Relaxed) {
             return Err(GatherError::Withheld);
         }
+
         signatures.sort_unstable_by_key(|(node, _)| *node);
         times.sort_unstable_by_key(|time| time.validator);
         let times = (times.len() >= quorum).then_some(SignedTimes { ordered_ms: batch.ordered_ms, signers: times });

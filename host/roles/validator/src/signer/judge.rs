@@ -44,10 +44,15 @@ impl Signer {
         if is_known || state.evaluations.len() >= MAX_EVALUATIONS && !state.evaluations.contains_key(&number) {
             return;
         }
-        let (batch, contents) = (Arc::new(batch), Arc::new(contents));
+
+        let batch = Arc::new(batch);
+        let contents = Arc::new(contents);
         let (result_tx, result) = watch::channel(JudgeResult::Pending);
-        let (signer, evaluated_batch, records) = (self.clone(), Arc::clone(&batch), Arc::clone(&contents));
+        let signer = self.clone();
+        let evaluated_batch = Arc::clone(&batch);
+        let records = Arc::clone(&contents);
         let abstains = state.lost.contains(&batch);
+
         let task = self.spawn(async move {
             let outcome = if abstains {
                 JudgeResult::Abstains(Abstention::LostAttempt)
@@ -59,10 +64,12 @@ impl Signer {
             {
                 tracing::warn!(batch = number, why = why.to_string(), "not signing this batch");
             }
+
             result_tx.send_replace(outcome);
             // Keep the sender alive, so that the channel closes only when the evaluation is dropped.
             std::future::pending::<()>().await;
         });
+
         state.evaluations.insert(number, BatchEvaluation { batch, contents, result, task });
         drop(state);
         self.notify_changed();
@@ -78,13 +85,17 @@ impl Signer {
             Ok(decision) => decision,
             Err(why) => return JudgeResult::Abstains(why),
         };
+
         let result = loop {
             let (answer_tx, answer) = oneshot::channel();
-            let (number, attempt, contents) = (batch.number, batch.attempt, Arc::clone(&contents));
+            let number = batch.number;
+            let attempt = batch.attempt;
+            let contents = Arc::clone(&contents);
             let write = PendingWrite::Persist { batch: number, attempt, root, contents, answer: answer_tx };
             if self.inner.writes.send(write).await.is_err() {
                 return JudgeResult::Abstains(Abstention::Stopping);
             }
+
             let answer = answer.await;
             // After a disk error, wait until the disk works again, because the batch may still need this signature.
             if !matches!(answer, Ok(Err(_))) || !self.inner.store.must_reopen() {
@@ -94,6 +105,7 @@ impl Signer {
                 sleep(RETRY_DELAY).await;
             }
         };
+
         match result {
             Ok(Ok(SignPermission::Sign)) => JudgeResult::Persisted { codes: Arc::new(codes), root },
             Ok(Ok(SignPermission::AlreadySealed)) => JudgeResult::Abstains(Abstention::AlreadySealed),
@@ -116,17 +128,22 @@ impl Signer {
         batch: &Arc<Batch>,
         contents: &Arc<BatchContents>,
     ) -> Result<(Vec<u16>, Digest), Abstention> {
-        let (mut is_checked, mut is_logged) = (false, false);
+        let mut is_checked = false;
+        let mut is_logged = false;
         loop {
             let Ready { policy, config, .. } = self.prepared(&batch.policy).await;
             let policy = policy.with_limits(self.lock().limits);
-            let (signer, judged, contents) = (self.clone(), Arc::clone(batch), Arc::clone(contents));
+            let signer = self.clone();
+            let judged = Arc::clone(batch);
+            let contents = Arc::clone(contents);
             let permit = self.inner.evaluation_permits.acquire().await;
+
             // All steps share one thread. For a small batch, a switch between threads takes longer than a step.
             let decided = tokio::task::spawn_blocking(move || {
                 if !is_checked {
                     check_records(&signer.inner.cluster, &judged, &contents)?;
                 }
+
                 let review =
                     Review { config: &config, context: judged.context(), records: &contents.reviewed(&judged) };
                 let codes = signer.run_policy(&policy, &judged, &review).map_err(Undecided::Fault)?;
@@ -137,6 +154,7 @@ impl Signer {
             let decided = decided.await;
             // Release the permit before the wait, so that other batches can be evaluated.
             drop(permit);
+
             match decided {
                 Ok(Ok(decision)) => return Ok(decision),
                 Ok(Err(Undecided::Abstains(why))) => return Err(why),
@@ -218,6 +236,7 @@ fn check_records(cluster: &ClusterId, batch: &Batch, contents: &BatchContents) -
     if let Some(record) = unproven.first() {
         return Err(Abstention::UnprovenAuthor(record.digest()));
     }
+
     for submitted in &contents.records {
         header::read(&submitted.record, cluster)
             .map_err(|why| Abstention::InvalidRecord { digest: submitted.record.digest(), why })?;

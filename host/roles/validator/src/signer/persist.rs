@@ -52,6 +52,7 @@ impl Signer {
     pub async fn store_sealed(&self, batch: Batch) -> bool {
         let certificate = batch.certificate(&self.inner.cluster);
         let (Some(seal), Some(certificate)) = (batch.sealed, certificate) else { return true };
+
         let seal = {
             let mut state = self.lock();
             state.newest_seal = state.newest_seal.max(Some(seal.log_index));
@@ -65,6 +66,7 @@ impl Signer {
             })
         };
         self.notify_changed();
+
         let (done, is_done) = oneshot::channel();
         self.inner.writes.send(PendingWrite::Seal { seal, done }).await.is_ok() && is_done.await.is_ok()
     }
@@ -82,6 +84,7 @@ impl ReceivedSeal {
                 .ok()?
                 .map(Arc::new)
         })?;
+
         let batch = SealedBatch {
             log_index: seal.log_index,
             previous: seal.previous,
@@ -90,6 +93,7 @@ impl ReceivedSeal {
             verdicts: seal.verdicts(),
             records: contents.records.iter().map(|submitted| submitted.record.clone().into()).collect(),
         };
+
         if let Some(set) = set
             && let Err(why) = batch.check_with(&set, least_quorum(set.len()), &verified)
         {
@@ -107,7 +111,9 @@ pub(super) async fn write_all(store: Arc<Records>, feed: SealedFeed, mut pending
         if pending.recv_many(&mut all, MAX_BATCHES_PER_WRITE).await == 0 {
             return;
         }
-        let (store, feed) = (Arc::clone(&store), feed.clone());
+
+        let store = Arc::clone(&store);
+        let feed = feed.clone();
         let written = tokio::task::spawn_blocking(move || write(&store, &feed, all));
         // If writing panics, the waiting callers get an error, because their channels are dropped.
         let _ = written.await;
@@ -115,7 +121,8 @@ pub(super) async fn write_all(store: Arc<Records>, feed: SealedFeed, mut pending
 }
 
 fn write(store: &Records, feed: &SealedFeed, all: Vec<PendingWrite>) {
-    let (mut unsigned, mut sealed) = (Vec::new(), Vec::new());
+    let mut unsigned = Vec::new();
+    let mut sealed = Vec::new();
     for write in all {
         match write {
             PendingWrite::Persist { batch, attempt, root, contents, answer } => {
@@ -124,6 +131,7 @@ fn write(store: &Records, feed: &SealedFeed, all: Vec<PendingWrite>) {
             PendingWrite::Seal { seal, done } => sealed.extend(seal.check(store).map(|batch| (batch, done))),
         }
     }
+
     // Readers of the feed need the store if a batch arrives before the previous one.
     sealed.sort_by_key(|(batch, _)| batch.log_index);
     let (sealed, done): (Vec<_>, Vec<_>) = sealed.into_iter().unzip();
@@ -136,6 +144,7 @@ fn write(store: &Records, feed: &SealedFeed, all: Vec<PendingWrite>) {
             contents,
         })
         .collect();
+
     let permissions = match store.persist_and_seal(&pending_batches, &sealed, KEEP_SIGNED_ROOTS) {
         Ok((permissions, results)) => {
             if !sealed.is_empty() {
@@ -151,6 +160,7 @@ fn write(store: &Records, feed: &SealedFeed, all: Vec<PendingWrite>) {
             vec![Err(Arc::new(error)); unsigned.len()]
         }
     };
+
     for ((.., answer), permission) in unsigned.into_iter().zip(permissions) {
         let _gone = answer.send(permission);
     }
@@ -167,6 +177,7 @@ fn publish(store: &Records, feed: &SealedFeed, results: impl Iterator<Item = (Se
         }
         (result == SealResult::New).then_some(batch)
     });
+
     // If the store cannot tell how complete it is, the feed keeps its index.
     feed.publish(new, store.complete_to().unwrap_or_default());
 }
