@@ -199,6 +199,7 @@ pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<B
     if component.len() > COMPONENT_BYTES {
         return Err(BuildError::TooLarge { dir: dir.to_path_buf(), size: component.len() });
     }
+
     let path = out.map_or_else(|| dir.join(format!("{}.wasm", label.name)), Path::to_path_buf);
     write(&path, &component).map_err(|source| BuildError::File { path: path.clone(), source })?;
     Ok(BuiltComponent { path, digest: Digest::of(&component), size: component.len(), label })
@@ -230,6 +231,7 @@ fn read(path: &Path) -> Result<String, BuildError> {
         if !metadata.is_file() || metadata.len() > SOURCE_BYTES {
             return Err(io::Error::other(format!("this is not a file of at most {SOURCE_BYTES} bytes")));
         }
+
         let bytes = fs::read(path)?;
         let text = decode(&bytes).map_err(|error| io::Error::other(format!("{error}; {}", error.hint())))?;
         Ok(text.into_owned())
@@ -294,11 +296,13 @@ mod tests {
             "DIR: no Cargo.toml (Rust), pingward.toml (C) or package.json (JavaScript) here; `pingward policy new NAME \
              --slot SLOT` makes a folder to start from"
         );
+
         for language in Language::ALL {
             fs::write(dir.join(language.manifest()), "").unwrap();
             assert_eq!(Language::of(dir).unwrap(), language);
             fs::remove_file(dir.join(language.manifest())).unwrap();
         }
+
         fs::write(dir.join("Cargo.toml"), "").unwrap();
         fs::write(dir.join("package.json"), "").unwrap();
         assert_eq!(

@@ -135,6 +135,7 @@ pub fn cases(text: &str) -> Result<Vec<Case>, CaseError> {
         .into_iter()
         .map(|keys| Case { keys, source: source.clone(), config: None, answers_wasi: true })
         .collect();
+
     for case in &cases {
         case.check()?;
     }
@@ -149,7 +150,11 @@ impl Case {
     /// The slot that the case is for, if it names one. Cases with records are for signing, and those with replies for check.
     pub fn slot(&self) -> Option<Slot> {
         let named_slot = self.keys.slot.as_ref().and_then(|slot| slot.parse().ok());
-        named_slot.or(self.has_replies().then_some(Slot::Check)).or(self.is_batch().then_some(Slot::Signing))
+        match named_slot {
+            None if self.has_replies() => Some(Slot::Check),
+            None if self.is_batch() => Some(Slot::Signing),
+            _ => named_slot,
+        }
     }
 
     /// The same case with another config, as JSON with sorted keys and no spaces.
@@ -214,9 +219,12 @@ impl Case {
     }
 
     fn check(&self) -> Result<(), CaseError> {
-        if let Some(slot) = self.keys.slot.as_ref().filter(|_| self.slot().is_none()) {
+        if let Some(slot) = &self.keys.slot
+            && self.slot().is_none()
+        {
             return Err(self.error(file::unknown_word_text(slot, "slot", &Slot::ALL.map(Slot::name))));
         }
+
         if self.has_replies() {
             self.check_replies()?;
         } else if self.slot() == Some(Slot::Check) {
@@ -234,6 +242,7 @@ impl Case {
         } else {
             self.check_rounds()?;
         }
+
         self.check_expect()
     }
 
@@ -249,7 +258,8 @@ impl Case {
     }
 
     fn check_expect(&self) -> Result<(), CaseError> {
-        let (expect, members) = (&self.keys.expect, self.member_count());
+        let expect = &self.keys.expect;
+        let members = self.member_count();
         let each = self.rows_key();
         let lengths = [
             expect.verdict.as_ref().map(Vec::len),
@@ -265,6 +275,7 @@ impl Case {
         if lengths.into_iter().flatten().any(|length| length != members) {
             return Err(self.error(format!("`expect`: each list must have one value for each of the {members} {each}")));
         }
+
         if *expect == Expect::default() {
             let keys = if self.has_replies() {
                 "outcome, reason, value, request"
@@ -277,6 +288,7 @@ impl Case {
             };
             return Err(self.error(format!("`expect` is empty: add {keys} or fault")));
         }
+
         if self.has_replies() {
             self.check_replies_expect()?;
         } else if expect.outcome.is_some() || expect.value.is_some() || expect.request.is_some() {
@@ -286,10 +298,12 @@ impl Case {
         } else if expect.verdict.is_some() {
             return Err(self.error("`expect.verdict` is only for records; for members use `expect.standing`"));
         }
+
         let names = Standing::ALL.map(Standing::name);
         if let Some(other) = expect.standing.iter().flatten().find(|standing| !names.contains(&standing.as_str())) {
             return Err(self.error(file::unknown_word_text(other, "standing", &names)));
         }
+
         let kinds: Vec<&str> = FaultKind::ALL.map(FaultKind::name).into_iter().chain([NO_FAULT]).collect();
         match expect.fault.as_ref().filter(|kind| !kinds.contains(&kind.as_str())) {
             Some(other) => Err(self.error(file::unknown_word_text(other, "kind of fault", &kinds))),
@@ -309,6 +323,7 @@ impl Case {
     pub fn run(&self, engine: &Engine, slot: Slot, component: &[u8]) -> Result<CaseResult, CaseError> {
         let config = self.config()?;
         let settings = self.cluster_settings()?;
+
         if let Some(other) = self.slot().filter(|other| *other != slot) {
             return Err(
                 self.error(format!("the case is for the slot {other}, but the component is for the slot {slot}"))
@@ -324,6 +339,7 @@ impl Case {
                 format!("the case has members, but the component is for the slot {slot}: use `{needed}` instead");
             return Err(self.error(message));
         }
+
         let refused = |findings| CaseError::Refused {
             name: self.name().into(),
             position: self.source.position(self.keys.name.span().start),
@@ -331,6 +347,7 @@ impl Case {
             findings,
         };
         let limits = settings.policy_limits();
+
         if self.has_replies() {
             let check = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
             return self.run_replies(&config, &check);
@@ -344,6 +361,7 @@ impl Case {
             let policy = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
             return self.run_call(slot, &config, settings, &policy.with_wasi_answers(self.answers_wasi));
         }
+
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;
         self.run_rounds(slot, component, &config, settings, &admitted)
     }
@@ -365,12 +383,14 @@ impl Case {
     fn cluster_settings(&self) -> Result<Settings, CaseError> {
         let mut settings = Settings::default();
         if !self.keys.rounds.is_empty() {
-            (settings.interval_ms, settings.joins_round) = (self.interval_ms(), MAX_MEMBERS as u64);
+            settings.interval_ms = self.interval_ms();
+            settings.joins_round = MAX_MEMBERS as u64;
         }
         for (key, value) in &self.keys.settings {
             let text = value.as_str().map_or_else(|| value.to_string(), ToString::to_string);
             settings.set_unchecked(key, &text).map_err(|error| self.error(format!("`settings`: {key}: {error}")))?;
         }
+
         settings.check().map_err(|error| self.error(format!("`settings`: {error}")))?;
         Ok(settings)
     }

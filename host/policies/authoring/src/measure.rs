@@ -58,11 +58,13 @@ pub fn measure(
     let description = policy.description();
     let members = members(population, description);
     let mut memory = vec![0; population as usize * description.memory_bytes as usize];
+
     let mut times = Times::begin();
     let mut number = 1;
     while times.should_continue(time) {
         let round = round(number, population);
         let call = Call { config, round: &round, members: &members, memory: &memory };
+
         let began = Instant::now();
         let (after, used) = match slot {
             Slot::Ban => {
@@ -78,16 +80,19 @@ pub fn measure(
             }
         };
         times.add(began.elapsed(), used);
+
         match after {
             Ok(after) => memory = after,
             Err(fault) => {
-                let (config, settings) = (config.to_string(), Settings::default());
+                let config = config.to_string();
+                let settings = Settings::default();
                 let inputs = Inputs { slot, config, round, members, memory, settings };
                 return Err(Box::new(FailedCall { inputs, names: Vec::new(), fault }));
             }
         }
         number += 1;
     }
+
     Ok(times.finish(population))
 }
 
@@ -105,6 +110,7 @@ pub fn measure_review(
         // Too short for an object: a number is valid JSON of any length.
         None => vec![b'7'; bytes],
     };
+
     let ordered_ms = NOW_MS;
     let record = |at: u32| ReviewedRecord {
         sequence: u64::from(at) + 1,
@@ -145,6 +151,7 @@ pub fn measure_check(
     let reply = |(seed, request): (&Seed, _)| samples::reply(samples::transport(check), *seed, request, body.to_vec());
     let replies: Vec<Reply> = seeds.iter().zip(&requests).map(reply).collect();
     let largest = replies.iter().map(Reply::bytes).max().unwrap_or_default();
+
     let mut times = Times::begin();
     while times.should_continue(time) {
         let began = Instant::now();
@@ -158,6 +165,7 @@ pub fn measure_check(
         }
         times.add(began.elapsed(), fuel);
     }
+
     Ok(times.finish(checks))
 }
 

@@ -50,8 +50,10 @@ impl FailedCall {
         if !Slot::OF_ROUNDS.contains(&slot) {
             return None;
         }
+
         round_calls(policy.description()).into_iter().find_map(|(_, round, members, memory)| {
-            let (config, settings) = (config.to_string(), settings.clone());
+            let config = config.to_string();
+            let settings = settings.clone();
             let inputs = Inputs { slot, config, round, members, memory, settings };
             let fault = inputs.check(policy).err()?;
             Some(Self { inputs, names: Vec::new(), fault })
@@ -66,12 +68,14 @@ impl FailedCall {
         if !self.fault.kind.is_deterministic() || !search.fails(&all_members) {
             return None;
         }
+
         let (positions, ended_early) = search.minimize(all_members);
         let inputs = self.inputs.select_rows(&positions);
         // Use the fault of the smaller call: its message contains other numbers, such as indexes.
         let fault = inputs.check(policy).err().unwrap_or_else(|| self.fault.clone());
         let names = positions.iter().map(|at| self.names.get(*at).cloned().unwrap_or_default()).collect();
-        let (population, calls) = (self.inputs.members.len(), search.calls);
+        let population = self.inputs.members.len();
+        let calls = search.calls;
         Some(MinimalFailure { call: Self { inputs, names, fault }, positions, population, calls, ended_early })
     }
 
@@ -92,7 +96,8 @@ impl FailedCall {
             "After fixing the policy, write its results into `expect`, or: expect.fault = \"none\"".to_string(),
             String::new(),
         ];
-        let (inputs, names) = (&self.inputs, self.names.as_slice());
+        let inputs = &self.inputs;
+        let names = self.names.as_slice();
         CaseWriter { remarks: &remarks, name: &fault, inputs, names, expected: Expected::Fault(self.fault.kind) }.text()
     }
 }
@@ -143,11 +148,13 @@ impl Search<'_> {
         if parts == 2 {
             return None;
         }
+
         for from in (0..positions.len()).step_by(size) {
             if self.is_over() {
                 return None;
             }
-            let (before, after) = (positions.iter().take(from), positions.iter().skip(from + size));
+            let before = positions.iter().take(from);
+            let after = positions.iter().skip(from + size);
             let rest: Vec<usize> = before.chain(after).copied().collect();
             if self.fails(&rest) {
                 return Some((rest, parts - 1));

@@ -42,6 +42,7 @@ pub fn pack(module: &[u8], label: &Label) -> Result<Vec<u8>, PackError> {
     if !has_world {
         return Err(PackError::NoWorld);
     }
+
     let wrap = |error| PackError::Wrap { reason: format!("{error:#}") };
     let mut encoder = wit_component::ComponentEncoder::default();
     let component = encoder.validate(true).module(module).and_then(|encoder| encoder.encode()).map_err(wrap)?;
@@ -53,6 +54,7 @@ pub(crate) fn label_component(component: &[u8], label: &Label, revision: Option<
     let mut metadata = AddMetadata::default();
     metadata.name = AddMetadataField::Set(label.name.clone());
     let mut labelled = metadata.to_wasm(component).map_err(|error| PackError::Wrap { reason: format!("{error:#}") })?;
+
     let description = Some(label.description.as_str()).filter(|text| !text.is_empty());
     // The order of the annotations is part of the component's digest.
     for (name, text) in [("description", description), ("revision", revision), ("version", Some(&label.version))] {

@@ -175,6 +175,7 @@ pub fn project(dir: &Path, name: &str, slot: Slot, language: Language) -> Result
     if dir.exists() {
         return Err(ProjectError::Exists { dir: dir.into() });
     }
+
     let (template_name, cases) = cases(slot);
     let mut files = match language {
         Language::Rust => rust(slot, name)?,
@@ -182,6 +183,7 @@ pub fn project(dir: &Path, name: &str, slot: Slot, language: Language) -> Result
         Language::JavaScript => javascript(slot, name),
     };
     files.push(("cases.toml".into(), cases.replace(template_name, name)));
+
     write(dir, &files).inspect_err(|_| {
         // The folder did not exist before, so an incomplete project can be removed.
         let _ = fs::remove_dir_all(dir);
@@ -195,6 +197,7 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
     let manifest = template.manifest.replace(cases(slot).0, name).replace("../../sdk", &format!("pingward/{SDK}"));
     let workspace_table =
         "# Keep this project and its SDK out of any surrounding workspace.\n[workspace]\nexclude = [\"pingward\"]\n";
+
     let mut files = vec![
         ("Cargo.toml".into(), format!("{manifest}\n{workspace_table}")),
         ("Cargo.lock".into(), LOCK.into()),
@@ -215,6 +218,7 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
 fn c(slot: Slot, name: &str) -> Files {
     let template = template(slot, Language::C);
     let manifest = template.manifest.replace("sdk = \"../../sdk-c\"\nwit = \"../../../wit/policy.wit\"\n", "");
+
     let mut files = vec![
         ("pingward.toml".into(), manifest.replace(cases(slot).0, name)),
         ("rule.c".into(), template.source.into()),
@@ -231,6 +235,7 @@ fn javascript(slot: Slot, name: &str) -> Files {
     let manifest =
         template.manifest.replace("    \"sdk\": \"../../sdk-js\",\n    \"wit\": \"../../../wit/policy.wit\",\n", "");
     let lock = include_str!("../embedded/plugins/templates/ban-js/package-lock.json");
+
     let mut files = vec![
         ("package.json".into(), manifest.replace(cases(slot).0, name)),
         ("package-lock.json".into(), lock.replace(cases(Slot::Ban).0, name)),
@@ -287,17 +292,20 @@ fn sdk_workspace() -> Result<String, ProjectError> {
     let root: Table = WORKSPACE.parse().map_err(|_| invalid("TOML"))?;
     let workspace = root.get("workspace").and_then(|w| w.as_table()).ok_or_else(|| invalid("workspace"))?;
     let part = |name: &str| workspace.get(name).and_then(|p| p.as_table()).cloned().ok_or_else(|| invalid(name));
+
     let used = SDK_MANIFEST.1;
     let mut dependencies = part("dependencies")?;
     dependencies.retain(|name, _| used.contains(&format!("\n{name}.workspace")));
     let features = dependencies.get_mut("wit-bindgen").and_then(|entry| entry.get_mut("features")?.as_array_mut());
     features.ok_or_else(|| invalid("features of wit-bindgen"))?.retain(|feature| feature.as_str() != Some("macros"));
+
     let mut out = Table::new();
     out.insert("resolver".into(), "3".into());
     out.insert("members".into(), vec![SDK].into());
     out.insert("package".into(), part("package")?.into());
     out.insert("lints".into(), part("lints")?.into());
     out.insert("dependencies".into(), dependencies.into());
+
     let mut file = Table::new();
     file.insert("workspace".into(), out.into());
     let text = toml::to_string(&file).map_err(|error| ProjectError::Workspace(error.to_string()))?;
@@ -313,6 +321,7 @@ mod tests {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let rust = [&SDK_FILES[..], &[SDK_BINDINGS]].concat();
         let sdks = [("plugins/sdk/src", &rust[..]), ("plugins/sdk-c", &C_FILES), ("plugins/sdk-js", &JS_FILES)];
+
         for (folder, files) in sdks {
             let sources = [".rs", ".c", ".h", ".js", ".ts"]
                 .map(|suffix| test_support::files(&root.join(folder), suffix))
@@ -335,6 +344,7 @@ mod tests {
             let manifest: Table = fs::read_to_string(dir.join("Cargo.toml")).unwrap().parse().unwrap();
             assert_eq!(manifest["package"]["name"].as_str(), Some("tempo-7"));
             assert_eq!(manifest["dependencies"]["pingward-sdk"]["path"].as_str(), Some("pingward/plugins/sdk"));
+
             let sdk: Table = fs::read_to_string(dir.join("pingward/Cargo.toml")).unwrap().parse().unwrap();
             let dependencies = sdk["workspace"]["dependencies"].as_table().unwrap();
             assert_eq!(dependencies.keys().collect::<Vec<_>>(), ["wit-bindgen"]);
@@ -343,6 +353,7 @@ mod tests {
             assert!(WIT_FILES.iter().all(|(path, _)| dir.join("pingward/plugins/sdk/wit").join(path).exists()));
             assert!(matches!(project(&dir, "tempo-7", slot, Language::Rust), Err(ProjectError::Exists { .. })));
         }
+
         for name in ["", "7up", "My-rule", "a/b", "../x", &"x".repeat(65)] {
             let error = project(&folder.path().join("x"), name, Slot::Ban, Language::Rust).unwrap_err();
             assert!(matches!(error, ProjectError::Name { .. }), "{name}");
@@ -363,11 +374,13 @@ mod tests {
                 // Without `sdk` and `wit` in the manifest, the SDK in the project's own folder is used.
                 assert!(!manifest.contains("..") && manifest.contains(&format!("\"{slot}\"")), "{manifest}");
                 assert!(WIT_FILES.iter().all(|(path, text)| read(&format!("pingward/{path}")) == *text));
+
                 for (path, text) in sources {
                     let relative_path =
                         path.strip_prefix("plugins/sdk-c/").or(path.strip_prefix("plugins/sdk-js/")).unwrap();
                     assert_eq!(read(&format!("pingward/{relative_path}")), *text);
                 }
+
                 let function_names = match slot {
                     Slot::Ban => ["judge_one", "judgeOne"],
                     Slot::Reward => ["pay_one", "payOne"],
@@ -378,6 +391,7 @@ mod tests {
                 assert!(function_names.iter().any(|name| page.contains(name)), "{page}");
                 let option = if slot == Slot::Check { "--component ".into() } else { format!("demo --policy {slot}=") };
                 assert!(page.contains(&format!("{option}tempo-7.wasm")), "{page}");
+
                 for file in [&manifest, &page, &read("cases.toml")] {
                     assert!(
                         file.contains("tempo-7")
@@ -389,6 +403,7 @@ mod tests {
                 }
             }
         }
+
         let lock = fs::read_to_string(folder.path().join("ban-package.json/package-lock.json")).unwrap();
         assert!(lock.contains("tempo-7") && !lock.contains("http"), "the lock file must not name a registry");
     }

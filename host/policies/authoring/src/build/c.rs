@@ -68,6 +68,7 @@ impl Manifest {
             let cause = found.map(|found| format!("\nthe line has {found}: {}", found.hint())).unwrap_or_default();
             wrong(format!("{}{cause}", error.to_string().trim_end()))
         })?;
+
         // Name and version become part of the compiler's command line.
         let is_plain = |text: &str, max_len: usize| {
             let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-_.+".contains(&c);
@@ -79,6 +80,7 @@ impl Manifest {
         if !is_plain(&manifest.version, 32) {
             return Err(wrong("`version` must have 1 to 32 letters, digits and -_.+, such as \"0.1.0\"".into()));
         }
+
         let slot = parse_slot(dir, name, Some(&manifest.slot))?;
         Ok((manifest, slot))
     }
@@ -89,14 +91,17 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let (manifest, slot) = Manifest::read(dir)?;
     let sources = sources(dir)?;
     check_tools()?;
+
     let folder = create_build_dir(dir, options, "c")?;
     for (name, bytes) in bindings(dir, &manifest, slot)?.iter() {
         let path = folder.join(name);
         fs::write(&path, bytes).map_err(|source| BuildError::File { path, source })?;
     }
+
     let module = folder.join("module.wasm");
     compile(dir, &manifest, slot, &sources, &folder, &module)?;
     let bytes = fs::read(&module).map_err(|source| BuildError::File { path: module, source })?;
+
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
     let component = pack(&bytes, &label).map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
     Ok(CompilerOutput { label, component })
@@ -113,6 +118,7 @@ fn sources(dir: &Path) -> Result<Vec<String>, BuildError> {
         }
     }
     sources.sort();
+
     if sources.is_empty() {
         let reason = "no C file found; the policy is usually in rule.c".into();
         return Err(BuildError::Manifest { dir: dir.to_path_buf(), reason });
@@ -125,12 +131,14 @@ fn bindings(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Files, BuildE
     let wit = &dir.join(&manifest.wit);
     let wrong = |error| BuildError::Manifest { dir: wit.to_path_buf(), reason: format!("{error:#}") };
     let text = read(wit)?;
+
     let mut resolve = Resolve::default();
     let mut package = resolve.push_str("policy.wit", &text).map_err(wrong)?;
     if let Some(text) = read_world_wit(dir, wit, slot, manifest.authors)? {
         package = resolve.push_str(format!("{slot}.wit"), &text).map_err(wrong)?;
     }
     let world = resolve.select_world(&[package], Some(&contract::world(slot, manifest.authors))).map_err(wrong)?;
+
     let mut files = Files::default();
     let options = wit_bindgen_c::Opts { rename_world: Some("policy".into()), ..wit_bindgen_c::Opts::default() };
     options.build().generate(&mut resolve, world, &mut files).map_err(wrong)?;
@@ -144,10 +152,12 @@ fn check_tools() -> Result<(), BuildError> {
         let output = Command::new("clang").arg(argument).stdin(Stdio::null()).stderr(Stdio::null()).output();
         output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
     };
+
     let targets = clang_output("--print-targets").map_err(|_| missing("clang, the C compiler, is not installed"))?;
     if !targets.contains("wasm32") {
         return Err(missing("this clang cannot compile for WebAssembly"));
     }
+
     // If clang does not find the linker, it prints the name without a folder.
     let linker = clang_output("--print-prog-name=wasm-ld").unwrap_or_default();
     if !Path::new(linker.trim()).is_absolute() {
@@ -177,6 +187,7 @@ fn compile(
         "-Wall",
         "-Wextra",
     ]);
+
     command.arg(format!("-DPINGWARD_NAME=\"{}\"", manifest.name));
     command.arg(format!("-DPINGWARD_VERSION=\"{}\"", manifest.version));
     if slot == Slot::Check {
@@ -185,6 +196,7 @@ fn compile(
     if manifest.authors {
         command.arg("-DPINGWARD_AUTHORS");
     }
+
     command.arg("-isystem").arg(sdk.join("include")).arg("-I").arg(sdk).arg("-I").arg(folder);
     // Place the stack first in memory: a stack overflow then traps instead of overwriting data.
     command.args(["-Wl,--no-entry", "-Wl,--strip-debug", "-Wl,--stack-first"]);
@@ -192,11 +204,13 @@ fn compile(
     command.arg("-o").arg(module).args(sources);
     command.args(SDK_SOURCES.map(|name| sdk.join(name))).arg(sdk.join(format!("{slot}.c")));
     command.arg(folder.join("policy.c")).arg(folder.join("policy_component_type.o"));
+
     // Ignore configuration that would change options or search paths.
     command.env("CLANG_NO_DEFAULT_CONFIG", "1");
     for name in ["CPATH", "C_INCLUDE_PATH", "LIBRARY_PATH", "COMPILER_PATH", "CCC_OVERRIDE_OPTIONS"] {
         command.env_remove(name);
     }
+
     let status = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit()).status();
     match status.map_err(|source| BuildError::File { path: "clang".into(), source })?.success() {
         true => Ok(()),

@@ -82,12 +82,14 @@ impl Manifest {
         let name = Language::JavaScript.manifest();
         let manifest: Self =
             serde_json::from_str(&read(&dir.join(name))?).map_err(|error| manifest_error(dir, error.to_string()))?;
+
         let is_file_name = |text: &str| {
             !text.is_empty() && text.chars().all(plain::is_allowed_in_protocol) && !text.contains(['/', '\\'])
         };
         if !is_file_name(&manifest.name) {
             return Err(manifest_error(dir, "`name` must be a name without a scope, such as my-rule"));
         }
+
         let slot = parse_slot(dir, &format!("{name}, in `pingward`,"), manifest.pingward.slot.as_deref())?;
         Ok((manifest, slot))
     }
@@ -98,6 +100,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let (manifest, slot) = Manifest::read(dir)?;
     let mut sources = sources(dir, &manifest, slot)?;
     let tool = tool(dir, &manifest)?;
+
     let folder = create_build_dir(dir, options, "javascript")?;
     typescript::translate(dir, &folder.join("typescript"), &mut sources)?;
     for (name, text) in &sources {
@@ -105,6 +108,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
         let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, text));
         written.map_err(|source| BuildError::File { path, source })?;
     }
+
     let bytes = compile(dir, &tool, &folder, &contract::world(slot, manifest.pingward.authors))?;
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
     let component = label_component(&bytes, &label, Some(&revision(&tool.version, &sources)))
@@ -118,6 +122,7 @@ fn sources(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Vec<(String, S
     let sdk = dir.join(manifest.pingward.sdk.clone().unwrap_or_else(|| "pingward".into()));
     let wit_path = dir.join(manifest.pingward.wit.clone().unwrap_or_else(|| "pingward/policy.wit".into()));
     let wit = read(&wit_path)?;
+
     let mut sources = vec![("entry.js".into(), entry(manifest, slot, dir, &wit)?)];
     match read_world_wit(dir, &wit_path, slot, manifest.pingward.authors)? {
         // The tool looks for imported packages in the folder `deps`.
@@ -127,6 +132,7 @@ fn sources(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Vec<(String, S
         ]),
         None => sources.push(("policy.wit".into(), without_comments(&wit))),
     }
+
     for name in SDK {
         sources.push((format!("pingward/{name}"), read(&sdk.join(name))?));
     }
@@ -156,6 +162,7 @@ fn entry(manifest: &Manifest, slot: Slot, dir: &Path, wit: &str) -> Result<Strin
         .push_str("policy.wit", wit)
         .map_err(|error| manifest_error(dir, format!("invalid contract: {error:#}")))?;
     let log = resolve.packages.get(package).map(|package| package.name.interface_id("log")).unwrap_or_default();
+
     let quoted = |text: &str| serde_json::to_string(text).map_err(|error| manifest_error(dir, error.to_string()));
     Ok(format!(
         "import {{ write }} from '{log}';\n\
@@ -179,6 +186,7 @@ fn modules(dir: &Path) -> Result<Vec<(String, String)>, BuildError> {
             let name = entry.file_name().to_string_lossy().into_owned();
             let relative_path = relative_folder.join(&name);
             let kind = entry.file_type().map_err(file_error)?;
+
             if name.starts_with('.') || ["node_modules", "target", "pingward"].contains(&name.as_str()) {
                 continue;
             } else if kind.is_dir() {
@@ -194,6 +202,7 @@ fn modules(dir: &Path) -> Result<Vec<(String, String)>, BuildError> {
             }
         }
     }
+
     modules.sort();
     let mut outputs = modules.iter().map(|(path, _)| typescript::output_of(path).unwrap_or_else(|| path.clone()));
     match outputs.find(|path| path == "rule.js" || path == "entry.js") {
@@ -224,6 +233,7 @@ fn tool(dir: &Path, manifest: &Manifest) -> Result<Tool, BuildError> {
             ),
         ));
     }
+
     let pinned = manifest.tools.componentize.as_deref().unwrap_or_default();
     if !pinned.starts_with(|first: char| first.is_ascii_digit()) {
         return Err(manifest_error(
@@ -231,6 +241,7 @@ fn tool(dir: &Path, manifest: &Manifest) -> Result<Tool, BuildError> {
             format!("`devDependencies` must pin one version of {TOOL}, such as \"0.4.5\""),
         ));
     }
+
     let folder = dir.join("node_modules").join(TOOL);
     let hint = format!("run `npm ci --prefix {}` and try again", dir.display());
     let installed =
@@ -259,6 +270,7 @@ fn compile(dir: &Path, tool: &Tool, folder: &Path, world: &str) -> Result<Vec<u8
     for name in ["NODE_OPTIONS", "NODE_PATH"] {
         command.env_remove(name);
     }
+
     let output = command.stdin(Stdio::null()).output();
     let output = output.map_err(|source| BuildError::File { path: "node".into(), source })?;
     // The tool may exit with status 0 although it failed, so check the output file too.
@@ -277,6 +289,7 @@ fn reason(stderr: &str, folder: &Path) -> String {
     let text = stderr.replace(&format!("{}/", folder.join("source").display()), "");
     let text = text.trim().trim_start_matches("Error: ").trim_start_matches(": ");
     let text = text.replace("(/", "(").replace("at /", "at ");
+
     let mut lines = String::new();
     for line in text.lines() {
         let line = plain::line(line);
@@ -287,6 +300,7 @@ fn reason(stderr: &str, folder: &Path) -> String {
         lines.push('\n');
         lines.push_str(line.trim_end());
     }
+
     if lines.is_empty() { "no message".into() } else { lines }
 }
 
@@ -311,6 +325,7 @@ mod tests {
         let (manifest, slot) = Manifest::read(&root.join("plugins/cookbook/ripe-atlas-js")).unwrap();
         let sources = sources(&root.join("plugins/cookbook/ripe-atlas-js"), &manifest, slot).unwrap();
         let bytes = fs::read(root.join("plugins/prebuilt/cookbook/ripe-atlas-js.wasm")).unwrap();
+
         assert_eq!(
             policy::annotation(&bytes, "revision").map(str::to_owned),
             Some(revision(&manifest.tools.componentize.unwrap(), &sources)),

@@ -76,11 +76,13 @@ impl Toolchain {
             let output = output.map_err(|source| BuildError::NoRust { program: "rustc".into(), source })?;
             Ok::<_, BuildError>(String::from_utf8_lossy(&output.stdout).trim().to_string())
         };
+
         let libraries = rustc(&["--print", "target-libdir", "--target", TARGET])?;
         if libraries.is_empty() || !Path::new(&libraries).is_dir() {
             let has_rustup = Command::new("rustup").arg("--version").output().is_ok();
             return Err(if has_rustup { BuildError::NoTarget } else { BuildError::NoRustup });
         }
+
         let version = rustc(&["-vV"])?;
         let commit = version.lines().find_map(|line| line.strip_prefix("commit-hash: ")).unwrap_or("unknown");
         Ok(Self { sysroot: PathBuf::from(rustc(&["--print", "sysroot"])?), commit: commit.to_string() })
@@ -107,6 +109,7 @@ impl Package {
         if !output.status.success() {
             return Err(wrong(String::from_utf8_lossy(&output.stderr).trim()));
         }
+
         let metadata: Value =
             serde_json::from_slice(&output.stdout).map_err(|_| wrong("`cargo metadata` did not print JSON"))?;
         let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_string();
@@ -116,6 +119,7 @@ impl Package {
             .into_iter()
             .find(|package| Path::new(&text(package.get("manifest_path"))).canonicalize().ok() == canonical_path)
             .ok_or_else(|| wrong("its Cargo.toml does not describe a package"))?;
+
         let is_cdylib = |target: &&Value| {
             let kinds = target.get("crate_types").and_then(Value::as_array);
             kinds.is_some_and(|kinds| kinds.iter().any(|kind| kind == "cdylib"))
@@ -124,6 +128,7 @@ impl Package {
         let library = targets.into_iter().find(is_cdylib).ok_or_else(|| {
             wrong("its Cargo.toml has no cdylib; add `[lib]` with `crate-type = [\"cdylib\", \"rlib\"]`")
         })?;
+
         Ok(Self {
             label: Label {
                 name: text(package.get("name")),
@@ -154,6 +159,7 @@ fn compile(
         command.arg("--locked");
     }
     command.env("CARGO_ENCODED_RUSTFLAGS", flags(toolchain, package, target_dir));
+
     let status = command.stdout(Stdio::null()).stderr(Stdio::inherit()).status();
     match status.map_err(|source| BuildError::NoRust { program: "cargo".into(), source })?.success() {
         true => Ok(()),
@@ -166,6 +172,7 @@ fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> OsStrin
     let cargo_home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = env::var_os("HOME").or_else(|| env::var_os("USERPROFILE")).map(PathBuf::from);
     let cargo_home = cargo_home.or_else(|| home.map(|home| home.join(".cargo")));
+
     let sources = toolchain.sysroot.join("lib/rustlib/src/rust");
     let remapped = [
         Some((package.workspace.clone(), "/src".to_string())),
@@ -175,6 +182,7 @@ fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> OsStrin
         cargo_home.map(|path| (path, "/cargo".to_string())),
         Some((sources, format!("/rustc/{}", toolchain.commit))),
     ];
+
     let mut flags = OsString::from(format!("-Clink-arg=-zstack-size={STACK_BYTES}"));
     for (from, to) in remapped.into_iter().flatten() {
         flags.push("\u{1f}--remap-path-prefix=");
@@ -189,6 +197,7 @@ fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> OsStrin
 fn cargo(args: &[&str]) -> Command {
     let mut command = Command::new("cargo");
     command.args(args);
+
     let is_removed = |name: &OsStr| {
         let name = name.to_string_lossy();
         REMOVED_VARIABLES.contains(&name.as_ref()) || REMOVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))

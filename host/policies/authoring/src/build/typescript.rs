@@ -30,6 +30,7 @@ pub(super) fn translate(dir: &Path, folder: &Path, sources: &mut Vec<(String, St
             hint: format!("run `npm install --save-dev typescript@5 --prefix {}` and try again", dir.display()),
         });
     }
+
     let mut command = Command::new("node");
     command.current_dir(dir).args([COMPILER, "--noCheck", "--target", "es2022", "--module", "es2022"]);
     command.args(["--rootDir", ".", "--outDir"]).arg(folder).args(inputs.iter().map(|path| format!("./{path}")));
@@ -38,6 +39,7 @@ pub(super) fn translate(dir: &Path, folder: &Path, sources: &mut Vec<(String, St
     if !status.map_err(|source| BuildError::File { path: "node".into(), source })?.success() {
         return Err(BuildError::Compile { dir: dir.to_path_buf(), tool: "tsc" });
     }
+
     sources.retain(|(path, _)| !inputs.contains(path) && !outputs.contains(path));
     for path in outputs {
         let text = read(&folder.join(&path))?;

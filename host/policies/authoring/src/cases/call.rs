@@ -41,10 +41,12 @@ impl Case {
                         length of a round in `round.interval_ms`";
             return Err(self.error(message));
         }
+
         for spanned in self.rows() {
             Self::check_row(spanned.get_ref())
                 .map_err(|invalid| self.error_at(spanned.span().start, invalid.to_string()))?;
         }
+
         let seed = keys.round.as_ref().map_or("", |round| &round.seed);
         if !seed.is_empty() && unhex(seed).is_none_or(|bytes| bytes.len() != 32) {
             return Err(self.error("`round.seed` must have 64 hex digits"));
@@ -58,16 +60,19 @@ impl Case {
             what,
             known: known.to_vec(),
         };
+
         if let Some(other) = row.facts.iter().find(|name| bit(name, &fact::NAMES, 16).is_none()) {
             return Err(unknown(other, "fact", &fact::NAMES));
         }
         if let Some(other) = row.flags.iter().find(|name| bit(name, &flag::NAMES, 32).is_none()) {
             return Err(unknown(other, "flag", &flag::NAMES));
         }
+
         let names = Standing::ALL.map(Standing::name);
         if let Some(other) = row.standing.as_ref().filter(|name| !names.contains(&name.as_str())) {
             return Err(unknown(other, "standing", &names));
         }
+
         match unhex(&row.memory) {
             Some(_) => Ok(()),
             None => Err(InvalidValue::MemoryNotHex(row.memory.clone())),
@@ -99,6 +104,7 @@ impl Case {
             let row = row_memory(spanned.get_ref(), description.memory_bytes as usize);
             memory.extend(row.map_err(|invalid| self.error_at(spanned.span().start, invalid.to_string()))?);
         }
+
         let extra = self.extra(description)?;
         Ok(Inputs {
             slot,
@@ -127,6 +133,7 @@ impl Case {
                 }
             }
         }
+
         let rows: Vec<&Row> = self.rows().iter().map(|row| row.get_ref()).collect();
         let column = |name: &String| {
             let value =
@@ -145,12 +152,14 @@ impl Case {
     ) -> Result<CaseResult, CaseError> {
         let inputs = self.call_inputs(slot, config.into(), settings, policy.description())?;
         let (answer, log) = call_policy(&inputs, policy);
+
         let round = inputs.round.number;
         let faults: Vec<(u64, Fault)> = answer.as_ref().err().map(|fault| (round, fault.clone())).into_iter().collect();
         let mut differences: Vec<String> = self.fault_difference(&faults).into_iter().collect();
         if let Ok(result) = &answer {
             differences.extend(self.call_differences(result, policy.description()));
         }
+
         let failing = answer.err().filter(|fault| !self.expects(fault.kind)).map(|fault| {
             let names = self.rows().iter().map(|row| row.get_ref().name.clone()).collect();
             Box::new(FailedCall { inputs, names, fault })
@@ -172,6 +181,7 @@ impl Case {
         };
         let standing = |code: u8| Standing::ALL.get(usize::from(code)).map_or("none", |standing| standing.name());
         let row_bytes = description.memory_bytes as usize;
+
         let mut out = Vec::new();
         for (at, row) in self.rows().iter().enumerate() {
             let label = row_label("member", at, &row.get_ref().name);
@@ -181,6 +191,7 @@ impl Case {
                     out.push(format!("{label}: {property} should be {expected}, but is {got}"));
                 }
             };
+
             compare(
                 "standing",
                 expect.standing.as_ref().and_then(|all| all.get(at)).cloned(),
@@ -200,6 +211,7 @@ impl Case {
                 result.memory.get(at * row_bytes..(at + 1) * row_bytes).map(|row| hex(row).to_string()),
             );
         }
+
         if let Some(expected) = expect.tariff.filter(|expected| Some(*expected) != result.tariff) {
             out.push(format!(
                 "the tariff should be {}, but is {}",
@@ -281,6 +293,7 @@ fn round(keys: Option<&RoundKeys>, population: usize) -> RoundInput {
     let keys = keys.cloned().unwrap_or_default();
     let interval_ms = keys.interval_ms.unwrap_or(INTERVAL_MS);
     let seed = unhex(&keys.seed).and_then(|bytes| bytes.try_into().ok());
+
     RoundInput {
         number: keys.number.unwrap_or(1),
         now_ms: keys.now_ms.unwrap_or(NOW_MS),
@@ -306,10 +319,12 @@ fn columns(rows: &[&Row], extra: Vec<Column>) -> Members {
     fn each<T>(rows: &[&Row], value: impl Fn(&Row) -> T) -> Vec<T> {
         rows.iter().map(|row| value(row)).collect()
     }
+
     let bits = |names: &[String], known: &[&str], width| {
         names.iter().filter_map(|name| bit(name, known, width)).fold(0_u32, |bits, at| bits | 1 << at)
     };
     let standing = |row: &Row| row.standing.as_deref().and_then(Standing::parse);
+
     Members {
         presence: each(rows, |row| match row.presence {
             RowPresence::Up => presence::UP,

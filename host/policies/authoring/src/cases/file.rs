@@ -281,6 +281,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for PerMember<T> {
                 Vec::deserialize(SeqAccessDeserializer::new(list)).map(PerMember::Each)
             }
         }
+
         deserializer.deserialize_any(Either(PhantomData))
     }
 }
@@ -308,6 +309,7 @@ impl<'de> Deserialize<'de> for Wide {
                 number.map(Wide).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Str(text), &self))
             }
         }
+
         deserializer.deserialize_any(Number)
     }
 }
@@ -339,6 +341,7 @@ pub(super) fn read(text: &str) -> Result<(Source, File), CaseError> {
                 hint: Some(found.hint().into()),
             };
         }
+
         let message = error.message().trim().replace('\n', "; ");
         let hint = suggestion(&message);
         CaseError::File { position: error.span().map(|span| source.position(span.start)), message, hint }
@@ -375,6 +378,7 @@ pub(super) fn body_bytes(
         (None, Some(digits)) => unhex(digits).ok_or_else(|| InvalidValue::BodyNotHex(digits.into()))?,
         (text, None) => text.unwrap_or_default().into(),
     };
+
     let times = times.unwrap_or(1) as usize;
     match body.len().saturating_mul(times) {
         bytes if bytes <= limit => Ok(body.repeat(times)),

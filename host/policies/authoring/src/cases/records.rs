@@ -41,6 +41,7 @@ impl Case {
             let message = "`start`, `interval_ms` and `round` are only for members; with `records`, use `batch`";
             return Err(self.error(message));
         }
+
         let mut authors = Authors::default();
         for spanned in self.records() {
             let wrong = |invalid: InvalidValue| self.error_at(spanned.span().start, invalid.to_string());
@@ -62,6 +63,7 @@ impl Case {
         if *expect != of_records {
             return Err(self.error("`expect`: for records use only verdict, reason and fault"));
         }
+
         match expect.verdict.iter().flatten().find(|verdict| !VERDICTS.contains(&verdict.as_str())) {
             Some(other) => Err(self.error(file::unknown_word_text(other, "verdict", &VERDICTS))),
             None => Ok(()),
@@ -75,8 +77,10 @@ impl Case {
         let mut authors = Authors::default();
         let records: Vec<ReviewedRecord<'_>> =
             rows.map(|(at, (row, body))| record_input(at, row.get_ref(), body, &context, &mut authors)).collect();
+
         let batch = Review { config, context, records: &records };
         let BatchJudgement { faults, log, codes } = BatchJudgement::of(policy, &batch);
+
         let mut differences: Vec<String> = Vec::new();
         match &codes {
             Ok(codes) => {
@@ -86,6 +90,7 @@ impl Case {
             }
             Err(fault) => differences.push(format!("a validator would abstain: {fault}")),
         }
+
         CaseResult {
             name: self.name().into(),
             differences,
@@ -105,6 +110,7 @@ impl Case {
                 Verdict::Signed => ("sign", ""),
                 Verdict::Refused(reason) => ("refuse", reason.as_str()),
             };
+
             if let Some(expected) =
                 expect.verdict.as_ref().and_then(|all| all.get(at)).filter(|expected| *expected != word)
             {
@@ -164,6 +170,7 @@ fn record_input<'a>(
     let default_digest = || Digest::of(&[&author, body, &(at as u64).to_le_bytes()].concat()).0;
     let digest =
         if row.digest.is_empty() { default_digest() } else { key_or_name("digest", &row.digest).unwrap_or_default() };
+
     ReviewedRecord {
         sequence: row.sequence.unwrap_or(at as u64 + 1),
         author: NodeId(author),
@@ -194,6 +201,7 @@ impl Authors {
                 known: Standing::ALL.map(Standing::name).into(),
             })?),
         };
+
         let today = Usage {
             records: row.records_today.unwrap_or(known.today.records),
             bytes: row.bytes_today.unwrap_or(known.today.bytes),

@@ -68,6 +68,7 @@ impl ReplyRow {
         if !transport.is_http() && (self.status.is_some() || !self.headers.is_empty()) {
             return Err(InvalidValue::NotHttp(transport.name()));
         }
+
         let reply = samples::reply(transport, self.seed()?, request, self.body()?);
         let sent_us = self.sent_us.unwrap_or(now_ms.saturating_mul(1_000));
         Ok(Reply {
@@ -96,6 +97,7 @@ impl RequestKeys {
         };
         let listed = |headers: Vec<(String, String)>| format!("{headers:?}");
         let headers = in_lower_case(request.headers.iter().map(|(name, value)| (name, value)));
+
         [
             text("method", &self.method, request.method.as_bytes()),
             text("path", &self.path, request.path.as_bytes()),
@@ -136,6 +138,7 @@ impl Case {
         if has_round || keys.batch.is_some() {
             return Err(self.error("`start`, `interval_ms`, `round` and `batch` are not for `replies`; use `now_ms`"));
         }
+
         for row in self.replies() {
             let checked = row.get_ref().seed().and_then(|_| row.get_ref().body());
             checked.map_err(|invalid| self.error_at(row.span().start, invalid.to_string()))?;
@@ -149,6 +152,7 @@ impl Case {
         if others != Expect::default() {
             return Err(self.error("`expect`: for replies use only outcome, reason, value, request and fault"));
         }
+
         if let Some(request) = &expect.request {
             if *request == RequestKeys::default() {
                 return Err(self.error("`expect.request` is empty: add a key, such as `path`"));
@@ -156,6 +160,7 @@ impl Case {
             body_bytes(request.body.as_deref(), request.hex.as_deref(), None, exchange::REQUEST_BYTES)
                 .map_err(|invalid| self.error(format!("`expect.request`: {invalid}")))?;
         }
+
         let names = OUTCOMES.map(CheckOutcome::name);
         match expect.outcome.iter().flatten().find(|outcome| !names.contains(&outcome.as_str())) {
             Some(other) => Err(self.error(file::unknown_word_text(other, "outcome", &names))),
@@ -167,6 +172,7 @@ impl Case {
         let run = self.call_check(config, check)?;
         let mut differences = self.batch_fault_differences(&run.faults);
         differences.extend(self.reply_differences(&run, &check.description().reasons));
+
         Ok(CaseResult {
             name: self.name().into(),
             differences,
@@ -185,6 +191,7 @@ impl Case {
             Ok(requests) => run.requests = requests,
             Err(fault) => return Ok(Run { faults: vec![("the seeds".into(), fault)], ..run }),
         }
+
         let mut replies = Vec::new();
         for (row, request) in self.replies().iter().zip(&run.requests) {
             let reply = row.get_ref().reply(samples::transport(check), request, now_ms);
@@ -193,6 +200,7 @@ impl Case {
         if replies.iter().map(Reply::bytes).sum::<usize>() > BATCH_BYTES {
             return Err(self.error(format!("the replies have more than {BATCH_BYTES} bytes together: split the case")));
         }
+
         if let Err(fault) = exchange::judge(check, config, &replies).result {
             let alone = replies.chunks(1).enumerate().filter_map(|(at, reply)| {
                 Some((self.reply_label(at), exchange::judge(check, config, reply).result.err()?))
@@ -202,6 +210,7 @@ impl Case {
                 run.faults.push(("all replies together".into(), fault));
             }
         }
+
         let judged = exchange::judge_each(check, config, &replies, || true);
         run.log.extend(judged.log);
         Ok(Run { verdicts: judged.verdicts, ..run })
@@ -223,7 +232,10 @@ impl Case {
                     differ(format!("the request's {key} should be {expected}, but is {actual}"));
                 }
             }
-            let (outcome, reason, value) = (verdict.outcome.name(), verdict.text(reasons), verdict.value);
+
+            let outcome = verdict.outcome.name();
+            let reason = verdict.text(reasons);
+            let value = verdict.value;
             if let Some(expected) = expect.outcome.as_ref().and_then(|all| all.get(at)).filter(|it| *it != outcome) {
                 let why = if reason.is_empty() { String::new() } else { format!(": \"{reason}\"") };
                 differ(format!("outcome should be {expected}, but is {outcome}{why}"));

@@ -15,7 +15,8 @@ const MAX_ROUNDS: usize = 100_000;
 
 impl Case {
     pub(super) fn check_rounds(&self) -> Result<(), CaseError> {
-        let (keys, members) = (&self.keys, self.member_count());
+        let keys = &self.keys;
+        let members = self.member_count();
         if keys.rounds.is_empty() {
             let message = "the case has no inputs: add `rounds` with a letter for each member, or `members` with a row for each; \
                         for a signing policy, add `records` with a row for each record; for a check, add `replies`";
@@ -30,8 +31,10 @@ impl Case {
         if !(500..=3_600_000).contains(&self.interval_ms()) {
             return Err(self.error("`interval_ms` must be from 500 to 3600000"));
         }
+
         for spanned in &keys.rounds {
-            let (round, at) = (spanned.get_ref(), spanned.span().start);
+            let round = spanned.get_ref();
+            let at = spanned.span().start;
             let (_, presence, times) = parse_round(round);
             if presence.chars().count() != members {
                 let message = format!("round \"{round}\" must have {members} members, like the first round");
@@ -46,9 +49,11 @@ impl Case {
                 return Err(self.error_at(at, message));
             }
         }
+
         if self.sequence().count() > MAX_ROUNDS {
             return Err(self.error(format!("a case can have at most {MAX_ROUNDS} rounds")));
         }
+
         let start = &keys.start;
         let have_right_length = [
             PerMember::has_length(start.age.as_ref(), members),
@@ -64,12 +69,14 @@ impl Case {
         if have_right_length.contains(&false) {
             return Err(self.error(format!("`start`: a list must have one value for each of the {members} members")));
         }
+
         let has_checks = start.check_value.is_some() || self.sequence().any(|(_, letters)| letters.contains('f'));
         if has_checks && self.cluster_settings()?.check_mode() == CheckMode::Off {
             return Err(self.error(
                 "`f` and `start.check_value` need checks: add `settings = { \"checks.mode\" = \"enforce\" }`, or \"observe\"",
             ));
         }
+
         if keys.expect.memory.is_some() || keys.expect.tariff.is_some() {
             return Err(
                 self.error("`expect.memory` and `expect.tariff` describe a single call: use them with `members`")
@@ -104,14 +111,17 @@ impl Case {
         for at in 0..members {
             cluster.join(at).map_err(rejected)?;
         }
+
         // Members enter the queue at the end of a settlement, so settle one round without members first.
         let start = &self.keys.start;
         cluster.round(false, "", start, &admitted.policy, slot).map_err(rejected)?;
         self.set_start(&mut cluster.state);
+
         let before: Vec<Points> = (0..members).map(|at| cluster.earned(at)).collect();
         for (suspect, presence) in self.sequence() {
             cluster.round(suspect, presence, start, &admitted.policy, slot).map_err(rejected)?;
         }
+
         Ok(CaseResult {
             name: self.name().into(),
             differences: self.differences(&cluster, &before, admitted, slot),
@@ -128,11 +138,13 @@ impl Case {
             member.hot.age = PerMember::value_at(start.age.as_ref(), at).unwrap_or(member.hot.age);
             member.hot.strikes = PerMember::value_at(start.strikes.as_ref(), at).unwrap_or_default();
             member.profile.class = PerMember::value_at(start.class.as_ref(), at).unwrap_or_default();
+
             member.profile.labels = start.labels.as_ref().and_then(|all| all.get(at)).map(|labels| labels.0.clone());
             if let Some(name) = start.owner.as_ref().and_then(|all| all.get(at)).filter(|name| !name.is_empty()) {
                 member.profile.owner.get_or_insert_default().key =
                     Some(OwnerKey::new(NodeId(Digest::of(name.as_bytes()).0)));
             }
+
             let earned = Points(PerMember::value_at(start.earned.as_ref(), at).unwrap_or_default().into());
             member.hot.earned = earned;
             state.meta.treasury = state.meta.treasury.minus(earned);
@@ -154,6 +166,7 @@ impl Case {
                 out.push(format!("member {}: {property} should be {expected}, but is {got}", at + 1));
             }
         };
+
         for at in 0..self.member_count() {
             if let Some(expected) = expect.standing.as_ref().and_then(|all| all.get(at)) {
                 let got = member(at).map_or("gone", |member| member.hot.standing.name());
@@ -180,6 +193,7 @@ impl Case {
                 compare("reason", at, format!("\"{expected}\""), format!("\"{got}\""));
             }
         }
+
         out.extend(self.fault_difference(&cluster.faults));
         if !out.is_empty() && slot == Slot::Ban && self.keys.start.strikes.is_some() {
             out.push(

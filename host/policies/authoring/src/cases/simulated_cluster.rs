@@ -71,6 +71,7 @@ impl SimulatedCluster {
                 self.last_round = Some(*record);
             }
         }
+
         match outcome.reply {
             Ok(_) | Err(Rejection::Banned { .. }) => Ok(()),
             Err(rejection) => Err(RejectedCommand(rejection)),
@@ -86,6 +87,7 @@ impl SimulatedCluster {
             settings,
             now_ms: self.now_ms,
         })))?;
+
         self.apply(&Command::StartTerm(StartTerm { term: Term(1), leader: FOUNDER, now_ms: self.now_ms }))?;
         // Use all features, as a new cluster does.
         self.apply(&Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.now_ms }))
@@ -99,11 +101,14 @@ impl SimulatedCluster {
         admitted: &Admitted,
     ) -> Result<(), RejectedCommand> {
         let component = Digest::of(bytes);
-        let (size, now_ms, by) = (bytes.len() as u32, self.now_ms, AuthMethod::File);
+        let size = bytes.len() as u32;
+        let now_ms = self.now_ms;
+        let by = AuthMethod::File;
         for (at, piece) in bytes.chunks(CHUNK_BYTES).enumerate() {
             let offset = (at * CHUNK_BYTES) as u32;
             self.apply(&Command::Chunk(Chunk { component, size, offset, bytes: piece.to_vec() }))?;
         }
+
         let description = admitted.description.clone();
         self.apply(&Command::Stage(Stage {
             slot,
@@ -114,6 +119,7 @@ impl SimulatedCluster {
             now_ms,
             author: None,
         }))?;
+
         self.apply(&Command::Ready(Ready { seat: Seat(0), policy: admitted.digest }))?;
         let operation = Operation::Activate { slot, policy: admitted.digest, round: None };
         self.apply(&Command::Operate(Operate { by, reason: String::new(), now_ms, operation, author: None }))
@@ -165,6 +171,7 @@ impl SimulatedCluster {
             }
         }
         self.act_for_owners(&presence);
+
         let report = self.report(suspect, &presence, start);
         self.now_ms = self.now_ms.saturating_add(self.state.meta.settings.interval_ms);
         let decision = DecisionInputs::gather(&self.state, report, Vec::new(), self.now_ms);
@@ -173,10 +180,12 @@ impl SimulatedCluster {
             Slot::Reward => (None, Some(policy)),
             Slot::Signing | Slot::Check => (None, None),
         };
+
         // A failed call without members is replaced by a later one with members, which is more useful.
         let has_useful_call = self.failed_call.as_ref().is_some_and(|failing| !failing.inputs.members.is_empty());
         let inputs = decision.inputs(slot).filter(|_| !has_useful_call);
         let (settle, log) = decision.run(ban, reward, engine_name());
+
         let fault = match slot {
             Slot::Ban => settle.ban.answer.fault(),
             Slot::Reward => settle.reward.answer.fault(),
@@ -189,6 +198,7 @@ impl SimulatedCluster {
                 self.failed_call = Some(Box::new(FailedCall { inputs, names, fault: fault.clone() }));
             }
         }
+
         self.log.extend(log.into_iter().map(|(_, line)| line.message));
         let old = self.log.len().saturating_sub(LOG_LINES);
         self.log.drain(..old);
@@ -221,6 +231,7 @@ impl SimulatedCluster {
         let rtt = |(at, letter): &(usize, char)| {
             if has_answered(*letter) { rtt_code(value_at(start.rtt_us.as_ref(), *at)) } else { 0 }
         };
+
         Report {
             round: self.state.meta.settled.next(),
             term: self.state.meta.term,
@@ -273,6 +284,8 @@ fn check_report(mode: CheckMode, letters: &[(usize, char)], start: &Start) -> Ch
         let value = PerMember::value_at(start.check_value.as_ref(), *at).unwrap_or_default();
         columns.set(position, Verdict { outcome, reason: 0, value }.into());
     }
-    let (seats, nobody) = (vec![(Seat(0), columns)], Bits::zeros(letters.len()));
+
+    let seats = vec![(Seat(0), columns)];
+    let nobody = Bits::zeros(letters.len());
     CheckReport { mode, seats, confirmed: nobody.clone(), excused: nobody, ..CheckReport::default() }
 }

@@ -42,6 +42,7 @@ fn rounds_are_settled_by_the_kernel() {
         expect.reason = ["", "banned for 4 rounds after 3 misses in a row"]
         "#,
     );
+
     for case in &results {
         assert!(case.passed(), "{case:?}");
     }
@@ -85,6 +86,7 @@ fn settings_of_a_case_apply() {
         );
         cases(&text).unwrap()[0].run(&Engine::new().unwrap(), Slot::Ban, BAN)
     };
+
     assert!(case("{ \"guardrails.probation_rounds\" = 1 }").unwrap().passed());
     assert!(!case("{ \"guardrails.probation_rounds\" = 9 }").unwrap().passed());
     let error = case("{ \"guardrails.probation\" = 9 }").unwrap_err().to_string();
@@ -111,6 +113,7 @@ fn invalid_file_is_rejected_with_a_reason() {
         let error = case(text);
         assert!(error.contains(expected), "{text}: {error}");
     }
+
     let engine = Engine::new().unwrap();
     let fraction =
         cases("[[case]]\nname = \"c\"\nconfig = { warn = 1.5 }\nrounds = [\"+\"]\nexpect.strikes = [0]\n").unwrap();
@@ -223,6 +226,7 @@ fn case_with_one_call_compares_the_policys_result() {
         expect.until = [9]
         "#,
     );
+
     assert!(results[0].passed(), "{results:?}");
     let [standing, until] = results[1].differences.as_slice() else { panic!("{results:?}") };
     assert_eq!(standing, "member 1 (a): standing should be good, but is suspended");
@@ -254,6 +258,7 @@ fn call_of_a_reward_policy_has_points_and_a_tariff() {
         expect.points = [0]
         "#,
     );
+
     assert!(results[0].passed() && results[2].passed(), "{results:?}");
     assert!(results[1].differences[0].starts_with("the tariff should be { overclaim_bp = 1,"), "{results:?}");
 }
@@ -309,6 +314,7 @@ fn case_with_records_compares_verdicts() {
         expect.fault = "trap"
         "#,
     );
+
     assert!(results[0].passed(), "{results:?}");
     let not_json = "the body is not well-formed JSON, and nothing else is signed here";
     assert_eq!(
@@ -330,6 +336,7 @@ fn faults_name_the_record() {
                 records = [{ body = \"{}\" }, { body = \"         \", times = 7_000 }]\n";
     let expected =
         "expect.verdict = [\"sign\", \"refuse\"]\nexpect.reason = [\"\", \"policy_fault\"]\nexpect.fault = \"fuel\"\n";
+
     for (expect, passes) in [(expected, true), ("expect.verdict = [\"sign\", \"refuse\"]\n", false)] {
         let result = run_cases(Slot::Signing, &format!("{text}{expect}")).remove(0);
         assert_eq!(result.passed(), passes, "{result:?}");
@@ -344,6 +351,7 @@ fn case_for_another_slot_is_rejected() {
         let text = format!("[[case]]\nname = \"c\"\n{text}");
         cases(&text).unwrap()[0].run(&Engine::new().unwrap(), slot, component).unwrap_err().to_string()
     };
+
     let records = "records = [{ body = \"a\" }]\nexpect.verdict = [\"sign\"]\n";
     assert!(
         error(Slot::Ban, BAN, records)
@@ -360,6 +368,7 @@ fn a_failed_check_is_a_miss_only_if_checks_are_enforced() {
             "[[case]]\nname = '{mode}'\nsettings = {{ 'checks.mode' = '{mode}' }}\nrounds = ['+f x 2']\nexpect.strikes = [0, {strikes}]\n"
         )
     };
+
     for result in run_cases(Slot::Ban, &(case("enforce", 2) + &case("observe", 0))) {
         assert!(result.passed(), "{result:?}");
     }
@@ -391,6 +400,7 @@ fn replies_are_compared_with_requests_and_verdicts() {
          request = { method = 'GET', path = '/lastsync', body = '' } }",
     );
     let wrong = case("expect = { outcome = ['passed', 'passed'], value = [61, 404], request = { path = '/' } }");
+
     let results = run_cases(Slot::Check, &(right + &wrong));
     assert!(results[0].passed(), "{:?}", results[0]);
     assert_eq!(

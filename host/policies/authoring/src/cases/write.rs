@@ -51,6 +51,7 @@ impl CaseWriter<'_> {
         for remark in self.remarks {
             line(&mut out, format!("# {}", plain::shortened(remark, REMARK_BYTES)).trim_end());
         }
+
         line(&mut out, "[[case]]");
         line(&mut out, &format!("name = {}", quoted(self.name)));
         line(&mut out, &format!("slot = {}", quoted(self.inputs.slot.name())));
@@ -58,6 +59,7 @@ impl CaseWriter<'_> {
         line(&mut out, &format!("config = {}", inline(&config)));
         self.settings(&mut out);
         self.round(&mut out);
+
         let members = self.inputs.members.len();
         line(&mut out, if members == 0 { "members = []" } else { "members = [" });
         for at in 0..members {
@@ -66,6 +68,7 @@ impl CaseWriter<'_> {
         if members > 0 {
             line(&mut out, "]");
         }
+
         self.expect(&mut out);
         out
     }
@@ -84,6 +87,7 @@ impl CaseWriter<'_> {
                 Err(_) => format!("{} = {}", quoted(key), quoted(&value)),
             })
             .collect();
+
         if !relevant.is_empty() {
             line(out, &format!("settings = {{ {} }}", relevant.join(", ")));
         }
@@ -161,15 +165,18 @@ pub(crate) fn fields(inputs: &Inputs, at: usize) -> Vec<Field> {
     fn value_at<T: Copy + Default>(column: &[T], at: usize) -> T {
         column.get(at).copied().unwrap_or_default()
     }
+
     let m = &inputs.members;
     let mut fields = Vec::new();
     let mut add = |key: &str, value: String| fields.push(Field { key: key.into(), value });
+
     let (presence, presence_name) = match value_at(&m.presence, at) {
         presence::UP => (RowPresence::Up, "up"),
         presence::DOWN => (RowPresence::Down, "down"),
         _ => (RowPresence::Unknown, "unknown"),
     };
     add("presence", quoted(presence_name));
+
     let names = |bits: u32, known: &[&str]| {
         let name = |at: u32| {
             let name = known.get(at as usize).map(|name| (*name).to_string());
@@ -181,6 +188,7 @@ pub(crate) fn fields(inputs: &Inputs, at: usize) -> Vec<Field> {
     if value_at(&m.facts, at) != 0 {
         add("facts", names(value_at(&m.facts, at).into(), &fact::NAMES));
     }
+
     let [asked, answered] = value_at(&m.observers, at).to_be_bytes();
     let defaults = default_observers(presence);
     if asked != defaults.0 {
@@ -189,6 +197,7 @@ pub(crate) fn fields(inputs: &Inputs, at: usize) -> Vec<Field> {
     if answered != defaults.1 {
         add("seen", answered.to_string());
     }
+
     let mut number = |key: &str, value: u64| {
         if value != 0 {
             // TOML integers are signed, so values above `i64::MAX` are written as text.
@@ -203,17 +212,20 @@ pub(crate) fn fields(inputs: &Inputs, at: usize) -> Vec<Field> {
     number("data", value_at(&m.data, at));
     number("class", value_at(&m.class, at).into());
     number("group", value_at(&m.group, at).into());
+
     if value_at(&m.standing, at) != 0 {
         add("standing", quoted(standing_name(value_at(&m.standing, at))));
     }
     if value_at(&m.flags, at) != 0 {
         add("flags", names(value_at(&m.flags, at), &flag::NAMES));
     }
+
     let row_bytes = inputs.memory.len().checked_div(m.len()).unwrap_or_default();
     let memory = inputs.memory.get(at * row_bytes..(at + 1) * row_bytes).unwrap_or_default();
     if memory.iter().any(|byte| *byte != 0) {
         add("memory", quoted(&hex(memory).to_string()));
     }
+
     if !m.extra.is_empty() {
         let extra: Vec<String> = m
             .extra
@@ -243,6 +255,7 @@ fn list(out: &mut String, key: &str, values: impl Iterator<Item = String>) {
     if values.len() <= VALUES_PER_LINE {
         return line(out, &format!("expect.{key} = [{}]", values.join(", ")));
     }
+
     line(out, &format!("expect.{key} = ["));
     for row in values.chunks(VALUES_PER_LINE) {
         line(out, &format!("    {},", row.join(", ")));

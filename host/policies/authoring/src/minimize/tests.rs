@@ -46,7 +46,8 @@ fn call(members: usize) -> Inputs {
 
 fn smallest(members: usize, fails: fn(&Call<'_>) -> Option<String>) -> Option<MinimalFailure> {
     let description = Description { memory_bytes: 2, ..Description::default() };
-    let (policy, inputs) = (FailingPolicy { description, fails }, call(members));
+    let policy = FailingPolicy { description, fails };
+    let inputs = call(members);
     let fault = inputs.check(&policy).expect_err("the call must fail");
     let names = (0..members).map(|at| format!("m-{at}")).collect();
     FailedCall { inputs, names, fault }.minimize(&policy)
@@ -59,6 +60,7 @@ fn finds_one_failing_member_among_ten_thousand() {
         Some(format!("index out of bounds at {at} of {}", call.members.len()))
     })
     .unwrap();
+
     assert_eq!(
         (minimal.positions.as_slice(), minimal.population, minimal.ended_early),
         ([7_321].as_slice(), 10_000, false)
@@ -66,6 +68,7 @@ fn finds_one_failing_member_among_ten_thousand() {
     assert!(minimal.calls <= 30, "{}", minimal.calls);
     assert_eq!(minimal.call.names, ["m-7321"]);
     assert_eq!(minimal.call.fault.message, "index out of bounds at 0 of 1");
+
     let member_inputs = minimal.call.member_inputs(0);
     let value = |key: &str| member_inputs.iter().find(|(name, _)| name == key).map(|(_, value)| value.clone());
     assert_eq!((value("name"), value("earned")), (Some("m-7321".into()), Some("7321".into())));
@@ -106,7 +109,8 @@ fn ignores_a_different_fault_of_fewer_members() {
 fn returns_none_if_the_fault_is_not_reproducible() {
     let description = Description { memory_bytes: 2, ..Description::default() };
     let policy = FailingPolicy { description, fails: |_| None };
-    let (inputs, names) = (call(3), Vec::new());
+    let inputs = call(3);
+    let names = Vec::new();
     let failing = |kind| FailedCall { inputs: inputs.clone(), names: names.clone(), fault: Fault::new(kind, "late") };
     assert!(failing(FaultKind::Trap).minimize(&policy).is_none());
     assert!(failing(FaultKind::Deadline).minimize(&policy).is_none());

@@ -49,9 +49,11 @@ fn fault_in_a_case_is_reduced_to_one_member_and_reproduced() {
         &component,
     );
     assert!(result.differences.iter().any(|line| line.starts_with("the policy failed: round 2: trap: ")), "{result:?}");
+
     let failing = result.failed_call.expect("the failed call is missing");
     assert_eq!((failing.inputs.members.len(), failing.fault.kind.name()), (4, "trap"));
     assert_eq!(failing.inputs.round.number, 2, "the message names another round than the policy saw");
+
     let policy = prepare(engine(), Slot::Ban, &component, "{}", &limits()).unwrap();
     let minimal = failing.minimize(&policy).unwrap();
     assert_eq!((minimal.positions.as_slice(), minimal.population), ([2].as_slice(), 4));
@@ -67,6 +69,7 @@ fn fault_in_a_case_is_reduced_to_one_member_and_reproduced() {
     assert!(text.contains("too late"), "the panic's message is missing: {text}");
     let again = run_case(&text, &component);
     assert!(again.passed() && again.faults.len() == 1 && again.failed_call.is_none(), "{again:?}");
+
     // With a fixed policy, the case explains how to update it.
     let with_fixed_policy = run_case(&text, BAN_STRIKES);
     assert!(
@@ -74,6 +77,7 @@ fn fault_in_a_case_is_reduced_to_one_member_and_reproduced() {
         "{with_fixed_policy:?}"
     );
     assert!(run_case(&text.replace("\"trap\"", "\"none\""), BAN_STRIKES).passed());
+
     // The case expects a fixed policy, but the policy still fails.
     let still_failing = run_case(&text.replace("\"trap\"", "\"none\""), &component);
     assert!(!still_failing.passed() && still_failing.failed_call.is_some(), "{still_failing:?}");
@@ -84,6 +88,7 @@ fn fault_of_the_self_test_is_reduced_after_admission_fails() {
     let component = panics_above_12_members().build();
     let findings = admit(engine(), Slot::Ban, &component, "{}", &limits()).unwrap_err();
     assert_eq!(findings.0[0].check, "self-test");
+
     let policy = prepare(engine(), Slot::Ban, &component, "{}", &limits()).unwrap();
     let failing = FailedCall::from_self_test(&policy, Slot::Ban, "{}", &Settings::default()).unwrap();
     let minimal = failing.minimize(&policy).unwrap();
@@ -101,6 +106,7 @@ fn fault_while_measuring_contains_its_call() {
     let before = "(if (i32.gt_u (local.get $n) (i32.const 100)) (then (call $log_panic) unreachable))";
     let guest = Guest { before: before.into(), ..logging_guest() };
     let admitted = guest.admit().unwrap();
+
     let failing =
         measure(&admitted.policy, Slot::Ban, "{}", 400, std::time::Duration::from_millis(1)).expect_err("it fails");
     assert_eq!(failing.inputs.members.len(), 400);
@@ -122,8 +128,10 @@ fn recorded_round_passes_and_another_config_shows_differences() {
     let reasons = &admitted.description.reasons;
     let expected = Expected::Judged(&judgement, reasons);
     let text = CaseWriter { remarks: &[], name: "round 100", inputs: &inputs, names: &[], expected }.text();
+
     let result = run_case(&text, BAN_STRIKES);
     assert!(result.passed(), "{result:?}\n{text}");
+
     let other = read_case(&text).with_config(r#"{"ban":9,"suspend":9,"warn":2}"#.into());
     let result = other.run(engine(), Slot::Ban, BAN_STRIKES).unwrap();
     assert_eq!(
@@ -141,8 +149,10 @@ fn recorded_reward_round_passes() {
     let paid = inputs.reward(&admitted.policy).result.unwrap();
     let expected = Expected::Paid(&paid, &admitted.description.reasons);
     let text = CaseWriter { remarks: &[], name: "round 100", inputs: &inputs, names: &[], expected }.text();
+
     let result = read_case(&text).run(engine(), Slot::Reward, REWARD_FLAT).unwrap();
     assert!(result.passed(), "{result:?}\n{text}");
+
     let other = read_case(&text).with_config(r#"{"points_per_round":8}"#.into());
     assert!(!other.run(engine(), Slot::Reward, REWARD_FLAT).unwrap().passed());
 }

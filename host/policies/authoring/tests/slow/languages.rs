@@ -57,9 +57,11 @@ fn descriptions_match_except_for_the_name() {
     let renamed = |description: &Description, name: &str| Description { name: name.into(), ..description.clone() };
     let hub = r#"{"jail_secs":600,"min_signed_bp":500,"window":10000}"#;
     for config in ["{}", hub] {
-        let (rust, c) = (admitted(Slot::Ban, COSMOS_WINDOW, config), admitted(Slot::Ban, COSMOS_WINDOW_C, config));
+        let rust = admitted(Slot::Ban, COSMOS_WINDOW, config);
+        let c = admitted(Slot::Ban, COSMOS_WINDOW_C, config);
         assert_eq!(c.description, renamed(&rust.description, "cosmos-window-c"));
     }
+
     for (config, js) in ripe_atlas_js() {
         let rust = admitted(Slot::Reward, RIPE_ATLAS, config);
         assert_eq!(js.description, renamed(&rust.description, "ripe-atlas-js"));
@@ -72,6 +74,7 @@ fn invalid_configs_are_rejected_with_the_same_message() {
         let limits = crate::guests::limits();
         policy::admit(crate::guests::engine(), slot, component, config, &limits).unwrap_err().to_string()
     };
+
     for config in [
         r#"{"window":0}"#,
         r#"{"window":-1}"#,
@@ -87,6 +90,7 @@ fn invalid_configs_are_rejected_with_the_same_message() {
         assert!(message.contains("`window` is"), "{message}");
         assert_eq!(message, refusal(Slot::Ban, COSMOS_WINDOW, config), "{config}");
     }
+
     let message = refusal(Slot::Ban, COSMOS_WINDOW_C, r#"{"windw":9}"#);
     assert!(message.contains("unknown key `windw`; it knows `window`, `min_signed_bp`, `jail_secs`"), "{message}");
     let message = refusal(Slot::Reward, RIPE_ATLAS_JS, r#"{"credits_per_minute":7}"#);
@@ -125,6 +129,7 @@ fn templates_in_c_match_rust() {
 fn signing_template_in_c_validates_utf8_as_in_rust() {
     let Some(signing) = template_in_c(Slot::Signing) else { return };
     let (context, sample) = kernel::records::review::sample();
+
     // First and last bytes of each UTF-8 sequence class, and their neighbours.
     let firsts =
         [0x00, 0x41, 0x7f, 0x80, 0xbf, 0xc1, 0xc2, 0xdf, 0xe0, 0xe1, 0xec, 0xed, 0xee, 0xef, 0xf0, 0xf1, 0xf4, 0xf5];
@@ -140,6 +145,7 @@ fn signing_template_in_c_validates_utf8_as_in_rust() {
             ]);
         }
     }
+
     for bodies in bodies.chunks(100) {
         let records: Vec<_> = bodies.iter().map(|body| ReviewedRecord { body, ..sample[0] }).collect();
         for config in ["{}", r#"{"limit":3}"#] {

@@ -17,6 +17,7 @@ fn call() -> impl Strategy<Value = Inputs> {
         let wide = |at: usize| rows.iter().map(|row| row.1[at] * factor as u32).collect::<Vec<_>>();
         let short = |at: usize| rows.iter().map(|row| row.2[at] * factor as u16).collect::<Vec<_>>();
         let column = |name: &str, values| Column { name: name.into(), values };
+
         Inputs {
             slot: Slot::Ban,
             config: r#"{"a key":[1,true,{"b":"c\"\\\n"}],"warn":2}"#.into(),
@@ -72,6 +73,7 @@ proptest! {
         };
         let reasons = description().reasons;
         let remarks = ["a remark\nof two lines".to_string()];
+
         for expected in [Expected::Fault(FaultKind::Fuel), Expected::Judged(&judgement, &reasons)] {
             let text = CaseWriter { remarks: &remarks, name: "a \"case\"", inputs: &inputs, names: &names, expected }.text();
             let read = cases(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
