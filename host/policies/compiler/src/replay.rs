@@ -56,11 +56,13 @@ impl ReplayPolicies {
         let row = state.policies.get(&digest);
         let row = row.filter(|row| Digest::of_policy(row.component, Digest::of(row.config.as_bytes())) == digest);
         let row = row.ok_or(ReplayError::DigestMismatch(digest))?;
+
         let uploaded = state.components.get(&row.component).filter(|bytes| !bytes.is_empty());
         let Some(bytes) = uploaded.or_else(|| self.components.get(&row.component)) else {
             self.missing = Some(row.component);
             return Err(ReplayError::MissingComponent(row.component));
         };
+
         let prepared = policy::prepare(&self.engine, row.slot, bytes, &row.config, &LimitSettings::default());
         let prepared = prepared.map_err(ReplayError::Rejected);
         self.compiled.retain(|known, _| state.policies.contains_key(known));
@@ -73,6 +75,7 @@ impl Policies for ReplayPolicies {
     fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, Box<dyn Error>> {
         let prepared = self.compiled.get(&policy).cloned().unwrap_or_else(|| self.compile(state, policy))?;
         let prepared = prepared.with_wasi_answers(state.answers_wasi(&policy));
+
         let limits = state.meta.settings.policy_limits();
         Ok(Box::new(prepared.with_limits(LimitSettings {
             deadline_ms: limits.deadline_ms.max(DEADLINE_MS),
