@@ -102,7 +102,8 @@ pub fn admit_for_cluster(
     let policy = PreparedPolicy::new(Arc::new(program), description.clone(), *limits);
     self_test::run(slot, &policy, config)?;
 
-    let (component, config_digest) = (Digest::of(bytes), Digest::of(config.as_bytes()));
+    let component = Digest::of(bytes);
+    let config_digest = Digest::of(config.as_bytes());
     let digest = Digest::of_policy(component, config_digest);
     Ok(Admitted { policy, digest, component, config_digest, description, imports_wasi })
 }
@@ -168,11 +169,13 @@ pub(crate) fn check_is_component(bytes: &[u8]) -> Result<(), Findings> {
     if wasmparser::Parser::is_component(bytes) {
         return Ok(());
     }
+
     let build = "`pingward policy build DIR` makes a component, and so does componentize-py";
     if wasmparser::Parser::is_core_wasm(bytes) {
         let hint = format!("{build}; without our SDK, compile for wasm32-wasip2, or run `wasm-tools component new`");
         return Err(Findings::one("component", "this is a core module, not a component", hint));
     }
+
     let start = String::from_utf8_lossy(bytes.get(..bytes.len().min(16)).unwrap_or_default());
     let message = format!("this is not a WebAssembly file: it starts with `{}`", plain::shortened(&start, 40));
     Err(Findings::one("component", message, build))
@@ -188,11 +191,13 @@ fn check_imports(engine: &Engine, component: &Component) -> Result<(), Findings>
     if offenders.is_empty() {
         return Ok(());
     }
+
     let more = offenders.len().saturating_sub(MAX_LISTED);
     let mut names: Vec<String> = offenders.iter().take(MAX_LISTED).map(|name| format!("`{name}`")).collect();
     if more > 0 {
         names.push(format!("{more} more"));
     }
+
     if let Some(version) = offenders.iter().find_map(|name| contract_version(name)) {
         let message = format!(
             "it imports {} of contract version {version}, but this release runs {WIT_VERSIONS}",
@@ -204,6 +209,7 @@ fn check_imports(engine: &Engine, component: &Component) -> Result<(), Findings>
             "upgrade pingward, or build the policy without the newer functions",
         ));
     }
+
     let hint = "a policy may import `pingward:policy/log` and WASI, and nothing else";
     Err(Findings::one("imports", format!("it imports {}", names.join(", ")), hint))
 }
@@ -263,15 +269,18 @@ pub(crate) fn exports(engine: &Engine, component: &Component, interface: &str) -
 }
 
 fn check_world(engine: &Engine, slot: Slot, component: &Component) -> Result<(), Findings> {
-    let (plain, authors) = (contract::interface(Slot::Signing), contract::AUTHORS_INTERFACE);
+    let plain = contract::interface(Slot::Signing);
+    let authors = contract::AUTHORS_INTERFACE;
     if exports(engine, component, plain) && exports(engine, component, authors) {
         let hint = "export only one of them: validators of different releases would call different ones";
         return Err(Findings::one("world", format!("it exports both `{plain}` and `{authors}`"), hint));
     }
+
     let exported_slots = slots(engine, component);
     if exported_slots.iter().any(|(exported, _)| *exported == slot) {
         return Ok(());
     }
+
     let (message, hint) = match exported_slots.first() {
         Some((other, _)) => (
             format!("this component exports the world `{other}-policy`, but the slot `{slot}` needs `{slot}-policy`"),
@@ -295,6 +304,7 @@ fn check_version(engine: &Engine, slot: Slot, component: &Component) -> Result<(
     else {
         return Ok(());
     };
+
     let message = format!("it was built for contract version {version}, but this release runs {WIT_VERSIONS}");
     let file = contract::file(slot);
     let hint = format!("build it against the {file} of this release, or use a pingward release that runs its version");
@@ -311,6 +321,7 @@ fn check_resources(component: &Component, limits: &LimitSettings) -> Result<(), 
         ("tables", u64::from(needs.num_tables), TABLES as u64),
         ("elements in a table", table, TABLE_ELEMENTS),
     ];
+
     let findings: Vec<Finding> = bounds
         .into_iter()
         .filter(|(_, needed, limit)| needed > limit)
@@ -336,6 +347,7 @@ fn check_start(
     let program = Program::link(engine, slot, component)
         .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?
         .with_wasi_answers(answers_wasi);
+
     match program.instantiate(&empty_call_limits(limits)).result {
         Ok(()) => Ok(program),
         Err(fault) => {
@@ -362,6 +374,7 @@ fn check_config(program: &Program, config: &str, limits: &LimitSettings) -> Resu
         let message = format!("the config has {} bytes; the limit is {CONFIG_BYTES}", config.len());
         return Err(Findings::one("config", message, "shorten it"));
     }
+
     program.describe(config, &empty_call_limits(limits)).result.map_err(|fault| match fault.kind {
         FaultKind::Refused => {
             let message = format!("the policy rejects its config: {}", fault.message);
@@ -391,6 +404,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     let mut finding = |message: String, hint: &str| {
         findings.push(Finding { check: "description", message, hint: hint.into() });
     };
+
     for (field, text, max_chars, may_be_empty) in [
         ("name", &description.name, NAME_CHARS, false),
         ("version", &description.version, VERSION_CHARS, false),
@@ -404,6 +418,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
             finding(format!("`{field}` is `{shown}`"), &format!("use at most {max_chars} printable characters"));
         }
     }
+
     if slot == Slot::Signing && description.memory_bytes != 0 {
         let message = format!("`memory-bytes` is {}, but a signing policy has no memory", description.memory_bytes);
         finding(message, "set it to 0; to count an author's records, use the facts of wit/authors/authors.wit");
@@ -411,6 +426,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
         let message = format!("`memory-bytes` is {}; the limit is {}", description.memory_bytes, limits.state_bytes);
         finding(message, "store less for each member, or raise `policy_limits.state_bytes` (up to 4,096)");
     }
+
     if description.reasons.len() > MAX_REASONS {
         finding(format!("there are {} reasons", description.reasons.len()), "the limit is 1,000");
     }
@@ -422,6 +438,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
         let text = description.reasons.get(at).map(|text| plain::shortened(text, 80)).unwrap_or_default();
         finding(format!("reason {} is `{text}`", at + 1), "use at most 200 bytes of printable characters");
     }
+
     let mut placeholders =
         (1..).zip(&description.reasons).filter_map(|(code, text)| Some((code, unknown_placeholder(text)?)));
     if slot == Slot::Check
@@ -430,6 +447,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
         let message = format!("reason {code} has the unknown placeholder `{{{}}}`", plain::shortened(&word, 40));
         finding(message, "show the verdict's value with `{number}`, `{seconds}` or `{micros}`");
     }
+
     if slot == Slot::Signing && !description.extra.is_empty() {
         let message =
             format!("it requests {} extra columns, but a signing policy gets no members", description.extra.len());
@@ -447,6 +465,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
         );
         finding(format!("it requests the unknown extra column `{}`", plain::shortened(name, 80)), &known);
     }
+
     if findings.is_empty() { Ok(()) } else { Err(Findings(findings)) }
 }
 

@@ -17,7 +17,8 @@ pub(crate) fn name(component: &[u8]) -> Option<&str> {
 }
 
 fn last_section<'a>(component: &'a [u8], name: &str) -> Option<CustomSectionReader<'a>> {
-    let (mut depth, mut last) = (0, None);
+    let mut depth = 0;
+    let mut last = None;
     for payload in Parser::new(0).parse_all(component).map_while(Result::ok) {
         depth += i32::from(matches!(payload, Payload::Version { .. })) - i32::from(matches!(payload, Payload::End(_)));
         if let Payload::CustomSection(section) = payload

@@ -81,6 +81,7 @@ impl Cache {
         (&file).read_exact(&mut tag).map_err(|_| changed())?;
         (&file).take(ARTEFACT_BYTES as u64 + 1).read_to_end(&mut code)?;
         self.tag(component, engine, &code).verify_slice(&tag).map_err(|_| changed())?;
+
         // Marks the file as recently used, so that it is removed last. On a read-only disk this fails, which does no
         // harm.
         let _best_effort = file.set_modified(SystemTime::now());
@@ -115,9 +116,11 @@ impl Cache {
         let draft = path.with_extension(DRAFT_EXTENSION);
         // A draft may be left over from a crash. Usually there is none, and this fails.
         let _best_effort = fs::remove_file(&draft);
+
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
         let tag: [u8; TAG_BYTES] = self.tag(component, engine, code).finalize().into_bytes().into();
         let written = file.write_all(&tag).and_then(|()| file.write_all(code)).and_then(|()| file.sync_all());
+
         let renamed = written.and_then(|()| fs::rename(&draft, path));
         if renamed.is_err() {
             let _best_effort = fs::remove_file(&draft);
@@ -138,6 +141,7 @@ impl Cache {
                 files.push((metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH), path, metadata.len()));
             }
         }
+
         files.sort();
         let mut bytes: u64 = files.iter().map(|(_, _, bytes)| bytes).sum();
         let mut count = files.len();
@@ -146,7 +150,8 @@ impl Cache {
                 break;
             }
             let _best_effort = fs::remove_file(path);
-            (count, bytes) = (count - 1, bytes - size);
+            count -= 1;
+            bytes -= size;
         }
     }
 
@@ -210,10 +215,13 @@ mod tests {
     #[test]
     fn stored_code_is_returned_and_private_to_its_owner() {
         let rig = Rig::new();
-        let (cache, component) = (rig.cache(1), Digest::of(b"a"));
+        let cache = rig.cache(1);
+        let component = Digest::of(b"a");
         assert_eq!(cache.get(component, &ENGINE), None);
+
         cache.put(component, &ENGINE, CODE);
         assert_eq!(cache.get(component, &ENGINE).unwrap(), CODE);
+
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!((mode(&cache.dir), mode(&cache.path(component, &ENGINE))), (0o700, 0o600));
         assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), 1, "a draft remains");
@@ -236,9 +244,11 @@ mod tests {
     #[test]
     fn changed_file_is_rejected() {
         let rig = Rig::new();
-        let (cache, component) = (rig.cache(1), Digest::of(b"a"));
+        let cache = rig.cache(1);
+        let component = Digest::of(b"a");
         let path = cache.path(component, &ENGINE);
         let whole = TAG_BYTES + CODE.len();
+
         for at in 0..whole {
             cache.put(component, &ENGINE, CODE);
             let mut bytes = fs::read(&path).unwrap();
@@ -246,6 +256,7 @@ mod tests {
             fs::write(&path, bytes).unwrap();
             rig.assert_discarded(&cache, component, &ENGINE, &format!("byte {at} flipped"));
         }
+
         for length in [0, 1, TAG_BYTES - 1, TAG_BYTES, TAG_BYTES + 1, whole - 1, whole + 1] {
             cache.put(component, &ENGINE, CODE);
             OpenOptions::new().write(true).open(&path).unwrap().set_len(length as u64).unwrap();
@@ -257,10 +268,13 @@ mod tests {
     fn file_of_another_component_engine_or_key_is_rejected() {
         let rig = Rig::new();
         let cache = rig.cache(1);
-        let (a, b) = (Digest::of(b"a"), Digest::of(b"b"));
+        let a = Digest::of(b"a");
+        let b = Digest::of(b"b");
         cache.put(a, &ENGINE, CODE);
         cache.put(b, &ENGINE, b"other code");
-        let (path_a, path_b) = (cache.path(a, &ENGINE), cache.path(b, &ENGINE));
+
+        let path_a = cache.path(a, &ENGINE);
+        let path_b = cache.path(b, &ENGINE);
         let temporary = cache.dir.join("temporary");
         fs::rename(&path_a, &temporary).unwrap();
         fs::rename(&path_b, &path_a).unwrap();
@@ -289,6 +303,7 @@ mod tests {
             let file = File::open(cache.path(*digest, &ENGINE)).unwrap();
             file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(age as u64)).unwrap();
         }
+
         assert!(cache.get(digests[0], &ENGINE).is_some(), "reading makes it the most recently used file");
         cache.touch(digests[1], &ENGINE);
         fs::write(cache.dir.join("left.draft"), "by a power cut").unwrap();

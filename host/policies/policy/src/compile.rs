@@ -222,11 +222,13 @@ impl Child {
         command.env("MIMALLOC_ARENA_RESERVE", "32M");
         // With a process group of its own, the child gets no Ctrl-C, and `kill` also ends processes that it started.
         command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
         let mut running = ChildProcess(command.spawn().map_err(host)?);
         let pipes = (running.0.stdin.take(), running.0.stdout.take(), running.0.stderr.take());
         let (Some(stdin), Some(stdout), Some(stderr)) = pipes else {
             return Err(CompileError::Host("the compiler process has no pipes".into()));
         };
+
         let limits = self.limits.for_size(bytes.len());
         thread::scope(|scope| {
             let answered = (|| {
@@ -236,12 +238,14 @@ impl Child {
                 spawn_thread(scope, move || sender.send(read_answer(stdout)))?;
                 Ok::<_, io::Error>((receiver.recv_timeout(limits.wall), stderr_reader))
             })();
+
             // The exit status matters only if there was no valid answer. In any case the process must end: otherwise
             // its pipes stay open, and the threads above block forever.
             let has_no_answer = matches!(answered, Ok((Ok(Err(InvalidAnswer::Malformed(_))), _)));
             let status = running.wait_or_kill(if has_no_answer { EXIT_TIMEOUT } else { Duration::ZERO });
             let (answer, stderr_reader) = answered.map_err(|error| CompileError::Host(error.to_string()))?;
             let stderr_text = stderr_reader.join().unwrap_or_default();
+
             match answer {
                 Err(_) => Err(CompileError::Deadline { wall: limits.wall }),
                 Ok(Ok((AnswerKind::Artefact, artefact))) => Ok(artefact),
@@ -278,6 +282,7 @@ fn crash_error(
         Ok(None) => return CompileError::Crashed(format!("{problem}, and did not exit")),
         Err(error) => return CompileError::Host(format!("cannot read the compiler's exit status: {error}")),
     };
+
     let signal = status.signal();
     if signal == Some(Signal::XCPU.as_raw()) {
         return CompileError::Cpu { s: limits.cpu_s };
@@ -286,6 +291,7 @@ fn crash_error(
     if signal == Some(Signal::ABORT.as_raw()) && stderr_text.contains("memory allocation of ") {
         return CompileError::Memory { bytes: limits.memory_bytes };
     }
+
     let stderr_text = stderr_text.trim();
     CompileError::Crashed(match stderr_text.is_empty() {
         false => format!("{problem}: {status}: {stderr_text}"),
@@ -321,10 +327,12 @@ fn read_answer(mut from: impl Read) -> Result<(AnswerKind, Vec<u8>), InvalidAnsw
     let Some(kind) = kind.filter(|_| [m0, m1, m2, m3] == ANSWER_MAGIC) else {
         return Err(InvalidAnswer::Malformed("it sent an invalid answer"));
     };
+
     let length = u64::from_le_bytes([l0, l1, l2, l3, l4, l5, l6, l7]);
     if length > ARTEFACT_BYTES as u64 {
         return Err(InvalidAnswer::TooBig(length));
     }
+
     let mut bytes = Vec::new();
     let read = from.take(length).read_to_end(&mut bytes);
     if read.is_err() || bytes.len() as u64 != length || Digest::of(&bytes).0 != digest {
@@ -355,6 +363,7 @@ impl ChildProcess {
             }
             thread::sleep(POLL_INTERVAL);
         }
+
         self.kill();
         self.0.wait().map(|_| None)
     }
@@ -400,15 +409,18 @@ mod tests {
         let whole = encode_answer(AnswerKind::Refused, b"no such thing");
         let read = read_answer(whole.as_slice()).ok().unwrap();
         assert_eq!(read, (AnswerKind::Refused, b"no such thing".to_vec()));
+
         for end in 0..whole.len() {
             assert!(matches!(read_answer(&whole[..end]), Err(InvalidAnswer::Malformed(_))), "{end}");
         }
+
         for at in 0..whole.len() {
             let mut flipped = whole.clone();
             flipped[at] ^= 0x10;
             // The digest does not cover the kind, at byte 4.
             assert!(at == 4 || read_answer(flipped.as_slice()).is_err(), "{at}");
         }
+
         let mut long = encode_answer(AnswerKind::Artefact, b"x");
         long[5..13].copy_from_slice(&(ARTEFACT_BYTES as u64 + 1).to_le_bytes());
         assert!(matches!(read_answer(long.as_slice()), Err(InvalidAnswer::TooBig(_))));
@@ -420,6 +432,7 @@ mod tests {
         let ended = |raw: i32, stderr_text: &str| {
             crash_error(Ok(Some(ExitStatus::from_raw(raw))), stderr_text, "it sent no answer", &limits)
         };
+
         for (error, check, expected) in [
             (ended(Signal::XCPU.as_raw(), ""), "compile", "more than 20 s of processor time"),
             (
@@ -450,6 +463,7 @@ mod tests {
             );
             assert!(crate::CHECKS.contains(&check));
         }
+
         for why in ["mmap: Cannot allocate memory (os error 12)", "unhandled out-of-memory error: out of memory"] {
             assert_eq!(answer_error(AnswerKind::Panicked, why, &limits), CompileError::Memory { bytes: 1 << 30 });
         }

@@ -167,6 +167,7 @@ pub(crate) fn batch_with_authors<'a>(review: &Review<'a>) -> Option<(Vec<authors
             },
         })
     };
+
     let BatchContext { batch, round, ordered_ms, set_size } = review.context;
     let records = review.records.iter().map(record).collect::<Option<_>>()?;
     Some((records, authors::Context { batch, round, ordered_ms, set_size }))

@@ -112,6 +112,7 @@ impl Engine {
                 (engine.map_err(|error| engine_error(format!("{error:#}")))?, false)
             }
         };
+
         let gate = Arc::new(EvaluationGate::default());
         let timer_engine = engine.clone();
         let timer_gate = Arc::clone(&gate);
@@ -119,6 +120,7 @@ impl Engine {
             .name("policy-clock".into())
             .spawn(move || timer_gate.tick(&timer_engine))
             .map_err(|error| engine_error(error.to_string()))?;
+
         let fingerprint = fingerprint(&engine);
         let inner = Inner {
             engine,
@@ -199,6 +201,7 @@ impl Engine {
             Compiler::InProcess => self.compile_in_process(bytes)?,
         };
         let component = self.load_machine_code(&code).map_err(|error| CompileError::Refused(format!("{error:#}")))?;
+
         if let Some(cache) = &options.cache {
             cache.put(digest, &self.inner.fingerprint, &code);
         }
@@ -236,6 +239,7 @@ impl Engine {
             let compiler = compiler.spawn_scoped(scope, compile);
             let compiler = compiler
                 .map_err(|error| CompileError::Host(format!("cannot start a thread for the compiler: {error}")))?;
+
             match compiler.join() {
                 Ok(compiled) => compiled.map_err(|error| CompileError::Refused(format!("{error:#}"))),
                 Err(panic) => Err(CompileError::Panicked(panic_message(&*panic))),
@@ -293,6 +297,7 @@ fn fingerprint(engine: &wasmtime::Engine) -> Fingerprint {
             0
         }
     }
+
     let mut hasher = Digested(Sha256::new_with_prefix(engine_name()));
     engine.precompile_compatibility_hash().hash(&mut hasher);
     hasher.0.finalize().into()
@@ -307,6 +312,7 @@ fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, paral
     config.max_wasm_stack(STACK_BYTES);
     config.wasm_backtrace_max_frames(NonZeroUsize::new(16));
     config.parallel_compilation(parallel);
+
     // The compiler itself is not optimised in such a build, so it does less. It keeps its register allocator: the
     // quicker one makes stack frames so large that JavaScript's interpreter exceeds the limit.
     if cfg!(debug_assertions) {
@@ -316,10 +322,12 @@ fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, paral
     config.generate_address_map(false);
     // The engine walks a guest's stack by frame pointers. Only debuggers would read these tables.
     config.native_unwind_info(false);
+
     // Processors create NaNs with different bits. Normalize them, so that results are the same on every machine.
     config.cranelift_nan_canonicalization(true);
     // Relaxed SIMD may give different results on different processors.
     config.wasm_relaxed_simd(false);
+
     // No tested guest needs these features, and each would expose more code to hostile input.
     config.wasm_memory64(false);
     config.wasm_tail_call(false);
@@ -350,16 +358,19 @@ fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, paral
 fn pool() -> PoolingAllocationConfig {
     let total = |per_evaluation: usize| u32::try_from(EVALUATIONS * per_evaluation).unwrap_or(u32::MAX);
     let limit = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+
     let mut pool = PoolingAllocationConfig::new();
     pool.total_component_instances(total(1));
     pool.total_core_instances(total(INSTANCES));
     pool.total_memories(total(MEMORIES));
     pool.total_tables(total(TABLES));
+
     pool.max_core_instances_per_component(limit(INSTANCES));
     pool.max_memories_per_component(limit(MEMORIES));
     pool.max_tables_per_component(limit(TABLES));
     pool.max_memories_per_module(limit(MEMORIES));
     pool.max_tables_per_module(limit(TABLES));
+
     // One more than allowed: the limit of `sandbox` then applies before the pool's, and its message is clearer.
     pool.table_elements(TABLE_ELEMENTS as usize + 1);
     pool.max_memory_size(usize::try_from(1_u64 << 32).unwrap_or(usize::MAX));

@@ -71,6 +71,7 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
     check_size(bytes)?;
     check_is_component(bytes)?;
     let component = decode(engine, bytes)?;
+
     let export = slots(engine, &component).into_iter().next();
     let slot = export.as_ref().map(|(slot, _)| *slot);
     let describe_result = match slot {
@@ -84,6 +85,7 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
             Err(error) => Err(DescribeError::Link(plain::shortened(&format!("{error:#}"), SHOWN_BYTES))),
         },
     };
+
     let text = |text: &str| plain::shortened(text, SHOWN_BYTES);
     let annotation = |name| annotations::annotation(bytes, name).map(text);
     let component_type = component.component_type();

@@ -56,6 +56,7 @@ impl World {
             guest.write(level, &message)
         })?;
         wasi::link(&mut linker, component, calls)?;
+
         let linked = linker.instantiate_pre(component)?;
         Ok(match slot {
             Slot::Reward => Self::Reward(worlds::reward::RewardPolicyPre::new(linked)?),
@@ -144,6 +145,7 @@ impl Program {
                     return Ok(description.map(convert::check_description));
                 }
             };
+
             let reads_authors = matches!(self.world(), World::SigningWithAuthors(_));
             Ok(description.map(|description| Ok(Description { reads_authors, ..convert::description(description) })))
         }));
@@ -158,7 +160,8 @@ impl Program {
         let World::Reward(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let extra = convert::extra(call.members);
-            let (round, members) = (convert::round(call.round), convert::members(call.members, &extra));
+            let round = convert::round(call.round);
+            let members = convert::members(call.members, &extra);
             let instance = world.instantiate(&mut *store)?;
             let policy = instance.pingward_policy_reward();
             Ok(policy.call_settle(store, call.config, round, members, call.memory)?.map(convert::settlement))
@@ -169,7 +172,8 @@ impl Program {
         let World::Ban(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let extra = convert::extra(call.members);
-            let (round, members) = (convert::round(call.round), convert::members(call.members, &extra));
+            let round = convert::round(call.round);
+            let members = convert::members(call.members, &extra);
             let instance = world.instantiate(&mut *store)?;
             let policy = instance.pingward_policy_ban();
             Ok(policy.call_judge(store, call.config, round, members, call.memory)?.map(convert::judgement))
@@ -189,6 +193,7 @@ impl Program {
                 instance.pingward_authors_signing().call_review(store, review.config, &records, context)
             });
         }
+
         let World::Signing(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let records = convert::records(review.records);
@@ -262,7 +267,8 @@ impl PreparedPolicy {
     }
 
     fn limits_for_call(&self, call: &Call<'_>) -> PolicyLimits {
-        let (population, columns) = (call.members.len() as u64, call.members.bytes() as u64);
+        let population = call.members.len() as u64;
+        let columns = call.members.bytes() as u64;
         self.limits.scaled(population, u64::from(self.description.memory_bytes), columns)
     }
 
@@ -270,7 +276,8 @@ impl PreparedPolicy {
     /// as one more, because a policy may read every byte that it signs. By default, a batch has at most 512 records and
     /// 1 MiB of bodies.
     fn limits_for_batch(&self, review: &Review<'_>) -> PolicyLimits {
-        let (records, bodies) = (review.records.len() as u64, review.bytes() as u64);
+        let records = review.records.len() as u64;
+        let bodies = review.bytes() as u64;
         self.limits.scaled(records + bodies / BODY_UNIT_BYTES, 0, records * RECORD_BYTES + bodies)
     }
 }
@@ -298,7 +305,8 @@ impl Policy for PreparedPolicy {
     }
 
     fn judge_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
-        let (count, bytes) = (replies.len() as u64, replies.iter().map(Reply::bytes).sum::<usize>() as u64);
+        let count = replies.len() as u64;
+        let bytes = replies.iter().map(Reply::bytes).sum::<usize>() as u64;
         // Verdicts are small, so the base of the output limit suffices.
         self.program.judge_replies(config, replies, &self.limits.scaled(count + bytes / BODY_UNIT_BYTES, 0, 0))
     }

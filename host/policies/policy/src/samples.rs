@@ -15,7 +15,8 @@ pub fn transport(check: &dyn Policy) -> Transport {
 
 /// The reply that a check gets if a service sends `body`: the host reads only as much as the request asks for.
 pub fn reply(transport: Transport, seed: Seed, request: &Request, mut body: Vec<u8>) -> Reply {
-    let (limit, end) = (request.reply_bytes as usize, request.reply_end.as_slice());
+    let limit = request.reply_bytes as usize;
+    let end = request.reply_end.as_slice();
     let is_stream = matches!(transport, Transport::Tcp | Transport::Tls);
     if is_stream
         && !end.is_empty()
@@ -26,9 +27,11 @@ pub fn reply(transport: Transport, seed: Seed, request: &Request, mut body: Vec<
     if request.method == "HEAD" {
         body.clear();
     }
+
     let truncated = if is_stream { body.len() >= limit } else { body.len() > limit };
     body.truncate(limit);
-    let (status, sent_us) = (if transport.is_http() { 200 } else { 0 }, NOW_MS * 1_000);
+    let status = if transport.is_http() { 200 } else { 0 };
+    let sent_us = NOW_MS * 1_000;
     Reply { seed, status, headers: Vec::new(), body, truncated, sent_us, received_us: sent_us + ROUND_TRIP_US }
 }
 

@@ -80,10 +80,12 @@ impl Engine {
         let ticks = limits.deadline_ms.div_ceil(TICK.as_millis() as u64);
         store.set_epoch_deadline(ticks.saturating_add(1));
         store.set_fuel(limits.fuel).expect("every engine meters fuel");
+
         let outcome = guest(&mut store);
         let fuel = limits.fuel.saturating_sub(store.get_fuel().expect("every engine meters fuel"));
         let mut guest = store.into_data();
         guest.wasi.output.finish(&mut guest.log.lines);
+
         let result = match outcome {
             Ok(Ok(decision)) => Ok(decision),
             Ok(Err(refusal)) => Err(Fault::new(FaultKind::Refused, &shorten_stack(&refusal))),
@@ -137,6 +139,7 @@ impl EvaluationGate {
                 return;
             }
             drop(running);
+
             thread::sleep(TICK);
             engine.increment_epoch();
         }
@@ -178,11 +181,13 @@ impl Guest {
         if level == 4 {
             self.log.last_error = Some(plain::shortened(message, Fault::MESSAGE_BYTES));
         }
+
         let cost = (message.len() as u64).saturating_add(LINE_BYTES);
         let Some(left) = self.log.remaining_bytes.checked_sub(cost) else {
             self.log.is_full = true;
             return Err(wasmtime::Error::msg("it wrote too much to `log`"));
         };
+
         self.log.remaining_bytes = left;
         self.log.lines.push(LogLine { level, message: plain::line(message).into_owned() });
         Ok(())
@@ -228,6 +233,7 @@ impl Guest {
         if error.downcast_ref::<wasmtime::PoolConcurrencyLimitError>().is_some() {
             return (FaultKind::NotPrepared, "the host has no capacity for another evaluation".into());
         }
+
         match error.downcast_ref::<Trap>() {
             Some(Trap::OutOfFuel) => (
                 FaultKind::Fuel,
@@ -298,6 +304,7 @@ fn frames(error: &wasmtime::Error) -> String {
     let Some(backtrace) = error.downcast_ref::<WasmBacktrace>() else { return String::new() };
     let names = backtrace.frames().iter().filter_map(|frame| frame.func_name());
     let names = names.map(|name| format!("{:#}", rustc_demangle::demangle(name)));
+
     let runtime_prefixes = ["core::", "std::", "alloc::", "<core::", "<std::", "<alloc::", "rust_", "_"];
     let wasi_prefixes = [
         "wasi_snapshot_preview1::",
@@ -310,6 +317,7 @@ fn frames(error: &wasmtime::Error) -> String {
     ];
     // Wrapper functions from the export macros and the canonical ABI.
     let is_wrapper = |name: &str| contract::is_named_in(name) || name.contains("::_::Component");
+
     let names: Vec<String> = names
         .filter(|name| !runtime_prefixes.iter().chain(&wasi_prefixes).any(|prefix| name.starts_with(prefix)))
         .filter(|name| !is_wrapper(name))
@@ -345,6 +353,7 @@ impl ResourceLimiter for Limiter {
         if maximum.is_some_and(|maximum| desired > maximum) {
             return Ok(false);
         }
+
         let total = self.memory.saturating_add((desired.saturating_sub(current)) as u64);
         if total > self.memory_max {
             let text = format!("it requested {total} bytes of memory; the limit is {}", self.memory_max);
@@ -353,6 +362,7 @@ impl ResourceLimiter for Limiter {
             // limit.
             return Err(wasmtime::Error::msg(text));
         }
+
         self.memory = total;
         Ok(true)
     }
@@ -372,6 +382,7 @@ impl ResourceLimiter for Limiter {
         if maximum.is_some_and(|maximum| desired > maximum) {
             return Ok(false);
         }
+
         self.table_elements = total;
         Ok(true)
     }
@@ -409,6 +420,7 @@ mod tests {
         let engine = Engine::new().unwrap();
         let limits: LimitSettings = Settings::default().policy_limits();
         let limits = limits.scaled(0, 0, 0);
+
         // One more than the limit, to check that an evaluation releases its permit after a panic.
         for _ in 0..=EVALUATIONS {
             let run = engine.run::<()>(&limits, |_| panic!("planted"));

@@ -26,11 +26,13 @@ pub(crate) fn get_or_compile(
     let Some(folder) = std::env::var_os(FOLDER).filter(|folder| !folder.is_empty() && bytes.len() >= MIN_BYTES) else {
         return compile();
     };
+
     let digest = Digest::of(bytes);
     let folder = PathBuf::from(folder).join(digest.to_string());
     // A cache expects one writer. With the lock, other processes also wait for the code instead of compiling it too.
     let lock = fs::create_dir_all(&folder).and_then(|()| File::open(&folder));
     let Ok(_lock) = lock.and_then(|lock| lock.lock().map(|()| lock)) else { return compile() };
+
     let cache = Cache::new(folder, [0; 32], |_, _| {});
     match cache.get(digest, engine) {
         Some(code) => Ok(code),

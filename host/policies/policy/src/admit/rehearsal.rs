@@ -64,7 +64,8 @@ impl SyntheticRehearsal<'_> {
     }
 
     fn run_until_pay_day(&self, classes: &[u32], rounds: u64, deadline: Instant) -> Option<RehearsalFault> {
-        let (mut inputs, interval_ms) = (self.first_inputs(classes), self.settings.interval_ms);
+        let mut inputs = self.first_inputs(classes);
+        let interval_ms = self.settings.interval_ms;
         // A fixed pool can fit the cluster, but not a few members. Without memory, the run with all members shows the pay.
         if classes.len() < self.classes.len() && self.policy.description().memory_bytes == 0 {
             inputs.settings.points_member = u64::MAX;
@@ -74,10 +75,12 @@ impl SyntheticRehearsal<'_> {
             if Instant::now() >= deadline {
                 return None;
             }
+
             let remaining = rounds - round;
             inputs.round.number = PAY_DAY_ROUND - remaining;
             inputs.round.now_ms = PAY_DAY_MS.saturating_sub(remaining * interval_ms);
             inputs.round.seed = Digest::of(&round.to_le_bytes());
+
             let memory = match self.slot {
                 Slot::Reward => inputs.reward(self.policy).result.map(|reward| reward.memory),
                 Slot::Ban => inputs.judge(self.policy).result.map(|judgement| judgement.memory),
@@ -91,6 +94,7 @@ impl SyntheticRehearsal<'_> {
                 // A timeout may come from this machine. As in a cluster, the memory stays.
                 Err(_) => {}
             }
+
             inputs.members.age.iter_mut().for_each(|age| *age += 1);
         }
         None
@@ -100,8 +104,11 @@ impl SyntheticRehearsal<'_> {
         let (round, members, memory) = sample(self.policy.description());
         let interval_ms = self.settings.interval_ms;
         let round = RoundInput { interval_ms, elapsed_ms: interval_ms, ..round };
-        let (slot, config, settings) = (self.slot, self.config.into(), self.settings.clone());
+        let slot = self.slot;
+        let config = self.config.into();
+        let settings = self.settings.clone();
         let sample = Inputs { slot, config, round, members, memory, settings };
+
         let mut inputs = sample.select_rows(&vec![HEALTHY_ROW; classes.len()]);
         let members = &mut inputs.members;
         members.class = classes.to_vec();
@@ -124,6 +131,7 @@ impl fmt::Display for RehearsalFault {
             format_duration(self.rounds * self.interval_ms),
             self.fault
         )?;
+
         let limits = self.fault.kind.limits().collect::<Vec<_>>().join(" or ");
         if self.fault.kind == FaultKind::Points {
             write!(f, "Pay less or more often, or raise {limits} to a whole period's pay with `pingward cluster set`")
@@ -153,6 +161,7 @@ mod tests {
             if call.members.len() > 1_000 {
                 return Evaluation::native(Err(Fault::new(FaultKind::Fuel, "no fuel")));
             }
+
             let is_pay_day = call.round.now_ms.is_multiple_of(86_400_000);
             let mut reward = Reward { reasons: vec![0; call.members.len()], ..Reward::default() };
             for (saved, class) in call.memory.chunks(4).zip(&call.members.class) {

@@ -22,11 +22,13 @@ pub fn round_calls(description: &Description) -> [(&'static str, RoundInput, Mem
         extra: members.extra.iter().map(|column| Column { values: Vec::new(), ..column.clone() }).collect(),
         ..Members::default()
     };
+
     // In a suspect round, policies get every member that did not answer as unknown.
     let mut unknown_members = members.clone();
     for code in unknown_members.presence.iter_mut().filter(|code| **code != presence::UP) {
         *code = presence::UNKNOWN;
     }
+
     let suspect = RoundInput { suspect: true, ..round.clone() };
     let empty = RoundInput { population: 0, ..round.clone() };
     [
@@ -73,6 +75,7 @@ fn test_check(check: &dyn Policy, config: &str) -> Result<(), Findings> {
     let seeds = [Digest::of(b"self-test").0, [0; 32], [0xff; 32]];
     let prepare = || exchange::prepare(check, config, NOW_MS, &seeds).result;
     let requests = call_twice(&format!("{} seeds", seeds.len()), FAULT_HINT, prepare)?;
+
     let transport = samples::transport(check);
     let mut batch = Vec::new();
     for (seed, request) in seeds.into_iter().zip(&requests) {
@@ -80,6 +83,7 @@ fn test_check(check: &dyn Policy, config: &str) -> Result<(), Findings> {
     }
     let judge = |replies: &[Reply]| exchange::judge(check, config, replies).result;
     call_twice(&format!("{} replies", batch.len()), REPLY_HINT, || judge(&batch))?;
+
     // One call for each reply, so that the finding can name it.
     for (seed, request) in seeds.into_iter().zip(&requests).take(1) {
         for (name, reply) in nonsense(transport, seed, request) {
@@ -103,6 +107,7 @@ fn nonsense(transport: Transport, seed: Seed, request: &Request) -> Vec<(&'stati
         ("a reply that is too long and consists of the byte 0xff", too_long(0xff)),
         ("a reply that is too long and consists of `[`", too_long(b'[')),
     ];
+
     if transport.is_http() {
         let headers = ["content-type", "content-length", "date", "last-modified"].map(|name| (name.into(), "ü".into()));
         replies.push(("a reply with the status 999", Reply { status: 999, ..reply(b"") }));

@@ -51,11 +51,13 @@ fn read_request() -> io::Result<Vec<u8>> {
     let mut from = io::stdin().lock();
     let mut head = [0; REQUEST_HEAD];
     from.read_exact(&mut head).map_err(|_| invalid_request())?;
+
     let [m0, m1, m2, m3, c0, c1, c2, c3, a0, a1, a2, a3, a4, a5, a6, a7, l0, l1, l2, l3] = head;
     let length = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
     if [m0, m1, m2, m3] != REQUEST_MAGIC || length > COMPONENT_BYTES {
         return Err(invalid_request());
     }
+
     apply_limits(u32::from_le_bytes([c0, c1, c2, c3]), u64::from_le_bytes([a0, a1, a2, a3, a4, a5, a6, a7]))?;
     let mut bytes = vec![0; length];
     from.read_exact(&mut bytes)?;
@@ -71,6 +73,7 @@ fn apply_limits(cpu_s: u32, memory_bytes: u64) -> io::Result<()> {
         // If the parent dies, no process reads the answer, so this process should end too.
         rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     }
+
     nice(NICE)?;
     lower_limit(Resource::Core, 0, 0)?;
     lower_limit(Resource::Fsize, 0, 0)?;
@@ -113,9 +116,12 @@ fn close_all_but_stdio() {
 fn compile(bytes: Vec<u8>) -> (AnswerKind, Vec<u8>) {
     // The panic message goes into the answer instead of being printed.
     std::panic::set_hook(Box::new(|_| {}));
+
     let parallel = std::env::var(THREADS).is_ok_and(|threads| threads != "1");
-    let reservation = std::env::var_os(SMALL_RESERVATION).map_or(Reservation::Full, |_| Reservation::Small);
+    let reservation =
+        if std::env::var_os(SMALL_RESERVATION).is_some() { Reservation::Small } else { Reservation::Full };
     let work = move || engine::machine_code(&bytes, reservation, parallel);
+
     let compiler = thread::Builder::new().name("policy-compiler".into()).stack_size(STACK_BYTES);
     let compiler = match compiler.spawn(work) {
         Ok(compiler) => compiler,
@@ -123,6 +129,7 @@ fn compile(bytes: Vec<u8>) -> (AnswerKind, Vec<u8>) {
             return (AnswerKind::Host, format!("cannot start a thread for the compiler: {error}").into_bytes());
         }
     };
+
     match compiler.join() {
         Ok(Ok(artefact)) => (AnswerKind::Artefact, artefact),
         Ok(Err(error)) => (AnswerKind::Refused, format!("{error:#}").into_bytes()),

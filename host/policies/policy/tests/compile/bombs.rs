@@ -19,6 +19,7 @@ fn component(module: &Module) -> Vec<u8> {
 fn functions(count: u32, locals: u32, body: impl FnOnce(&mut InstructionSink<'_>)) -> Module {
     let mut types = TypeSection::new();
     types.ty().function([ValType::I32], [ValType::I32]);
+
     let mut declared = FunctionSection::new();
     let mut code = CodeSection::new();
     let mut function = Function::new((locals > 0).then_some((locals, ValType::I32)));
@@ -28,6 +29,7 @@ fn functions(count: u32, locals: u32, body: impl FnOnce(&mut InstructionSink<'_>
         declared.function(0);
         code.function(&function);
     }
+
     let mut module = Module::new();
     module.section(&types).section(&declared).section(&code);
     module
@@ -65,6 +67,7 @@ pub fn tables_of_jumps(blocks: u32, tables: u32) -> Vec<u8> {
         for _ in 0..blocks {
             to.block(BlockType::Result(ValType::I32));
         }
+
         let targets: Vec<u32> = (0..blocks).collect();
         to.local_get(0);
         for _ in 0..tables {
@@ -91,6 +94,7 @@ pub fn many_exports(count: u32) -> Vec<u8> {
     for number in 0..count {
         exports.export(&format!("e{number}"), ExportKind::Func, 0);
     }
+
     let mut types = TypeSection::new();
     types.ty().function([], []);
     let mut declared = FunctionSection::new();
@@ -99,6 +103,7 @@ pub fn many_exports(count: u32) -> Vec<u8> {
     let mut function = Function::new([]);
     function.instructions().end();
     code.function(&function);
+
     let mut module = Module::new();
     module.section(&types).section(&declared).section(&exports).section(&code);
     component(&module)
@@ -112,6 +117,7 @@ pub fn many_imports(count: u32) -> Vec<u8> {
     for number in 0..count {
         imports.import("m", &format!("i{number}"), EntityType::Function(0));
     }
+
     let mut module = Module::new();
     module.section(&types).section(&imports);
     component(&module)

@@ -26,16 +26,22 @@ fn main() -> ExitCode {
     if arguments.first().is_some_and(|first| first == COMPILE) {
         return policy::compile_for_parent();
     }
+
     let filters: Vec<&String> = arguments.iter().filter(|argument| !argument.starts_with('-')).collect();
-    let (mut passed, mut failed) = (0, Vec::new());
+    let mut passed = 0;
+    let mut failed = Vec::new();
     for (name, test) in tests::ALL.iter().copied() {
         if filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str())) {
             let is_ok = std::panic::catch_unwind(test).is_ok();
             println!("test {name} ... {}", if is_ok { "ok" } else { "FAILED" });
-            passed += usize::from(is_ok);
-            failed.extend((!is_ok).then_some(name));
+            if is_ok {
+                passed += 1;
+            } else {
+                failed.push(name);
+            }
         }
     }
+
     let result = if failed.is_empty() { "ok" } else { "FAILED" };
     let filtered_out = tests::ALL.len() - passed - failed.len();
     // The same format as the standard test harness, for tools that count tests.
@@ -43,6 +49,7 @@ fn main() -> ExitCode {
         "\ntest result: {result}. {passed} passed; {} failed; 0 ignored; 0 measured; {filtered_out} filtered out",
         failed.len()
     );
+
     if failed.is_empty() {
         return ExitCode::SUCCESS;
     }

@@ -68,24 +68,30 @@ fn peak_kb() -> u64 {
 }
 
 fn code_of_a_child_gives_the_same_results() {
-    let (child, here) = (engine(this_program(AMPLE)), Engine::new().unwrap());
-    let (theirs, ours) = (admitted(&child, BAN_STRIKES).unwrap(), admitted(&here, BAN_STRIKES).unwrap());
+    let child = engine(this_program(AMPLE));
+    let here = Engine::new().unwrap();
+    let theirs = admitted(&child, BAN_STRIKES).unwrap();
+    let ours = admitted(&here, BAN_STRIKES).unwrap();
     assert_eq!((theirs.digest, &theirs.description), (ours.digest, &ours.description));
     assert_eq!(judge(&theirs.policy, "{}").unwrap(), judge(&ours.policy, "{}").unwrap());
+
     let threads = engine(this_program(CompileLimits { threads: 3, ..AMPLE }));
     assert!(admit(&threads, Slot::Reward, REWARD_FLAT, "{}", &limits()).is_ok());
     assert_eq!(children(), Vec::<String>::new());
 }
 
 fn child_reports_the_same_errors() {
-    let (child, here) = (engine(this_program(AMPLE)), Engine::new().unwrap());
+    let child = engine(this_program(AMPLE));
+    let here = Engine::new().unwrap();
     let mut flipped = BAN_STRIKES.to_vec();
     flipped[BAN_STRIKES.len() / 2] ^= 0xff;
     let mut many_memories = valid_guest();
     many_memories.more = "(memory 1)".repeat(5);
+
     let cheapest_first = [&BAN_STRIKES[..BAN_STRIKES.len() / 2], &many_memories.build(), &flipped, REWARD_FLAT];
     for bytes in cheapest_first.into_iter().take(seeds(2, usize::MAX, usize::MAX)) {
-        let (theirs, ours) = (admitted(&child, bytes).unwrap_err(), admitted(&here, bytes).unwrap_err());
+        let theirs = admitted(&child, bytes).unwrap_err();
+        let ours = admitted(&here, bytes).unwrap_err();
         assert_eq!(theirs.to_string(), ours.to_string());
     }
 }
@@ -97,15 +103,18 @@ fn limits_apply_before_the_component_is_read() {
     let mut command = Command::new(std::env::current_exe().unwrap());
     let command = command.arg(COMPILE).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut process = command.spawn().unwrap();
+
     // A request without its component: magic, seconds, bytes of address space, length.
     let mut pipe = process.stdin.take().unwrap();
     let head = [b"PWQ1".as_slice(), &7_u32.to_le_bytes(), &(2_u64 << 30).to_le_bytes(), &100_u32.to_le_bytes()];
     pipe.write_all(&head.concat()).unwrap();
+
     let proc_path = |file: &str| PathBuf::from(format!("/proc/{}/{file}", process.id()));
     let line = |limits: &str, name: &str| -> Vec<String> {
         let line = limits.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
         line.split_whitespace().take(2).map(str::to_owned).collect()
     };
+
     let deadline = Instant::now() + Duration::from_secs(60);
     let limits = loop {
         let limits = std::fs::read_to_string(proc_path("limits")).unwrap();
@@ -116,16 +125,19 @@ fn limits_apply_before_the_component_is_read() {
         assert!(Instant::now() < deadline, "{limits}");
         std::thread::yield_now();
     };
+
     assert_eq!(line(&limits, "Max cpu time"), ["7", "8"]);
     assert_eq!(line(&limits, "Max core file size"), ["0", "0"]);
     assert_eq!(line(&limits, "Max file size"), ["0", "0"]);
     assert_eq!(line(&limits, "Max open files"), ["3", "3"]);
+
     let open: Vec<_> = std::fs::read_dir(proc_path("fd")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(open.len(), 3, "{open:?}");
     assert_eq!(std::fs::read_to_string(proc_path("oom_score_adj")).unwrap().trim(), "1000");
     let stat = std::fs::read_to_string(proc_path("stat")).unwrap();
     let nice: i32 = stat.rsplit(')').next().unwrap().split_whitespace().nth(16).unwrap().parse().unwrap();
     assert!(nice >= 10, "{stat}");
+
     drop(pipe);
     process.wait().unwrap();
 }
@@ -143,6 +155,7 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
         engine(Child { program: program.into(), arguments, limits: CompileLimits { wall, ..AMPLE } })
     };
     let sh = |script: &str, wall| program("/bin/sh", &["-c", script], wall);
+
     assert_rejected(
         &program("/no/such/program", &[], AMPLE.wall),
         BAN_STRIKES,
@@ -152,6 +165,7 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
     assert_rejected(&sh("exec sleep 1000", wall), BAN_STRIKES, "compile", "timed out after 0.3 s");
     // The pipe stays open in another process of the group.
     assert_rejected(&sh("sleep 1000 & sleep 1000", wall), BAN_STRIKES, "compile", "timed out after 0.3 s");
+
     assert_rejected(&sh("exec cat", AMPLE.wall), BAN_STRIKES, "compile", "it sent an invalid answer");
     assert_rejected(&sh("exec cat /dev/zero", AMPLE.wall), BAN_STRIKES, "compile", "it sent an invalid answer");
     assert_rejected(
@@ -167,6 +181,7 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
         "compile",
         "it sent no answer, and did not exit",
     );
+
     assert_rejected(&sh("kill -9 $$", AMPLE.wall), BAN_STRIKES, "compile", "signal: 9 (SIGKILL), probably because");
     assert_rejected(&sh("kill -XCPU $$", AMPLE.wall), BAN_STRIKES, "compile", "more than 60 s of processor time");
     assert_rejected(
@@ -175,6 +190,7 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
         "compile",
         "its machine code has 72057594037927935 bytes; the limit is 268435456",
     );
+
     // The child's environment contains only the limits of threads and memory, and variables that the shell adds.
     assert_rejected(
         &sh(
@@ -193,7 +209,10 @@ fn expensive_components_stop_at_each_limit() {
     let memory = CompileLimits { memory_bytes: 300 << 20, cpu_s: 900, wall: Duration::from_secs(1_800), ..AMPLE };
     let cpu = CompileLimits { cpu_s: 1, memory_bytes: 4 << 30, ..AMPLE };
     let wall = CompileLimits { wall: Duration::from_millis(500), ..cpu };
-    let (memory, cpu, wall) = (engine(this_program(memory)), engine(this_program(cpu)), engine(this_program(wall)));
+    let memory = engine(this_program(memory));
+    let cpu = engine(this_program(cpu));
+    let wall = engine(this_program(wall));
+
     let ready = admitted(&engine(this_program(AMPLE)), &valid_guest().build()).unwrap();
     let before = peak_kb();
     let cheapest_first: [(_, Build); _] = [
@@ -205,6 +224,7 @@ fn expensive_components_stop_at_each_limit() {
     for (name, build) in cheapest_first.into_iter().take(seeds(1, usize::MAX, usize::MAX)) {
         let bytes = build();
         assert!(bytes.len() <= bombs::MAX_BYTES, "{name}");
+
         let start = Instant::now();
         let over_limit = |limit: &str| format!("compiling it needs more than {limit}, which is the limit; use fewer");
         assert_rejected(&memory, &bytes, "compile", &over_limit("300 MiB of memory"));
@@ -213,6 +233,7 @@ fn expensive_components_stop_at_each_limit() {
         assert_rejected(&wall, &bytes, "compile", "compiling it timed out after 0.5 s; use fewer");
         println!("  {name}: {} bytes; {memory_time:?} for 300 MiB, {:?} in all", bytes.len(), start.elapsed());
     }
+
     // The child processes needed at least 300 MiB each, but this process must not grow with them.
     let grown = peak_kb() - before;
     assert!(grown < 100 << 10, "{grown} kB");
@@ -234,6 +255,7 @@ fn unusual_components_never_crash_the_compiler() {
         ("many functions", || bombs::many_functions(2_000), "world", world),
         ("deeply nested", || bombs::nested_components(100_000), "compile", "memory"),
     ];
+
     for (name, build, check, words) in cheapest_first.into_iter().take(seeds(5, usize::MAX, usize::MAX)) {
         let bytes = build();
         assert!(bytes.len() <= bombs::MAX_BYTES, "{name}");
@@ -244,6 +266,7 @@ fn unusual_components_never_crash_the_compiler() {
             wrong.push(format!("{name}: {findings}"));
         }
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(admitted(&engine, &valid_guest().build()).is_ok());
 }

@@ -44,6 +44,7 @@ fn admitted_policy_is_prepared_again_with_lowered_limits() {
         let again = prepare(engine(), slot, bytes, "{}", &lowered).unwrap();
         assert_eq!(*again.description(), before);
     }
+
     let other = prepare(engine(), Slot::Ban, REWARD_FLAT, "{}", &limits);
     assert_rejected(other, "world", &["reward-policy"]);
 }
@@ -118,6 +119,7 @@ fn an_import_of_wasi_is_admitted_and_the_wall_clock_is_a_fault_that_names_it() {
     guest.imports = "import wasi:clocks/wall-clock@0.2.6;";
     guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (param i32)))"#.into();
     assert!(guest.admit().unwrap().imports_wasi && !valid_guest().admit().unwrap().imports_wasi);
+
     guest.before = "(call $now (i32.const 256))".into();
     assert_rejected(
         guest.admit(),
@@ -182,6 +184,7 @@ fn excessive_initial_resources_are_rejected() {
 fn with_instances(component: &[u8], instances: u8) -> Vec<u8> {
     let modules = wasmparser::Parser::new(0).parse_all(component);
     let modules = modules.filter(|part| matches!(part, Ok(wasmparser::Payload::ModuleSection { .. }))).count() as u8;
+
     let mut bytes = component.to_vec();
     bytes.extend([1, 8]);
     bytes.extend(b"\0asm\x01\0\0\0");
@@ -201,12 +204,14 @@ fn invalid_descriptions_are_rejected() {
         guest.admit()
     };
     let set = |offset: u32, value: u32| format!("(i32.store offset={offset} (local.get $out) (i32.const {value}))");
+
     assert_rejected(describe(&set(8, 0)), "description", &["`name` is empty"]);
     assert_rejected(describe(&set(8, 65)), "description", &["`name`", "64 printable characters"]);
     assert_rejected(describe(&set(16, 2)), "description", &[r"`version` is `1\u0000`", "32 printable characters"]);
     assert_rejected(describe(&set(20, 1)), "description", &["`memory-schema` is empty"]);
     let schema = set(24, 48) + &set(28, 1);
     assert_rejected(describe(&(set(20, 257) + &schema)), "description", &["`memory-bytes` is 257; the limit is 256"]);
+
     // A list with one string, which has the address and length of the name.
     let list = |at: u32| {
         format!(
@@ -222,6 +227,7 @@ fn invalid_descriptions_are_rejected() {
         "description",
         &["reason 1"],
     );
+
     // `describe` returns an error.
     let refusal = "(i32.store8 (local.get $out) (i32.const 1)) (call $list (i32.add (local.get $out) (i32.const 4)) (i32.const 64) (i32.const 12))";
     assert_rejected(describe(refusal), "config", &["the policy rejects its config: no such luck"]);

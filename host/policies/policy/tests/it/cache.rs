@@ -43,7 +43,8 @@ fn only_file(dir: &Path) -> PathBuf {
 
 #[test]
 fn restart_uses_the_cache_instead_of_compiling() {
-    let (dir, warned) = (tempfile::tempdir().unwrap(), Warnings::default());
+    let dir = tempfile::tempdir().unwrap();
+    let warned = Warnings::default();
     let text = admit_from_cache(dir.path(), &warned).unwrap_err().to_string();
     assert!(text.starts_with("compile: this machine could not compile it: cannot start /no/compiler/here"), "{text}");
 
@@ -56,15 +57,18 @@ fn restart_uses_the_cache_instead_of_compiling() {
 
 #[test]
 fn changed_file_causes_a_warning_and_is_compiled_again() {
-    let (dir, warned) = (tempfile::tempdir().unwrap(), Warnings::default());
+    let dir = tempfile::tempdir().unwrap();
+    let warned = Warnings::default();
     admit_and_compile(dir.path(), &warned);
     let file = only_file(dir.path());
     let good = std::fs::read(&file).unwrap();
+
     for at in (0..good.len()).step_by(good.len() / 9) {
         let mut bad = good.clone();
         bad[at] ^= 0x40;
         std::fs::write(&file, &bad).unwrap();
         assert!(admit_from_cache(dir.path(), &warned).is_err(), "byte {at}");
+
         std::fs::write(&file, &bad).unwrap();
         admit_and_compile(dir.path(), &warned);
         let warnings = warned.take();

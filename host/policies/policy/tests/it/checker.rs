@@ -47,6 +47,7 @@ impl Checker {
         };
         let requests = list_of(44, format!("(i32.store offset=32 (local.get $at) (i32.const 100)) {each_seed}"));
         let verdicts = list_of(16, format!("(i32.store8 (local.get $at) (i32.const 1)) {each_reply}"));
+
         let reason_bytes = reason.len();
         let text = format!(
             r#"(module
@@ -70,6 +71,7 @@ impl Checker {
                 (param i32 i32) (param $input i32) (param $n i32) (result i32)
                 {verdicts} {after_judge} (local.get $out)))"#
         );
+
         let mut module = wat::parse_str(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
         let mut resolve = Resolve::default();
         resolve.push_str("policy.wit", WIT).unwrap();

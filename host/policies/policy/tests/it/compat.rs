@@ -74,6 +74,7 @@ fn review_samples(policy: &PreparedPolicy) -> Vec<u16> {
             facts: None,
         })
         .collect();
+
     let context = BatchContext { batch: 9, round: 7, ordered_ms: 1_767_225_600_000, set_size: 4 };
     policy.review(&Review { config: PICKY, context, records: &records }).result.unwrap()
 }
@@ -110,6 +111,7 @@ fn policies_for_1_0_0_load_and_return_the_same_results() {
         let admitted =
             admit(engine(), slot, bytes, config, &limits()).unwrap_or_else(|refused| panic!("{name}: {refused}"));
         assert_eq!(admitted.description.name, name);
+
         let members = members(&admitted.description.extra);
         let round = RoundInput {
             number: 7,
@@ -122,6 +124,7 @@ fn policies_for_1_0_0_load_and_return_the_same_results() {
         };
         let memory = vec![1; members.len() * admitted.description.memory_bytes as usize];
         let call = Call { config: "{}", round: &round, members: &members, memory: &memory };
+
         let result = match slot {
             Slot::Ban => {
                 let judgement = admitted.policy.judge(&call).result.unwrap();
@@ -192,6 +195,7 @@ fn each_folder_of_the_contract_resolves_alone() {
         let (package, _) = resolve.push_dir(wit.join(folder)).unwrap();
         resolve.select_world(&[package], Some(world)).unwrap();
     }
+
     // These are copies and not links, so that they survive a download or `cp -r`.
     for copy in ["check/deps/policy.wit", "authors/deps/policy.wit"] {
         assert!(std::fs::read_to_string(wit.join(copy)).unwrap() == WIT, "run: cp wit/policy.wit wit/{copy}");

@@ -56,11 +56,15 @@ proptest! {
         rounds in prop::collection::vec((prop::collection::vec(row(), 0..60), any::<bool>()), 1..8),
         limits in (1..4_u16, 0..3_u16, 0..3_u16, 1..100_u32),
     ) {
-        let (warn, suspend, ban) = (limits.0, limits.0 + limits.1, limits.0 + limits.1 + limits.2);
+        let warn = limits.0;
+        let suspend = limits.0 + limits.1;
+        let ban = limits.0 + limits.1 + limits.2;
         let config = format!(r#"{{"ban":{ban},"ban_rounds":{},"suspend":{suspend},"warn":{warn}}}"#, limits.3);
         let component = admitted(Slot::Ban, BAN_STRIKES, &config);
+
         for (rows, suspect) in rounds {
-            let (round, members) = (round(rows.len(), suspect), columns(&rows));
+            let round = round(rows.len(), suspect);
+            let members = columns(&rows);
             let call = Call { config: &config, round: &round, members: &members, memory: &[] };
             let judgement = component.policy.judge(&call).result.unwrap();
             check_judgement(&judgement, rows.len(), &component.description).unwrap();
@@ -77,7 +81,8 @@ proptest! {
     ) {
         let config = format!(r#"{{"min_age_rounds":{age},"points_per_round":{points}}}"#);
         let component = admitted(Slot::Reward, REWARD_FLAT, &config);
-        let (round, members) = (round(rows.len(), suspect), columns(&rows));
+        let round = round(rows.len(), suspect);
+        let members = columns(&rows);
         let call = Call { config: &config, round: &round, members: &members, memory: &[] };
         let settlement = component.policy.reward(&call).result.unwrap();
         check_reward(&settlement, rows.len(), &component.description).unwrap();
@@ -89,7 +94,9 @@ proptest! {
 fn standings_follow_the_config() {
     let config = r#"{"ban":4,"ban_rounds":5,"suspend":2,"warn":1}"#;
     let component = admitted(Slot::Ban, BAN_STRIKES, config);
-    let (mut standing, mut strikes) = (0, 0);
+
+    let mut standing = 0;
+    let mut strikes = 0;
     let mut decisions = Vec::new();
     for presence in [1, 0, 0, 2, 0, 0] {
         let row = ((presence, 0, 0, 0, 9), (standing, strikes, 0, 0), (0, 0, 0));
@@ -99,6 +106,7 @@ fn standings_follow_the_config() {
         (standing, strikes) = (judgement.standing[0], judgement.strikes[0]);
         decisions.push((standing, strikes, judgement.until[0]));
     }
+
     assert_eq!(decisions, [(0, 0, 0), (1, 1, 0), (2, 2, 1), (2, 2, 1), (2, 3, 1), (3, 4, 5)]);
 }
 
@@ -107,10 +115,12 @@ fn fuel_is_deterministic_and_grows_with_the_population() {
     let component = admitted(Slot::Ban, BAN_STRIKES, "{}");
     let fuel = |population: usize| {
         let rows = vec![((0, 2, 0, 256, 9), (0, 1, 5, 6), (0, 3, 0)); population];
-        let (round, members) = (round(population, false), columns(&rows));
+        let round = round(population, false);
+        let members = columns(&rows);
         let call = Call { config: "{}", round: &round, members: &members, memory: &[] };
         component.policy.judge(&call).fuel
     };
+
     assert_eq!(fuel(500), fuel(500));
     let each = (fuel(1_500) - fuel(500)) / 1_000;
     assert!((1..2_000).contains(&each), "{each} per member");

@@ -25,6 +25,7 @@ fn judge_three(policy: &PreparedPolicy) -> Result<kernel::policies::decide::Judg
     }
     members.earned.truncate(3);
     members.data.truncate(3);
+
     let run = policy.judge(&Call { config: "{}", round: &round, members: &members, memory: &[] });
     run.result.and_then(|judgement| {
         kernel::policies::decide::check_judgement(&judgement, 3, policy.description()).map(|()| judgement)
@@ -135,6 +136,7 @@ fn aliased_strings_count_towards_the_output_limit() {
             .into(),
         ..valid_guest()
     };
+
     let findings = aliased.admit().unwrap_err();
     assert!(
         findings.to_string().contains("`describe` failed: output: it passed more than 1048576 bytes"),
@@ -210,6 +212,7 @@ fn invalid_codes_are_named() {
     };
     assert_fault(&standing(4), FaultKind::Code, "standing[0] is 4 (probation)");
     assert_fault(&standing(9), FaultKind::Code, "standing[0] is 9");
+
     let reason =
         after("(i32.store16 (i32.const 302) (i32.const 1)) (i32.store offset=28 (local.get $out) (i32.const 300))");
     assert_fault(&reason, FaultKind::Code, "reasons[1] is 1, but `describe` lists 0 reasons");
@@ -259,6 +262,7 @@ fn log_lines_are_escaped_and_have_their_level() {
         ..logging_guest()
     };
     let policy = guest.admit().unwrap().policy;
+
     let (round, members, memory) = sample(policy.description());
     let run = policy.judge(&Call { config: "{}", round: &round, members: &members, memory: &memory });
     let lines: Vec<(u8, &str)> = run.log.iter().map(|line| (line.level, line.message.as_str())).collect();

@@ -19,6 +19,7 @@ fn description_needs_a_known_transport_and_known_placeholders() {
         "description",
         &["the transport is 5", "4 UDP"],
     );
+
     let misspelt = Checker { reason: "{number} of {secs}", ..Checker::default() };
     assert_rejected(misspelt.admit(), "description", &["reason 1 has the unknown placeholder `{secs}`", "`{seconds}`"]);
     Checker { reason: "{number} {seconds} {micros}, but not {} or {a:1} or {", ..Checker::default() }.admit().unwrap();

@@ -46,6 +46,7 @@ fn judge(policy: &PreparedPolicy, population: usize, memory: &[u8]) -> Evaluatio
         flags: vec![0; population],
         extra: Vec::new(),
     };
+
     let round = RoundInput { population: population as u32, seed: Digest::of(b"limits"), ..RoundInput::default() };
     policy.judge(&Call { config: "{}", round: &round, members: &members, memory })
 }
@@ -78,6 +79,7 @@ fn limits_scale_with_the_population_and_apply() {
         let run = judge(&policy.with_limits(limits), population, &vec![0; population * 200]);
         run.result.map(|_| ()).map_err(|fault| fault.kind)
     };
+
     // This policy uses about 4,000 units of fuel per member.
     let fuel = LimitSettings { fuel_base: 100_000, fuel_member: 6_000, ..generous };
     assert_eq!((kind(fuel, 10), kind(fuel, 5_000)), (Ok(()), Ok(())));

@@ -74,6 +74,7 @@ pub fn review<P: SigningPolicy>(review: &Review<'_>) -> Result<Vec<u16>, String>
         expires_ms: record.expires_ms,
         body: record.body.to_vec(),
     };
+
     let BatchContext { batch, round, ordered_ms, set_size } = review.context;
     let context = types::Context { batch, round, ordered_ms, set_size };
     export::review::<P>(review.config, &review.records.iter().map(record).collect::<Vec<_>>(), &context)
@@ -89,6 +90,7 @@ pub fn prepare_checks<C: Check>(config: &str, now_ms: u64, seeds: &[Seed]) -> Ve
         reply_bytes,
         reply_end,
     };
+
     let seeds: Vec<Vec<u8>> = seeds.iter().map(Vec::from).collect();
     check::prepare::<C>(config, now_ms, &seeds).unwrap().into_iter().map(request).collect()
 }
@@ -109,5 +111,6 @@ pub fn judge_replies<C: Check>(config: &str, replies: &[Reply]) -> Vec<Verdict> 
         reason,
         value,
     };
+
     check::judge::<C>(config, replies.iter().cloned().map(reply).collect()).unwrap().into_iter().map(verdict).collect()
 }

@@ -22,7 +22,8 @@ fn ntp_reply(seed: Seed) -> impl Strategy<Value = Vec<u8>> {
 /// An answer of a name server to a query for the SOA record of the root, which may be cut short.
 fn dns_reply(seed: Seed) -> impl Strategy<Value = Vec<u8>> {
     (any::<[u8; 20]>(), prop_oneof![Just(0), 0..50_usize]).prop_map(move |(numbers, missing)| {
-        let (header, soa) = ([0x84, 0, 0, 1, 0, 1, 0, 0, 0, 0], [0, 0, 6, 0, 1]);
+        let header = [0x84, 0, 0, 1, 0, 1, 0, 0, 0, 0];
+        let soa = [0, 0, 6, 0, 1];
         let whole = [&seed[..2], &header, &soa, &soa, &[0, 0, 0, 9, 0, 22, 0, 0], &numbers].concat();
         whole[..whole.len() - missing].to_vec()
     })
@@ -38,6 +39,7 @@ fn reply(seed: Seed) -> impl Strategy<Value = Reply> {
     ];
     let status = prop_oneof![4 => Just(200_u16), 1 => Just(404), 1 => 100..1_000_u16];
     let headers = prop::collection::vec(("[a-z-]{1,9}", "[ -~]{0,9}"), 0..3);
+
     (status, headers, body, prop::bool::weighted(0.1), 0..3_000_000_u64).prop_map(
         move |(status, headers, body, truncated, took_us)| Reply {
             seed,
@@ -57,8 +59,10 @@ pub fn compare_with_native<C: Check>(component: &[u8], config: &str) {
         ProptestConfig { cases: test_support::seeds(3, 8, 8), failure_persistence: None, ..ProptestConfig::default() };
     let mut runner = TestRunner::new_with_rng(settings, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
     let batches = prop::collection::vec(any::<Seed>().prop_flat_map(reply), 1..40);
+
     let compared = runner.run(&batches, |replies| {
-        let (now_ms, seeds) = (NOW_US / 1_000, replies.iter().map(|reply| reply.seed).collect::<Vec<_>>());
+        let now_ms = NOW_US / 1_000;
+        let seeds = replies.iter().map(|reply| reply.seed).collect::<Vec<_>>();
         let requests = exchange::prepare(&check, config, now_ms, &seeds).result.unwrap();
         prop_assert_eq!(requests, native::prepare_checks::<C>(config, now_ms, &seeds));
         let verdicts = exchange::judge(&check, config, &replies).result.unwrap();

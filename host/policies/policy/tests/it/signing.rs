@@ -56,6 +56,7 @@ impl Signer {
                 {after}
                 (local.get $out)))"#
         );
+
         let mut module = wat::parse_str(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
         let mut resolve = Resolve::default();
         let package = resolve.push_str("policy.wit", WIT).unwrap();
@@ -92,10 +93,12 @@ fn default_policy_signs_and_refuses_with_reasons() {
 #[test]
 fn signing_policy_with_memory_or_extra_columns_is_rejected() {
     assert!(Signer::default().admit().is_ok());
+
     let with_memory = "(i32.store offset=20 (local.get $out) (i32.const 4))
         (call $list (i32.add (local.get $out) (i32.const 24)) (i32.const 48) (i32.const 1))";
     let with_memory = Signer { describe: with_memory.into(), ..Signer::default() };
     assert_rejected(with_memory.admit(), "description", &["`memory-bytes` is 4", "has no memory", "set it to 0"]);
+
     let extra = "(call $list (i32.const 1024) (i32.const 16) (i32.const 5))
         (call $list (i32.add (local.get $out) (i32.const 40)) (i32.const 1024) (i32.const 1))";
     let with_extra = Signer { describe: extra.into(), ..Signer::default() };
@@ -138,8 +141,10 @@ fn limits_grow_with_records_and_body_bytes() {
     let bodies = vec![long.as_slice(); 16];
     let (context, records) = records(&bodies);
     let batch = Review { config, context, records: &records };
+
     let run = policy.review(&batch);
     assert_eq!(run.result.unwrap(), [0; 16]);
+
     // `fuel_member` adds fuel for every 64 bytes of the bodies. Without it, this batch exceeds its fuel.
     let bounds = LimitSettings { fuel_base: 1_000_000, ..limits() };
     assert!(run.fuel > bounds.fuel_base, "{}", run.fuel);
@@ -154,11 +159,13 @@ fn policy_called_for_another_slot_names_its_own() {
     let ban = admit(engine(), Slot::Ban, BAN_STRIKES, "{}", &limits()).unwrap().policy;
     let fault = ban.review(&Review { config: "{}", context, records: &records }).result.unwrap_err();
     assert_eq!((fault.kind, fault.message.as_str()), (FaultKind::NotPrepared, "this policy is for the slot `ban`"));
+
     let signing = prepared("{}");
     let (round, members, memory) = sample(signing.description());
     let call = Call { config: "{}", round: &round, members: &members, memory: &memory };
     let fault = signing.judge(&call).result.unwrap_err();
     assert_eq!((fault.kind, fault.message.as_str()), (FaultKind::NotPrepared, "this policy is for the slot `signing`"));
+
     assert_rejected(
         admit(engine(), Slot::Ban, SIGN_BASIC, "{}", &limits()),
         "world",
@@ -178,6 +185,7 @@ fn quota_gives_a_record_the_same_verdict_alone_and_none_without_facts() {
     let config = r#"{"members_only":true,"records_per_day":3}"#;
     let policy = admit(engine(), Slot::Signing, SIGN_QUOTA, config, &limits()).unwrap().policy;
     assert!(policy.description().reads_authors && !prepared("{}").description().reads_authors);
+
     let (context, records) = review::sample();
     let judge = |records: &[ReviewedRecord<'_>]| review::judge(&policy, &Review { config, context, records }).codes;
     let codes = judge(&records).unwrap();
@@ -218,6 +226,7 @@ proptest! {
         let bodies: Vec<&[u8]> = bodies.iter().map(Vec::as_slice).collect();
         let (context, records) = records(&bodies);
         let batch = Review { config: &config, context, records: &records };
+
         let codes = policy.review(&batch).result.unwrap();
         review::check_verdicts(&codes, records.len(), policy.description()).unwrap();
         for (code, body) in codes.iter().zip(&bodies) {

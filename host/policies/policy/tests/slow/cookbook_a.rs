@@ -99,6 +99,7 @@ fn fuel_each(slot: Slot, component: &[u8], config: &str, rounds: u64) -> u64 {
         let round = cluster.round(&random_round);
         let columns = cluster.columns(&random_round.observations, &component.description);
         let call = Call { config, round: &round, members: &columns, memory: &cluster.memory };
+
         match slot {
             Slot::Reward => {
                 let run = component.policy.reward(&call);
@@ -115,10 +116,12 @@ fn fuel_each(slot: Slot, component: &[u8], config: &str, rounds: u64) -> u64 {
             Slot::Signing | Slot::Check => panic!("this slot has no rounds"),
         }
     };
+
     let mut one = Cluster::new(1, &component.description);
     for round in 0..rounds {
         run_round(&mut one, (round % 2) as u8, 1);
     }
+
     let fuel = |population: usize| {
         let mut many = Cluster::new(population, &component.description);
         (many.now_ms, many.number) = (one.now_ms, one.number);
@@ -139,10 +142,12 @@ fn fuel_per_member_is_far_below_the_limit_of_20000() {
         ("storj-online", STORJ_ONLINE, r#"{"window_secs":60}"#, 62, 4_000),
         ("storj-online, most windows", STORJ_ONLINE, r#"{"window_secs":60,"windows":360}"#, 362, 20_000),
     ];
+
     for (name, component, config, rounds, max_fuel) in ban {
         let each = fuel_each(Slot::Ban, component, config, rounds);
         assert!((1..max_fuel).contains(&each), "{name}: {each} per member");
     }
+
     let each = fuel_each(Slot::Reward, RIPE_ATLAS, "{}", 5);
     assert!((1..1_000).contains(&each), "ripe-atlas: {each} per member");
 }

@@ -48,6 +48,7 @@ fn history() -> impl Strategy<Value = History> {
         );
         let members = prop::collection::vec((0..4_u32, 0..3_u32, 0..4_u32, 0..8_u32), population);
         let memory = prop_oneof![3 => Just(vec![0]), 1 => prop::collection::vec(any::<u8>(), 1..97)];
+
         (members, memory, prop::collection::vec(step, 1..40)).prop_map(|(members, memory, steps)| History {
             members,
             initial_memory: memory,
@@ -110,6 +111,7 @@ impl Cluster {
         self.round.elapsed_ms = step.0 * MINUTE_MS;
         self.round.now_ms += self.round.elapsed_ms;
         self.round.suspect = step.1;
+
         self.members.presence = step.2.iter().map(|observation| observation.0).collect();
         self.members.rtt_us = step.2.iter().map(|observation| observation.1).collect();
         for column in self.members.extra.iter_mut().filter(|column| column.name == "member.response-us") {
@@ -133,6 +135,7 @@ impl Cluster {
                 (wanted, _) => wanted,
             };
         }
+
         self.members.strikes = judgement.strikes;
         self.memory = judgement.memory;
     }
@@ -238,11 +241,13 @@ fn fuel_per_member_is_far_below_the_limit() {
             |i: usize, round: usize| (u8::from(!(i * 7 + round).is_multiple_of(5)), 90_000 + i as u32, true);
         (0..6).map(|round| (3_000, false, (0..population).map(|i| observation(i, round)).collect())).collect()
     };
+
     let fuel = |slot, component: &[u8], population: usize| {
         let members = (0..population as u32).map(|i| (i, i % 3, i / 2, 0)).collect();
         let history = History { members, initial_memory: vec![0], steps: steps(population) };
         let component = admitted(slot, component, "{}");
         let mut cluster = Cluster::new(&history, &component.description);
+
         let mut last = 0;
         for step in &history.steps {
             cluster.next(step);
@@ -261,6 +266,7 @@ fn fuel_per_member_is_far_below_the_limit() {
         }
         last
     };
+
     let policies = [
         ("lido-csm", Slot::Ban, LIDO_CSM),
         ("network-share", Slot::Reward, NETWORK_SHARE),

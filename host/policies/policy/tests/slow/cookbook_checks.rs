@@ -19,7 +19,8 @@ fn check_dns_matches_its_native_build() {
 
 #[test]
 fn rpc_lag_and_rpc_ban_match_their_native_builds() {
-    let (reward, ban) = (admitted(Slot::Reward, RPC_LAG, "{}"), admitted(Slot::Ban, RPC_BAN, "{}"));
+    let reward = admitted(Slot::Reward, RPC_LAG, "{}");
+    let ban = admitted(Slot::Ban, RPC_BAN, "{}");
     proptest!(ProptestConfig::with_cases(6), |(rounds in rounds())| {
         check_reward_policy::<rpc_lag::RpcLag>(&reward, "{}", &rounds)?;
         check_ban_policy::<rpc_ban::RpcBan>(&ban, "{}", &rounds)?;

@@ -28,6 +28,7 @@ fn unreachable_code_is_not_hoisted_out_of_fuel_metering() {
            (local.set $i (i32.add (local.get $i) (i32.const 1)))
            (br_if $outer (i32.lt_u (local.get $i) (i32.const 2000000))))"
     );
+
     let guest = Guest { before, ..valid_guest() };
     let limits = LimitSettings { deadline_ms: 20_000, ..LimitSettings::default() };
     let admitted =

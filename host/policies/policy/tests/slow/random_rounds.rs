@@ -105,6 +105,7 @@ impl Cluster {
             };
             Column { name: name.to_string(), values: observations.iter().map(value).collect() }
         });
+
         Members {
             presence: observations.iter().map(|member| member.presence).collect(),
             facts: observations.iter().map(|member| member.facts).collect(),
@@ -138,6 +139,7 @@ pub fn check_ban_policy<P: BanPolicy>(
         let judgement = component.policy.judge(&call).result.unwrap();
         check_judgement(&judgement, members, &component.description).unwrap();
         prop_assert_eq!(&judgement, &native::judge::<P>(&call).unwrap());
+
         (cluster.standing, cluster.strikes, cluster.memory) = (judgement.standing, judgement.strikes, judgement.memory);
         // As in the host, members are on probation after a ban.
         cluster.standing.iter_mut().filter(|standing| **standing == 3).for_each(|standing| *standing = 4);
@@ -160,6 +162,7 @@ pub fn check_reward_policy<P: RewardPolicy>(
             random_round.observations.iter().map(|member| if member.flags == 7 { 2 } else { 0 }).collect();
         let columns = cluster.columns(&random_round.observations, &component.description);
         let call = Call { config, round: &round, members: &columns, memory: &cluster.memory };
+
         let settlement = component.policy.reward(&call).result.unwrap();
         check_reward(&settlement, members, &component.description).unwrap();
         prop_assert_eq!(&settlement, &native::settle::<P>(&call).unwrap());
