@@ -46,18 +46,23 @@ impl Plan<'_> {
             is_reached: true,
             redirects: Vec::new(),
         };
+
         let mut replies = vec![client.fetch(0, &self.first).await];
         if let (Some(second), [Ok(_)]) = (&self.second, replies.as_slice()) {
             let mut reply = client.fetch(1, second).await;
             reply.iter_mut().for_each(Reply::mark_second);
             replies.push(reply);
         }
+
         if let Some(Err(verdict)) = replies.last() {
             self.prober.authorities.note_verdict(*verdict);
         }
-        if let Some(has_answer) = self.has_answer.as_ref().filter(|_| client.is_reached) {
+        if client.is_reached
+            && let Some(has_answer) = &self.has_answer
+        {
             has_answer.send_replace(true);
         }
+
         let duration_us = micros(client.began.elapsed().saturating_sub(client.paused)).max(1);
         Attempt {
             address: Some(address),
@@ -95,12 +100,14 @@ struct Client<'a> {
 impl Client<'_> {
     /// The reply after all redirects that may be followed.
     async fn fetch(&mut self, request: usize, first: &Hop) -> Result<Reply, Verdict> {
-        let (mut hop, mut addresses) = (Cow::Borrowed(first), vec![self.address]);
+        let mut hop = Cow::Borrowed(first);
+        let mut addresses = vec![self.address];
         loop {
             let mut reply = self.exchange(&hop, &addresses).await?;
             if !hop.redirects.apply_to(reply.status) {
                 return Ok(reply);
             }
+
             let next = match hop.follow(&reply) {
                 Ok(next) => self.addresses_of(&next).await?.map(|found| (next, found)).ok_or(NotFollowed::Filtered),
                 Err(why) => Err(why),
@@ -135,6 +142,7 @@ impl Client<'_> {
         let with_secret = plan.secret.as_ref().map(|secret| secret.insert(&hop.request));
         let request = with_secret.as_ref().unwrap_or(&hop.request);
         let tls = self.tls_config(hop.transport).await?;
+
         let mut reply = if hop.transport == Transport::Udp {
             let deadline = self.deadline();
             self.dial(hop, addresses, |address| Box::pin(udp::exchange(address, request, deadline))).await?.0
@@ -143,6 +151,7 @@ impl Client<'_> {
             let max_bytes = stream::max_bytes(request) + if has_tls { tls::OVERHEAD_BYTES } else { 0 };
             let (tcp, address) =
                 self.dial(hop, addresses, |address| stream::connect(address, max_bytes, has_tls)).await?;
+
             let talk = async {
                 // The state of a handshake is large, and checks without TLS should not have to copy it.
                 let connection: Box<dyn stream::Connection> = match tls {
@@ -157,6 +166,7 @@ impl Client<'_> {
             };
             timeout_at(self.deadline(), talk).await.map_err(|_| plan.too_late())??
         };
+
         reply.seed = plan.seed;
         reply.remove_marks();
         if let Some(secret) = &plan.secret {
@@ -181,15 +191,18 @@ impl Client<'_> {
         addresses: &[SocketAddr],
         connect: impl Fn(SocketAddr) -> F,
     ) -> Result<(T, SocketAddr), Verdict> {
-        let (deadline, too_late) = (self.deadline(), self.plan.too_late());
+        let deadline = self.deadline();
+        let too_late = self.plan.too_late();
         let connect = |address| {
             let connecting = timeout_at(deadline, connect(address));
             async move { connecting.await.unwrap_or(Err(too_late)).map(|connected| (connected, address)) }
         };
+
         let ([own], false) = (addresses, hop.has_left_host) else {
             let within = deadline.saturating_duration_since(Instant::now());
             return stagger::dial(addresses, ADDRESSES_PER_FAMILY, within, connect).await.map_err(deciding_error);
         };
+
         let connected = tokio::select! {
             biased;
             connected = connect(*own) => connected,

@@ -35,6 +35,7 @@ pub(crate) async fn exchange(
     agent: &str,
 ) -> Result<Reply, HostReason> {
     let message = build_message(hop.transport, &hop.endpoint, request, agent).map_err(|_| HostReason::Fault)?;
+
     let mut builder = Builder::new();
     builder.max_header_size(HEAD_BYTES).max_buf_size(2 * HEAD_BYTES).max_headers(MAX_HEADERS);
     // Browsers and curl accept these flaws. They endanger only proxies, and connections that carry a further request.
@@ -43,6 +44,7 @@ pub(crate) async fn exchange(
         .allow_spaces_after_header_name_in_responses(true)
         .ignore_invalid_headers_in_responses(true);
     let (mut sender, driver) = builder.handshake(TokioIo::new(connection)).await.map_err(|error| reason(&error))?;
+
     let stopwatch = Stopwatch::start();
     let response = sender.send_request(message);
     let mut reading = pin!(async {
@@ -50,6 +52,7 @@ pub(crate) async fn exchange(
         let limit = if hop.redirects.apply_to(response.status().as_u16()) { 0 } else { request.reply_bytes };
         read_response(response, limit as usize, stopwatch).await
     });
+
     // The driver runs in this task, so that the connection ends when the caller's deadline drops this future.
     let ended = tokio::select! {
         biased;
@@ -76,6 +79,7 @@ fn build_message(
     if request.method == "POST" || !request.body.is_empty() {
         message = message.header(CONTENT_LENGTH, request.body.len());
     }
+
     // Some firewalls of web servers refuse a request without these headers.
     for (usual, value) in [(ACCEPT, "*/*"), (USER_AGENT, agent)] {
         if !request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(usual.as_str())) {
@@ -85,6 +89,7 @@ fn build_message(
     for (name, value) in &request.headers {
         message = message.header(name, value);
     }
+
     message.body(Full::from(request.body.clone()))
 }
 
@@ -104,6 +109,7 @@ async fn read_response(
     let (head, mut incoming) = response.into_parts();
     let has_length = incoming.size_hint().exact().is_some();
     let ends_with_connection = !has_length && !head.headers.contains_key(TRANSFER_ENCODING);
+
     let mut body = Vec::new();
     let truncated = loop {
         if incoming.is_end_stream() {
@@ -113,6 +119,7 @@ async fn read_response(
         if body.len() == limit && (has_length || limit == 0) {
             break true;
         }
+
         let frame = match incoming.frame().await {
             None => break false,
             Some(Ok(frame)) => frame,
@@ -120,6 +127,7 @@ async fn read_response(
             Some(Err(error)) if ends_with_connection && is_eof(&error) => break false,
             Some(Err(error)) => return Err(reason(&error)),
         };
+
         let Ok(data) = frame.into_data() else { break false };
         let room = limit - body.len();
         body.extend_from_slice(data.get(..room).unwrap_or(&data));
@@ -127,6 +135,7 @@ async fn read_response(
             break true;
         }
     };
+
     let reply = stopwatch.stop();
     let headers = head.headers.iter();
     let headers = headers.map(|(name, value)| (name.as_str().into(), String::from_utf8_lossy(value.as_bytes()).into()));

@@ -160,11 +160,13 @@ impl Prober {
                 Ok(secret) => secret,
                 Err(reason) => return Verdict::from(reason).into(),
             };
+
             let began = Instant::now();
             let Resolved { found, is_new } = self.resolve(endpoint, timing).await;
             let lookup_us = micros(began.elapsed());
             let was_resolved = is_new && found.is_ok();
             timing.lookup_wait = timing.lookup_wait.saturating_sub(began.elapsed());
+
             let select = |ips: Vec<IpAddr>| select_addresses(&ips, endpoint.service.port, filter, &seed);
             let addresses = match found.map_err(Verdict::from).and_then(select) {
                 Ok(addresses) => addresses,
@@ -173,11 +175,13 @@ impl Prober {
             let Some(_sockets) = self.reserve_sockets(addresses.len(), timing.lookup_wait).await else {
                 return Verdict::from(HostReason::Busy).into();
             };
+
             let lookup_us = micros(began.elapsed());
             let (first, second) = Hop::first(transport, endpoint, request);
             let agent = format!("{}{}", http1::AGENT, self.network.lock());
             let has_answer = (addresses.len() > 1).then(|| watch::Sender::new(false));
             let plan = Plan { prober: self, filter, seed, secret, agent, timing, first, second, has_answer };
+
             let attempts = join_all(addresses.into_iter().map(|address| plan.attempt(address))).await;
             Visit { attempts, lookup_us, was_resolved }
         })
@@ -248,7 +252,8 @@ impl Stopwatch {
 
     /// An empty reply that was received at this moment.
     fn stop(self) -> Reply {
-        let (elapsed, sent) = (self.began.elapsed(), self.sent.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let elapsed = self.began.elapsed();
+        let sent = self.sent.duration_since(UNIX_EPOCH).unwrap_or_default();
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         Reply { sent_us: micros(sent), received_us: micros(sent.saturating_add(elapsed)), ..Reply::default() }
     }

@@ -63,6 +63,7 @@ impl Names {
                 Err(reason) => return Resolved { found: Err(reason), is_new: false },
             },
         };
+
         let wait = match running.earlier {
             Some(Ok(_)) => timing.lookup_wait.min(timing.fall_back_after),
             Some(Err(_)) | None => timing.lookup_wait,
@@ -71,6 +72,7 @@ impl Names {
         if let Some(found) = running.answer() {
             return Resolved { found, is_new: true };
         }
+
         let reason =
             if running.began.elapsed() < LOOKUP_TIMEOUT { HostReason::Unresolved } else { HostReason::NoAddress };
         Resolved { found: running.earlier.unwrap_or(Err(reason)), is_new: false }

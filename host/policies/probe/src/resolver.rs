@@ -116,15 +116,18 @@ impl Resolver {
         if let Some(answer) = lookups.running.get(name) {
             return Ok(answer.clone());
         }
+
         if lookups.idle_threads() == 0 {
             if lookups.threads >= (self.limit)() {
                 return Err(HostReason::Busy);
             }
             // On a thread of the runtime, a slow lookup would delay the end of the process.
-            let (thread, resolver) = (thread::Builder::new().name("resolver".into()), self.clone());
+            let thread = thread::Builder::new().name("resolver".into());
+            let resolver = self.clone();
             thread.stack_size(STACK_BYTES).spawn(move || resolver.work()).map_err(|_| HostReason::Busy)?;
             lookups.threads += 1;
         }
+
         let (sender, answer) = watch::channel(None);
         lookups.running.insert(name.to_owned(), answer.clone());
         lookups.queue.push_back((name.to_owned(), sender));
@@ -143,6 +146,7 @@ impl Resolver {
                 lookups.running.remove(&name);
                 MutexGuard::unlocked(&mut lookups, || sender.send_replace(Some(found)));
             }
+
             let is_spare = lookups.idle_threads() > MAX_IDLE_THREADS
                 || self.queued.wait_for(&mut lookups, IDLE_TIMEOUT).timed_out();
             if is_spare && lookups.queue.is_empty() {

@@ -36,6 +36,7 @@ pub(crate) async fn connect(address: SocketAddr, max_bytes: u64, has_tls: bool) 
     if has_tls {
         socket.set_nodelay(true).map_err(|_| HostReason::Busy)?;
     }
+
     let stream = socket.connect(address).await.map_err(|error| dial_verdict(&error, address))?;
     Ok(LimitedStream(stream.take(max_bytes)))
 }
@@ -43,11 +44,15 @@ pub(crate) async fn connect(address: SocketAddr, max_bytes: u64, has_tls: bool) 
 /// Sends the request's bytes, and reads until `reply_bytes`, `reply_end` or the end of the connection.
 pub(crate) async fn exchange(mut connection: Box<dyn Connection>, request: &Request) -> Result<Reply, HostReason> {
     let failed = |error| stream_reason(&error, HostReason::Tls);
-    let (limit, end) = (request.reply_bytes as usize, request.reply_end.as_slice());
+    let limit = request.reply_bytes as usize;
+    let end = request.reply_end.as_slice();
+
     let stopwatch = Stopwatch::start();
     connection.write_all(&request.body).await.map_err(failed)?;
     connection.flush().await.map_err(failed)?;
-    let (mut connection, mut body) = (connection.take(limit as u64), Vec::new());
+
+    let mut connection = connection.take(limit as u64);
+    let mut body = Vec::new();
     while body.len() < limit {
         // The end may begin in bytes that were read earlier.
         let searched = (body.len() + 1).saturating_sub(end.len());
@@ -57,6 +62,7 @@ pub(crate) async fn exchange(mut connection: Box<dyn Connection>, request: &Requ
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
             result => result.map_err(failed)?,
         };
+
         if body.is_empty() {
             return Err(HostReason::Closed);
         }
@@ -68,6 +74,7 @@ pub(crate) async fn exchange(mut connection: Box<dyn Connection>, request: &Requ
             break;
         }
     }
+
     Ok(Reply { truncated: body.len() == limit, body, ..stopwatch.stop() })
 }
 

@@ -107,6 +107,7 @@ impl Authorities {
             });
             loaded = loading.await.map_err(|_| HostReason::Busy)?;
         }
+
         let configs = loaded.as_ref().ok_or(HostReason::Busy)?.configs.as_ref().map_err(|reason| *reason)?;
         Ok(Arc::clone(if transport.is_http() { &configs.https } else { &configs.tls }))
     }
@@ -117,11 +118,13 @@ fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
     if found.errors.iter().any(|error| matches!(&error.kind, ErrorKind::Io { inner, .. } if is_exhaustion(inner))) {
         return Err(HostReason::Busy);
     }
+
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
     if roots.is_empty() {
         return Err(HostReason::NoAuthorities);
     }
+
     let mut tls = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|_| HostReason::NoAuthorities)?
@@ -129,6 +132,7 @@ fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
         .with_no_client_auth();
     // A resumed session has no certificate, and would hide one that has expired.
     tls.resumption = Resumption::disabled();
+
     let mut https = tls.clone();
     https.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Configs { https: Arc::new(https), tls: Arc::new(tls) })

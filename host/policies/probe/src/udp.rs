@@ -36,15 +36,18 @@ async fn ask_once(address: SocketAddr, request: &Request) -> Result<Reply, Verdi
     let socket = connect(address).map_err(|error| local_reason(&error))?;
     let socket = socket.set_nonblocking(true).and_then(|()| tokio::net::UdpSocket::from_std(socket));
     let socket = socket.map_err(|_| HostReason::Busy)?;
+
     // The extra byte shows whether the datagram is longer.
     let limit = request.reply_bytes as usize;
     let mut body = vec![0; limit + 1];
+
     // A check of a time server takes any delay between reading the clock and sending for an offset. So wait first.
     socket.writable().await.map_err(|_| HostReason::Busy)?;
     let stopwatch = Stopwatch::start();
     socket.try_send(&request.body).map_err(|error| local_reason(&error))?;
     let length = socket.recv(&mut body).await.map_err(|error| dial_verdict(&error, address))?;
     let reply = stopwatch.stop();
+
     body.truncate(length.min(limit));
     body.shrink_to_fit();
     Ok(Reply { body, truncated: length > limit, ..reply })

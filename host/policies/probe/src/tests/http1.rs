@@ -36,6 +36,7 @@ async fn a_request_has_the_name_and_the_prefix_of_the_endpoint() {
     let port = mirror().await.service.port;
     let endpoint = Endpoint::parse(&format!("127.0.0.1:{port}/debian"), "mirror.example.org").unwrap();
     let request = Request { path: "/lastsync?a=\"b\"".into(), ..get(1_000) };
+
     let reply = ask(Transport::Http, &endpoint, &request).await.unwrap();
     let expected = format!(
         "GET /debian/lastsync?a=%22b%22 HTTP/1.1\r\nhost: mirror.example.org:{port}\r\nconnection: close\r\n\
@@ -50,7 +51,8 @@ async fn a_request_has_the_name_and_the_prefix_of_the_endpoint() {
 
 #[tokio::test]
 async fn a_request_names_the_network_unless_the_check_sets_its_own_agent() {
-    let (endpoint, prober) = (mirror().await, Prober::new());
+    let endpoint = mirror().await;
+    let prober = Prober::new();
     // A super's engine has a clone from before the network was set.
     let clone = prober.clone();
     let agents = async |request: Request| {
@@ -59,10 +61,13 @@ async fn a_request_names_the_network_unless_the_check_sets_its_own_agent() {
         head.lines().filter_map(|line| line.strip_prefix("user-agent: ")).map(String::from).collect::<Vec<_>>()
     };
     let program = concat!("pingward/", env!("CARGO_PKG_VERSION"));
+
     prober.set_network("mirrors", None);
     assert_eq!(agents(get(1_000)).await, [format!("{program} (network mirrors)")]);
+
     prober.set_network("mirrors", Some("https://status.example.org"));
     assert_eq!(agents(get(1_000)).await, [format!("{program} (network mirrors; +https://status.example.org)")]);
+
     let own = Request { headers: vec![("User-Agent".into(), "own".into())], ..get(1_000) };
     assert_eq!(agents(own).await, ["own"]);
 }
@@ -177,6 +182,7 @@ async fn a_response_without_end_is_stopped_before_the_deadline() {
         let reply = ask(Transport::Http, &endless(first, rest, Duration::ZERO).await, &get(20_000)).await.unwrap();
         assert_eq!((reply.body.len(), reply.truncated), (20_000, true));
     }
+
     for (first, rest) in [
         ("", "HTTP/1.1 100 Continue\r\n\r\n"),
         ("", "\r\n"),
@@ -201,9 +207,11 @@ async fn a_service_that_hangs_or_drips_reaches_the_deadline_and_is_disconnected(
         async move { closed.send(stream.read_to_end(&mut Vec::new()).await.is_err()) }
     });
     let pause = Duration::from_millis(20);
-    let (prober, request) = (Prober::new(), get(10_000));
+    let prober = Prober::new();
+    let request = get(10_000);
     let dripping = [endless("HTTP/1.1 200 OK\r\na: ", "b", pause).await, endless(CHUNKED, "1\r\nx\r\n", pause).await];
     let endpoints = [[hanging.await].as_slice(), &dripping].concat();
+
     let exchanges = endpoints.iter().map(|endpoint| assert_timeout(&prober, Transport::Http, endpoint, &request));
     join_all(exchanges).await;
     assert_eq!(closings.recv().await, Some(true));
@@ -215,7 +223,9 @@ async fn no_reply_is_unknown_or_above_the_limit() {
                   content-length: 18446744073709551615\r\n|transfer-encoding: chunked\r\n\r\n|upgrade: h2c\r\n|\
                   3\r\nabc\r\n|0\r\n|ffffffffffffffff\r\n|a: \u{0}\r\n|a: é\r\n| |0123456789";
     let pieces: Vec<&str> = pieces.split('|').collect();
-    let (mut replies, mut failures) = (0, 0);
+
+    let mut replies = 0;
+    let mut failures = 0;
     for seed in 0..400_u32 {
         let [length, flip, random @ ..] = kernel::Digest::of(&seed.to_le_bytes()).0;
         let chosen = random.iter().take(usize::from(length % 8)).map(|at| pieces[usize::from(*at) % pieces.len()]);
@@ -223,6 +233,7 @@ async fn no_reply_is_unknown_or_above_the_limit() {
         if let Some(byte) = response.get_mut(usize::from(flip)) {
             *byte ^= length;
         }
+
         match ask(Transport::Http, &answering(response).await, &get(8)).await {
             Ok(reply) => {
                 assert!(reply.body.len() <= 8, "seed {seed}");
@@ -235,5 +246,6 @@ async fn no_reply_is_unknown_or_above_the_limit() {
             }
         }
     }
+
     assert!(replies > 40 && failures > 40, "{replies} replies, {failures} failures");
 }

@@ -24,6 +24,7 @@ async fn a_refused_address_or_port_gets_no_packet() {
     let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let udp = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let prober = resolving(|_| Ok(vec![loopback(1), "::ffff:127.0.0.1".parse().unwrap()]));
+
     for transport in Transport::ALL {
         let port = if transport == Transport::Udp { udp.local_addr() } else { tcp.local_addr() }.unwrap().port();
         let no_ports = Filter { ports: Vec::new(), ..allowing(loopback(1)) };
@@ -41,6 +42,7 @@ async fn a_refused_address_or_port_gets_no_packet() {
             }
         }
     }
+
     tcp.set_nonblocking(true).and(udp.set_nonblocking(true)).unwrap();
     assert_eq!(tcp.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     assert_eq!(udp.recv(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
@@ -56,7 +58,9 @@ async fn a_name_is_resolved_once_for_each_exchange_and_tested_each_time() {
         2 => Ok(vec![[0, 0, 0, 0].into()]),
         _ => Err(HostReason::NoSuchName),
     });
-    let (endpoint, filter) = (endpoint(&format!("a.example:{port}")), allowing(loopback(1)));
+
+    let endpoint = endpoint(&format!("a.example:{port}"));
+    let filter = allowing(loopback(1));
     let errors = [HostReason::AddressNotAllowed, HostReason::NoAddress, HostReason::NoSuchName];
     for expected in [Ok(204)].into_iter().chain(errors.map(|reason| Err(reason.into()))) {
         let exchange = prober.exchange(Transport::Http, &endpoint, Some(&filter), SEED, &get(0), PATIENT).await;
@@ -67,21 +71,25 @@ async fn a_name_is_resolved_once_for_each_exchange_and_tested_each_time() {
 #[tokio::test]
 async fn a_slow_resolver_occupies_one_thread_for_each_name_up_to_a_limit() {
     let (release, released) = mpsc::channel::<()>();
-    let (released, lookups) = (Mutex::new(released), Arc::new(AtomicUsize::new(0)));
+    let released = Mutex::new(released);
+    let lookups = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&lookups);
     let prober = resolving(move |_| {
         counter.fetch_add(1, Ordering::Relaxed);
         released.lock().unwrap().recv().unwrap_err();
         Ok(vec![loopback(1)])
     });
+
     let names: Vec<String> = (0..MAX_LOOKUPS).map(|number| format!("n{number}.example")).collect();
     for _ in 0..3 {
         let timing = Timing::in_round(Duration::from_millis(5), Duration::ZERO);
         assert_eq!(statuses(&prober, "n0.example:80", timing).await, [Err(HostReason::Unresolved.into())]);
     }
+
     let mut waiting: Vec<_> = names.iter().map(|name| prober.resolver.resolve(name).boxed()).collect();
     assert!(waiting.iter_mut().all(|lookup| lookup.now_or_never().is_none()));
     assert_eq!(prober.resolver.resolve("more.example").await, Err(HostReason::Busy));
+
     drop(release);
     for lookup in waiting {
         assert_eq!(lookup.await, Ok(vec![loopback(1)]));
@@ -93,7 +101,8 @@ async fn a_slow_resolver_occupies_one_thread_for_each_name_up_to_a_limit() {
 #[tokio::test]
 async fn names_that_hang_do_not_delay_the_others_of_a_long_list() {
     let (release, released) = mpsc::channel::<()>();
-    let (released, threads) = (Mutex::new(released), Arc::new(Mutex::new(BTreeSet::new())));
+    let released = Mutex::new(released);
+    let threads = Arc::new(Mutex::new(BTreeSet::new()));
     let used = Arc::clone(&threads);
     let resolver = Resolver::new(move |name| {
         used.lock().unwrap().insert(format!("{:?}", std::thread::current().id()));
@@ -102,6 +111,7 @@ async fn names_that_hang_do_not_delay_the_others_of_a_long_list() {
         }
         Ok(vec![loopback(1)])
     });
+
     for _round in 0..2 {
         for number in 0..10_000 {
             if number % 5 == 0 {
@@ -111,9 +121,11 @@ async fn names_that_hang_do_not_delay_the_others_of_a_long_list() {
             }
         }
     }
+
     // Each name that hangs has one thread, and the 16,000 other lookups share a few.
     let count = threads.lock().unwrap().len();
     assert!(count < 2_100, "{count} threads");
+
     drop(release);
     assert_eq!(resolver.resolve("hangs0.example").await, Ok(vec![loopback(1)]));
 }
@@ -142,6 +154,7 @@ async fn every_address_is_asked_once_in_any_order_of_the_name_service() {
         read_head(&mut stream).await?;
         stream.write_all(b"HTTP/1.1 404 Not Found\r\n\r\n").await
     });
+
     let prober = resolving(|_| Ok(vec!["::ffff:127.0.0.2".parse().unwrap(), loopback(2), loopback(1)]));
     assert_eq!(statuses(&prober, &name, Timing::on_request(PATIENT)).await, [Ok(204), Ok(404)]);
 }
@@ -160,11 +173,15 @@ async fn the_last_addresses_serve_while_a_lookup_hangs_and_not_after_it_fails() 
     let (answer, answers) = mpsc::channel();
     let answers = Mutex::new(answers);
     let prober = resolving(move |_| answers.lock().unwrap().recv().unwrap_or(Err(HostReason::Busy)));
-    let (name, patient) = (working_name().await, Timing::on_request(PATIENT));
+    let name = working_name().await;
+    let patient = Timing::on_request(PATIENT);
+
     answer.send(Ok(vec![loopback(1)])).unwrap();
     assert_eq!(statuses(&prober, &name, patient).await, [Ok(204)]);
+
     let hurried = Timing { lookup_wait: Duration::ZERO, ..patient };
     assert_eq!(statuses(&prober, &name, hurried).await, [Ok(204)]);
+
     let mut lookup = prober.resolver.start("a.example.").unwrap();
     answer.send(Err(HostReason::Unresolved)).unwrap();
     lookup.changed().await.unwrap();

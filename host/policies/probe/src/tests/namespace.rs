@@ -14,6 +14,7 @@ fn is_inside(setup: &str) -> bool {
     if std::env::var_os(ENTERED).is_some() {
         return true;
     }
+
     let name = std::thread::current().name().unwrap().to_owned();
     let unshare = |last: &str| {
         let mut command = Command::new("unshare");
@@ -24,6 +25,7 @@ fn is_inside(setup: &str) -> bool {
         test_support::skip(&format!("{name} needs network namespaces, and the packages iproute2 and nftables"));
         return false;
     }
+
     let mut command = unshare("exec \"$0\" --exact \"$1\"");
     let output = command.arg(std::env::current_exe().unwrap()).arg(&name).env(ENTERED, "1").output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
@@ -86,6 +88,7 @@ async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
     if is_inside(firewall) {
         let resolver = Resolver::new(|_| Ok(vec![[127, 0, 0, 2].into(), [127, 0, 0, 3].into()]));
         let prober = Prober { resolver, ..Prober::new() };
+
         let tcp = TcpListener::bind("127.0.0.3:0").await.unwrap();
         let port = tcp.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -95,7 +98,9 @@ async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
         });
         let udp = tokio::net::UdpSocket::bind(("127.0.0.3", port)).await.unwrap();
         tokio::spawn(async move { udp.send_to(b"a", udp.recv_from(&mut [0]).await?.1).await });
-        let (endpoint, request) = (endpoint(&format!("a.example:{port}")), send("\r\n\r\n", 1, ""));
+
+        let endpoint = endpoint(&format!("a.example:{port}"));
+        let request = send("\r\n\r\n", 1, "");
         for transport in [Transport::Tcp, Transport::Udp] {
             let exchange = prober.exchange(transport, &endpoint, None, SEED, &request, PATIENT).await;
             assert_eq!(exchange.address, Some(([127, 0, 0, 3], port).into()));
@@ -119,6 +124,7 @@ async fn a_name_without_an_address_fails_whatever_the_name_server_answers() {
                     server.send_to(&message[..length], client).await.unwrap();
                 }
             };
+
             tokio::select! {
                 () = answer => panic!("the name server failed"),
                 () = assert_reason("a.example:80", reason) => {}
@@ -137,6 +143,7 @@ async fn an_exchange_leaves_no_socket_in_time_wait() {
             stream.read_u8().await
         })
         .await;
+
         for _ in 0..20 {
             ask(Transport::Http, &endpoint, &get(9)).await.unwrap();
             ask(Transport::Tcp, &endpoint, &send("\r\n\r\n", 99, "ok")).await.unwrap();
@@ -153,9 +160,11 @@ async fn a_lack_of_ports_or_descriptors_is_the_supers_trouble() {
         let taken = TcpListener::bind("0.0.0.0:40000").await.unwrap();
         let reply = ask(Transport::Tcp, &endpoint("127.0.0.1:80"), &send("", 0, "")).await;
         assert_eq!(reply, Err(HostReason::Busy.into()));
+
         let taken = (taken, std::net::UdpSocket::bind("0.0.0.0:40000").unwrap());
         assert_reason("127.0.0.1:80", HostReason::Busy).await;
         drop(taken);
+
         setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..getrlimit(Resource::Nofile) }).unwrap();
         assert_reason("127.0.0.1:80", HostReason::Busy).await;
     }

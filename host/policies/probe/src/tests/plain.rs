@@ -48,9 +48,11 @@ async fn a_closed_port_or_connection_is_the_members_failure() {
 
 #[tokio::test]
 async fn a_silent_service_reaches_the_deadline() {
-    let (tcp, udp) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let udp = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let [tcp, udp] = [tcp.local_addr(), udp.local_addr()].map(|address| endpoint(&address.unwrap().to_string()));
-    let (prober, request) = (Prober::new(), send("a", 1, ""));
+    let prober = Prober::new();
+    let request = send("a", 1, "");
     tokio::join!(
         assert_timeout(&prober, Transport::Tcp, &tcp, &request),
         assert_timeout(&prober, Transport::Udp, &udp, &request)
@@ -62,6 +64,7 @@ async fn a_datagram_is_answered_only_from_its_address_and_between_its_times() {
     let service = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let other = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let endpoint = endpoint(&service.local_addr().unwrap().to_string());
+
     for (sent, limit, body, truncated) in [("abc", 3, "abc", false), ("abc", 2, "ab", true), ("", 9, "", false)] {
         let echo = async {
             let mut datagram = [0; 9];
@@ -71,6 +74,7 @@ async fn a_datagram_is_answered_only_from_its_address_and_between_its_times() {
             service.send_to(&datagram[..length], client).await.unwrap();
             now_us
         };
+
         let request = send(sent, limit, "");
         let (now_us, reply) = tokio::join!(echo, ask(Transport::Udp, &endpoint, &request));
         let reply = reply.unwrap();
@@ -91,7 +95,9 @@ async fn a_datagram_is_sent_again_and_the_reply_has_the_times_of_its_own_request
             service.send_to(b"b", clients[answered]).await.unwrap();
             between_us
         };
-        let (prober, request) = (Prober::new(), send("a", 1, ""));
+
+        let prober = Prober::new();
+        let request = send("a", 1, "");
         let asking = prober.exchange(Transport::Udp, &endpoint, None, SEED, &request, 2 * IMPATIENT);
         let (between_us, exchange) = tokio::join!(serve, asking);
         assert_eq!(exchange.reply.unwrap().sent_us > between_us, answered == 1);

@@ -16,16 +16,19 @@ async fn echoing() -> Endpoint {
 
 #[tokio::test]
 async fn a_redirect_is_followed_and_only_the_same_host_gets_the_secret() {
-    let (port, prober) = (echoing().await.service.port, resolving(|_| Ok(vec![[127, 0, 0, 1].into()])));
+    let port = echoing().await.service.port;
+    let prober = resolving(|_| Ok(vec![[127, 0, 0, 1].into()]));
     prober.set_secret(Secret::parse("sesame").ok());
     let mut request = following("any-host");
     request.headers.push(("x-key".into(), "{secret}".into()));
+
     for (host, has_secret) in [("127.0.0.1", true), ("b.example", false)] {
         let first = redirecting(&format!("http://{host}:{port}/new")).await;
         let head = String::from_utf8(ask_with(&prober, Transport::Http, &first, &request).await.unwrap().body).unwrap();
         assert!(head.starts_with(&format!("GET /new HTTP/1.1\r\nhost: {host}:{port}\r\n")), "{head}");
         assert_eq!((head.contains("x-key"), head.contains("pingward-redirects")), (has_secret, false));
     }
+
     let leaking = redirecting(&format!("http://b.example:{port}/?sesame")).await;
     let reply = ask_with(&prober, Transport::Http, &leaking, &request).await.unwrap();
     assert_eq!(reply.not_followed(), Some(NotFollowed::Credential));
@@ -36,6 +39,7 @@ async fn every_hop_passes_the_filter() {
     let listeners = ["127.0.0.2:0", "127.0.0.1:0"].map(|address| std::net::TcpListener::bind(address).unwrap());
     let [other_ip, other_port] = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let prober = resolving(move |_| Ok(vec![other_ip.ip()]));
+
     for target in [other_ip.to_string(), format!("b.example:{}", other_ip.port()), other_port.to_string()] {
         let first = redirecting(&format!("http://{target}/")).await;
         let ports = [first.service.port, other_ip.port()].map(|port| port..=port).into();
@@ -44,6 +48,7 @@ async fn every_hop_passes_the_filter() {
         let exchange = prober.exchange(Transport::Http, &first, Some(&filter), SEED, &request, PATIENT).await;
         assert_eq!(exchange.reply.unwrap().not_followed(), Some(NotFollowed::Filtered), "{target}");
     }
+
     for listener in listeners {
         listener.set_nonblocking(true).unwrap();
         assert!(listener.accept().is_err());
@@ -58,7 +63,9 @@ async fn all_hops_share_one_time_limit() {
         stream.write_all(b"HTTP/1.1 302 Found\r\nlocation: /\r\n\r\n").await
     })
     .await;
-    let (request, limit) = (following("same-host"), Duration::from_millis(150));
+
+    let request = following("same-host");
+    let limit = Duration::from_millis(150);
     let exchange = Prober::new().exchange(Transport::Http, &slow, None, SEED, &request, limit).await;
     assert_eq!(exchange.reply, Err(HostReason::Timeout.with(150_000)));
 }

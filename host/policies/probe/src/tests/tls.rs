@@ -46,12 +46,14 @@ async fn serve_tls(
     let key = KeyPair::generate().unwrap();
     let chain = vec![certificate.signed_by(&key, issuer).unwrap().der().clone()];
     let signer = any_supported_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into()).unwrap();
+
     let mut config = ServerConfig::builder_with_provider(crate::tls::provider())
         .with_protocol_versions(&[version])
         .unwrap()
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signer))));
     config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+
     let acceptor = TlsAcceptor::from(Arc::new(config));
     serve(move |stream| {
         let accepting = acceptor.accept(stream);
@@ -94,9 +96,12 @@ async fn without_a_name_the_certificate_must_be_for_the_address() {
 
 #[tokio::test]
 async fn an_invalid_certificate_fails_with_its_cause() {
-    let (ours, other) = (authority("ours"), authority("other"));
-    let (mut expired, mut early) = (valid_for("127.0.0.1"), valid_for("127.0.0.1"));
+    let ours = authority("ours");
+    let other = authority("other");
+    let mut expired = valid_for("127.0.0.1");
+    let mut early = valid_for("127.0.0.1");
     (expired.not_after, early.not_before) = (date_time_ymd(2001, 2, 3), date_time_ymd(4000, 2, 3));
+
     let [mut of_authority, mut of_client, mut extended] = ["127.0.0.1"; 3].map(valid_for);
     of_authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     of_client.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -105,6 +110,7 @@ async fn an_invalid_certificate_fails_with_its_cause() {
     extended.custom_extensions.push(extension);
     let mut nameless = CertificateParams::new(Vec::new()).unwrap();
     nameless.is_ca = IsCa::ExplicitNoCa;
+
     for (certificate, issuer, reason) in [
         (of_authority, &ours, HostReason::CertificatePurpose),
         (of_client, &ours, HostReason::CertificatePurpose),
@@ -150,6 +156,7 @@ async fn a_service_without_tls_fails_the_handshake() {
         let reply = ask_with(&prober, Transport::Https, &endpoint.await, &get(0)).await;
         assert_eq!(reply, Err(HostReason::Tls.into()), "{response}");
     }
+
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     assert_timeout(&prober, Transport::Https, &endpoint(&silent.local_addr().unwrap().to_string()), &get(0)).await;
 }
@@ -164,6 +171,7 @@ async fn without_authorities_only_exchanges_over_tls_are_void() {
     });
     let prober = Prober { authorities, ..Prober::new() };
     let endpoint = answering("HTTP/1.1 200 OK\r\n\r\n").await;
+
     assert!(ask_with(&prober, Transport::Http, &endpoint, &get(0)).await.is_ok());
     assert_eq!(reads.load(Ordering::Relaxed), 0);
     assert_eq!(ask_with(&prober, Transport::Https, &endpoint, &get(0)).await, Err(HostReason::NoAuthorities.into()));
@@ -179,13 +187,15 @@ async fn authorities_are_not_used_if_some_could_not_be_read_for_lack_of_descript
         found.errors.push(rustls_native_certs::Error { context: "reading", kind });
         found
     });
+
     assert_eq!(authorities.config(Transport::Tls).await.unwrap_err(), HostReason::Busy);
 }
 
 #[tokio::test]
 async fn a_new_authority_is_read_at_a_reload_and_after_an_untrusted_certificate() {
     for is_reloaded in [true, false] {
-        let (old, new) = (authority("old"), authority("new"));
+        let old = authority("old");
+        let new = authority("new");
         let store = Arc::new(Mutex::new(vec![old.der().clone()]));
         let stored = Arc::clone(&store);
         let authorities = Authorities::new(move || {
@@ -194,12 +204,14 @@ async fn a_new_authority_is_read_at_a_reload_and_after_an_untrusted_certificate(
             found
         });
         let prober = Prober { authorities, ..Prober::new() };
+
         prober.authorities.config(Transport::Https).await.unwrap();
         store.lock().push(new.der().clone());
         let ask = async || {
             let endpoint = serve_tls(&valid_for("127.0.0.1"), &new, &TLS13).await;
             ask_with(&prober, Transport::Https, &endpoint, &get(0)).await
         };
+
         if is_reloaded {
             prober.reload_authorities();
         } else {
