@@ -23,7 +23,8 @@ fn run(cluster: &mut Cluster, config: &str, seen: &str) -> Standing {
 #[test]
 fn the_limits_are_times_at_any_length_of_a_round() {
     for (window, interval_ms) in [("50s", 500), ("1000s", 10_000), ("100h", HOUR_MS)] {
-        let (config, mut cluster) = (format!(r#"{{"window":"{window}"}}"#), member(interval_ms));
+        let config = format!(r#"{{"window":"{window}"}}"#);
+        let mut cluster = member(interval_ms);
         assert_eq!(run(&mut cluster, &config, &("+".repeat(150) + &"-".repeat(10))), Standing::Good);
         assert_eq!(run(&mut cluster, &config, "-"), Standing::Warned);
         assert_eq!(run(&mut cluster, &config, &"-".repeat(9)), Standing::Warned);
@@ -55,7 +56,8 @@ fn downtime_leaves_the_window() {
 #[test]
 fn the_stored_downtime_is_never_above_the_real_one() {
     for (window_ms, round_ms) in [(10_000, 500), (100_000, 700), (24 * HOUR_MS, HOUR_MS), (10_000, HOUR_MS)] {
-        let (mut block, mut history) = ([0; window::BYTES as usize], Vec::new());
+        let mut block = [0; window::BYTES as usize];
+        let mut history = Vec::new();
         for round in 0..2_000_u32 {
             history.push(round.wrapping_mul(2_654_435_761) >> 29 < 3);
             let period = Period { ms: round_ms, rounds: 1, is_down: history[round as usize] };
@@ -111,6 +113,7 @@ fn percentages_are_read_as_people_write_them() {
     {
         assert_eq!(read(value).unwrap().to_string(), shown);
     }
+
     for wrong in ["80", "0.8", r#""80""#, r#""%""#, r#""-1%""#, r#""100.1%""#, r#""1.00001%""#, r#""9999999999%""#] {
         assert!(read(wrong).unwrap_err().contains("must be a percentage"), "{wrong}");
     }

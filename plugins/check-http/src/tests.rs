@@ -101,6 +101,7 @@ fn a_time_is_read_in_every_usual_form() {
         assert_eq!(trial.judge(&ok(body)), (Passed, AGE, 3_600), "{body}");
     }
     assert_eq!(trial.judge(&truncated(ok(b"1767222000\nand more\xc3"))), (Passed, AGE, 3_600));
+
     let text = trial.check.no_number_text();
     let no_time = (Failed, text.as_str(), 0);
     for body in [
@@ -148,6 +149,7 @@ fn a_time_must_be_neither_too_old_nor_in_the_future() {
         assert_eq!(judge(21_600), (Passed, AGE, 21_600));
         assert_eq!(judge(21_601), (Failed, AGE, 21_601));
         assert_eq!(judge(-300), (Passed, AGE, 0));
+
         let ahead = "the time is {seconds} in the future, limit 5 min";
         assert_eq!([judge(-301), judge(-86_401)], [(Unknown, ahead, 301), (Failed, ahead, 86_401)]);
     }
@@ -158,10 +160,12 @@ fn json_rpc_gives_the_height() {
     let trial = trial(r#"{"body":"{\"method\":\"eth_blockNumber\"}","number":"/result"}"#);
     let request = Request::post("/", r#"{"method":"eth_blockNumber"}"#).header("content-type", "application/json");
     assert_eq!(trial.request(), as_written(request));
+
     for result in [r#""0x12ab""#, r#""4779""#, "4779", "4779.5"] {
         let reply = ok(format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#));
         assert_eq!(trial.judge(&reply), (Passed, "reported {number}", 4_779), "{result}");
     }
+
     for body in [r#"{"error":{"result":1}}"#, r#"{"result":null}"#, r#"{"result":"0x8000000000000000"}"#, "4779"] {
         assert_eq!(trial.judge(&ok(body)), (Failed, "the body is not JSON with a number at /result", 0), "{body}");
     }
@@ -174,10 +178,13 @@ fn a_node_must_follow_the_chain_and_its_height_is_the_value() {
         trial.request(),
         as_written(Request::post("/", chain::BATCH).header("content-type", "application/json"))
     );
-    let (height, chain) = (r#"{"id": 1, "result": "0x12ab"}"#, r#"{"id":2,"result":"0xa"}"#);
+
+    let height = r#"{"id": 1, "result": "0x12ab"}"#;
+    let chain = r#"{"id":2,"result":"0xa"}"#;
     for body in [format!("[{height},{chain}]"), format!("[{chain},{height}]")] {
         assert_eq!(trial.judge(&ok(body)), (Passed, "reported {number}", 4_779));
     }
+
     let other = "follows another chain: its chain ID is {number}, and must be 10";
     assert_eq!(trial.judge(&ok(format!(r#"[{height},{{"id":2,"result":"0x5"}}]"#))), (Failed, other, 5));
     for body in [height.into(), format!("[{height}]"), format!(r#"[{{"id":1,"error":{{}}}},{chain}]"#)] {
@@ -198,9 +205,11 @@ fn the_seed_chooses_a_file_and_the_reason_names_it() {
     let trial = trial(FILES);
     let second = Seed([1; 32]);
     assert_eq!([trial.request(), trial.check.prepare(&second, 0)], ["/abc", "/empty"].map(Request::get).map(following));
+
     assert_eq!(trial.judge(&ok("abc")), (Passed, "answered {number} for /abc", 200));
     assert_eq!(trial.judge(&encoded("gzip", truncated(ok("abc")))).0, Passed);
     assert_eq!(trial.judge(&Reply { seed: second, ..ok("") }), (Passed, "answered {number} for /empty", 200));
+
     assert_eq!(trial.judge(&Reply { seed: second, ..ok("abc") }), (Failed, "/empty has another SHA-256", 0));
     assert_eq!(trial.judge(&Reply::http(404, "abc")), (Failed, "answered {number} for /abc", 404));
     assert_eq!(trial.judge(&truncated(ok("abd"))), (Failed, "the first 64 KiB of /abc have another SHA-256", 0));
@@ -235,6 +244,7 @@ fn the_largest_configs_stay_within_the_limits_of_reasons() {
         let trial = trial(&config);
         assert!(trial.reasons().len() <= 1_000 && trial.reasons().iter().all(|text| text.len() <= 200));
     }
+
     let error = Trial::<Http>::new(&format!(r#"{{"files":{{{}}}}}"#, files(301))).unwrap_err();
     assert_eq!(error, "`files` has 301 entries; it may have 1 to 300");
 }

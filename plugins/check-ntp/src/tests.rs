@@ -24,6 +24,7 @@ fn chrony() -> Reply {
         0xeeda_0faa_667d_7cc7,
         0xeeda_0faa_6682_4318,
     ];
+
     let body = words.map(u64::to_be_bytes).concat();
     let seed = Seed(std::array::from_fn(|at| body[24 + at % 8]));
     Reply { seed, body, sent_us: 1_798_279_466_400_329, received_us: 1_798_279_466_400_446, ..Reply::default() }
@@ -117,8 +118,11 @@ fn replies_without_a_usable_time_fail() {
 #[test]
 fn a_server_fails_if_it_reports_a_larger_error_than_clients_accept() {
     let reason = "root distance {micros}, limit 1 s; the server needs a better time source";
-    let (delay, dispersion, precision) = (5, 9, 3);
+    let delay = 5;
+    let dispersion = 9;
+    let precision = 3;
     assert_eq!(trial("{}").judge(&patched(&[(delay, &[2])])).0, Passed);
+
     for (reply, distance_us) in [
         (patched(&[(dispersion, &[16])]), 16_000_000),
         (patched(&[(delay, &[1]), (dispersion, &[1])]), 1_500_000),

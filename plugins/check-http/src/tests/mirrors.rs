@@ -6,7 +6,8 @@ const AGE_OF_SAMPLES: (Outcome, &str, i64) = (Passed, "{seconds} behind, limit 2
 
 /// The reply of a server that has this file: the host reads only as much as the request asks for.
 fn served(trial: &Trial<Http>, file: impl AsRef<[u8]>) -> Reply {
-    let (file, limit) = (file.as_ref(), trial.request().reply_bytes as usize);
+    let file = file.as_ref();
+    let limit = trial.request().reply_bytes as usize;
     Reply { truncated: file.len() > limit, ..ok(&file[..file.len().min(limit)]) }
 }
 
@@ -36,6 +37,7 @@ fn repomd(revision: &str, times: &[&str]) -> String {
              <size>176722500</size>\n    <open-size>1767225000</open-size>\n  </data>\n"
         )
     };
+
     let data: String = times.iter().map(data).collect();
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<repomd xmlns=\"http://example.org/repo\">\n  {revision}\n{data}</repomd>\n"
@@ -107,6 +109,7 @@ fn the_output_of_date_in_several_languages() {
         "Wednesday, 31 December 2025 9:00 AM GMT\n",
         "Dec 31 09:00:00 2025\n",
     ]);
+
     // `mar` is Tuesday in French, Spanish and Italian, and also March.
     assert_eq!(time::leading("mar 30 dic 2025 00:00:00 UTC"), time::leading("2025-12-30 00:00"));
     assert_eq!(time::leading("mar 3 mar 2026 00:00:00 UTC"), time::leading("2026-03-03 00:00"));
@@ -133,6 +136,7 @@ fn other_numbers_and_dates_are_not_the_time_of_a_file() {
 fn a_web_page_has_a_reason_that_visitors_understand() {
     let trial = trial(r#"{"max_age":"20h"}"#);
     assert!(trial.reasons().iter().all(|text| !text.contains(['`', '_'])), "a reason names a config key");
+
     for file in [
         "<html>1767222000",
         "<!DOCTYPE html>\n<title>Not found</title>\n<time>2025-12-31T09:00:00Z</time>\n",
@@ -145,7 +149,8 @@ fn a_web_page_has_a_reason_that_visitors_understand() {
 #[test]
 fn a_time_that_was_read_in_part_is_refused() {
     for config in [r#"{"max_age":"20h"}"#, r#"{"max_age":"20h","time_after":"Date:"}"#] {
-        let (trial, line) = (trial(config), "Date: Wed, 31 Dec 2025 10:00:00 +0100\n");
+        let trial = trial(config);
+        let line = "Date: Wed, 31 Dec 2025 10:00:00 +0100\n";
         for read in 0..=line.len() {
             let file = format!("{}{line}rest", "\n".repeat(trial.request().reply_bytes as usize - read));
             let verdict = trial.judge(&served(&trial, file));
@@ -167,6 +172,7 @@ fn the_config_can_say_where_the_time_is() {
     ] {
         assert_eq!(trial.judge(&served(&trial, file)), AGE_OF_SAMPLES);
     }
+
     let no_time = (Failed, r#"the first 64 KiB of the body have no time after "synced at""#, 0);
     assert_eq!([trial.judge(&ok("1767171600")), trial.judge(&ok("synced at noon"))], [no_time; 2]);
 }

@@ -82,6 +82,7 @@ fn the_code_must_be_the_expected_one() {
     assert_eq!(trial("").judge(&with(9)), (Failed, "answered with the unexpected code {number}", 9));
     let header_only = Reply::bytes([0, 0, 0x80, 5, 0, 0, 0, 0, 0, 0, 0, 0]);
     assert_eq!(trial("").judge(&header_only), (Failed, "answered with the unexpected code REFUSED", 0));
+
     let absent = trial(r#","code":"NXDOMAIN""#);
     assert_eq!(absent.judge(&with(3)).0, Passed);
     assert_eq!(absent.judge(&soa()), (Failed, "answered with the unexpected code NOERROR", 0));
@@ -99,6 +100,7 @@ fn anything_but_a_response_to_the_query_fails() {
         response(AUTHORITATIVE, Type::Soa, &[(b"\xc0\x1d", Type::Soa, SOA)]),
     ];
     replies.extend((0..soa().body.len()).map(|length| Reply::bytes(&soa().body[..length])));
+
     for reply in replies {
         assert_eq!(trial.judge(&reply), (Failed, NOT_DNS, 0), "{:x?}", reply.body);
     }

@@ -78,12 +78,14 @@ fn it_returns_when_the_time_is_over_and_it_asks() {
     let mut cluster = Cluster::new(1);
     assert_eq!(suspended_after(&mut cluster, "{}", "-", 200), Some(101));
     assert_eq!((cluster.reasons[0], cluster.until[0]), (Why::TooMany.into(), 60));
+
     for left in (1..60).rev() {
         assert_eq!(round(&mut cluster, "+", true), (Standing::Suspended, Why::Waits.into(), left));
     }
     assert_eq!(round(&mut cluster, "+", false), (Standing::Suspended, Why::MayAsk.into(), 0));
     assert_eq!(round(&mut cluster, "?", true), (Standing::Suspended, Why::Unknown.into(), 0));
     assert_eq!(round(&mut cluster, "+", true), (Standing::Good, Why::Back.into(), 0));
+
     // The window is empty, so another full one must pass.
     assert_eq!(suspended_after(&mut cluster, "{}", "-", 200), Some(101));
 }
@@ -139,6 +141,7 @@ impl Model {
             }
             return self.until_ms.is_some();
         }
+
         if letter != '?' {
             self.since_start.push_back(letter == '-');
             let missed = self.since_start.iter().rev().take(window).filter(|missed| **missed).count();
@@ -160,7 +163,9 @@ proptest! {
         let min_signed = min_signed.min(window);
         let bp = (min_signed * 10_000).div_ceil(window);
         let config = format!(r#"{{"jail_secs":30,"min_signed_bp":{bp},"window":{window}}}"#);
-        let (mut cluster, mut model) = (Cluster::new(1), Model::default());
+
+        let mut cluster = Cluster::new(1);
+        let mut model = Model::default();
         for (letter, asks) in rounds {
             cluster.members.flags[0] = if asks { flag::ASKED_TO_RETURN } else { 0 };
             let now_ms = cluster.round.now_ms;

@@ -73,6 +73,7 @@ fn from_the_top_the_owner_gets_mail_at_the_7th_miss_and_slow_probes_at_the_49th(
 fn a_refusal_or_a_wrong_clock_caps_the_score() {
     assert_eq!(Probe::Denied.after(TOP), -50 * POINT);
     assert_eq!(until(-50 * POINT, GOOD, listed).0, 38);
+
     let wrong = Probe::Answered { offset_us: 3_000_001 };
     assert_eq!(wrong.after(TOP), -20 * POINT);
     assert_eq!(until(-20 * POINT, GOOD, listed).0, 28);
@@ -86,13 +87,15 @@ fn a_refusal_or_a_wrong_clock_caps_the_score() {
 #[test]
 fn steady_loss_has_its_mean_score() {
     for (every, mean) in [(12, 10 * POINT), (10, 8 * POINT), (20, 14 * POINT), (4, -10 * POINT)] {
-        let (mut score, mut sum) = (0, 0);
+        let mut score = 0;
+        let mut sum = 0;
         for probe in 0..1_000 * every {
             step(&mut score, if probe % every == 0 { Probe::NoAnswer } else { GOOD });
             if probe >= 500 * every {
                 sum += score;
             }
         }
+
         let found = sum / (500 * every);
         assert!((found - mean).abs() < 20, "one miss in {every}: {found}");
     }
@@ -121,11 +124,13 @@ fn play(cluster: &mut Cluster, config: &str, seen: &str) -> String {
 fn below_ten_a_member_is_suspended_and_told_how_far_it_is() {
     let mut cluster = Cluster::new(1);
     assert_eq!(play(&mut cluster, "{}", "++++++++++++++"), "sssssssssssss+");
+
     play(&mut cluster, "{}", &"+".repeat(400));
     assert_eq!(play(&mut cluster, "{}", "-"), "+");
     assert_eq!((cluster.reasons[0], cluster.members.strikes[0], cluster.until[0]), (Why::Missed.into(), 0, 0));
     assert_eq!(play(&mut cluster, "{}", "-"), "s");
     assert_eq!((cluster.reasons[0], cluster.members.strikes[0], cluster.until[0]), (Why::NotListed.into(), 2, 4));
+
     assert_eq!(play(&mut cluster, "{}", "?++?++"), "sssss+");
     play(&mut cluster, "{}", "-------");
     assert_eq!(cluster.reasons[0], Why::Mail);
@@ -155,6 +160,7 @@ fn probes_may_be_further_apart_than_rounds() {
     let mut cluster = Cluster::new(1);
     let config = r#"{"probe_secs":60,"start":20}"#;
     assert_eq!(play(&mut cluster, config, "+-----+-----+"), "+++++++++++++");
+
     let config = r#"{"slow_probe_secs":120}"#;
     let mut cluster = Cluster::new(1);
     play(&mut cluster, config, &"-".repeat(45));
@@ -162,6 +168,7 @@ fn probes_may_be_further_apart_than_rounds() {
     assert!(Score::read(before.first_chunk().unwrap()).millionths as i64 <= SLOW);
     assert_eq!(play(&mut cluster, config, "+++++++++++"), "sssssssssss");
     assert_eq!(cluster.memory, before);
+
     play(&mut cluster, config, "+");
     assert_ne!(cluster.memory, before);
 }
@@ -195,11 +202,13 @@ fn observers_have_a_score_each_and_the_median_counts() {
         observe(&mut cluster, config, "+", "++-");
     }
     assert_eq!(cluster.standing(0), Standing::Good);
+
     observe(&mut cluster, config, "+", "-+-");
     assert_eq!(cluster.standing(0), Standing::Suspended);
     observe(&mut cluster, config, "?", "---");
     observe(&mut cluster, config, "+", ".+.");
     assert_eq!(scores(&cluster).iter().map(|score| score / 100_000).collect::<Vec<_>>(), [47, 111, -536]);
+
     // Without any connection, this is a miss for all observers.
     observe(&mut cluster, config, "-", "...");
     assert_eq!(scores(&cluster).iter().map(|score| score / 100_000).collect::<Vec<_>>(), [-5, 56, -559]);
@@ -212,15 +221,18 @@ fn silent_observers_age_out_of_the_median_and_keep_their_score() {
     for _ in 0..14 {
         observe(&mut cluster, config, "+", "++-");
     }
+
     for _ in 0..10 {
         observe(&mut cluster, config, "+", "..-");
     }
     // The median of three is one of the good scores. If only one score is left, that one applies.
     assert_eq!(cluster.standing(0), Standing::Good);
+
     let before = scores(&cluster);
     observe(&mut cluster, config, "+", "..-");
     assert_eq!(cluster.standing(0), Standing::Suspended);
     assert_eq!(scores(&cluster)[..2], before[..2]);
+
     observe(&mut cluster, config, "+", "++-");
     assert_eq!(cluster.standing(0), Standing::Good);
 }
@@ -265,6 +277,7 @@ fn a_bad_config_is_refused_with_the_reason() {
         refused(r#"{"probe_secs":1300}"#),
         "`recent_secs` (1200) is below `probe_secs` (1300): no score would count"
     );
+
     let described = describe::<NtpPool>(r#"{"observers":2}"#).unwrap();
     assert_eq!(described.memory_bytes, 16);
     assert_eq!(described.extra[2], "observer.1.presence");
@@ -289,6 +302,7 @@ mod model {
             if recent.is_empty() {
                 continue;
             }
+
             recent.sort_by_key(|(at, _)| *at);
             if recent.len() >= 3 {
                 recent.sort_by(|a, b| a.1.total_cmp(&b.1));
@@ -319,6 +333,7 @@ proptest! {
         let mut cluster = Cluster::new(1);
         let config = format!(r#"{{"observers":{observers}}}"#);
         let mut histories = vec![model::History::new(); observers.max(1)];
+
         for (views, pause, suspect) in rounds {
             cluster.round.now_ms += pause * 1_000;
             cluster.round.suspect = suspect;
@@ -328,6 +343,7 @@ proptest! {
             let before = cluster.standing(0);
             let letters: String = looked.iter().map(|view| ['-', '+', '.'][usize::from(*view)]).collect();
             observe(&mut cluster, &config, merged, &letters);
+
             let mut expected = before;
             if !suspect && merged != "?" {
                 for (view, history) in looked.iter().zip(&mut histories) {
@@ -341,6 +357,7 @@ proptest! {
                     expected = if score >= 10.0 { Standing::Good } else { Standing::Suspended };
                 }
             }
+
             prop_assert_eq!(cluster.standing(0), expected);
             for (history, found) in histories.iter().zip(scores(&cluster)) {
                 let lost = model::score(history) * 1e6 - f64::from(found);

@@ -67,6 +67,7 @@ fn unknown_and_down_earn_nothing_and_lose_nothing() {
     let every_round = r#"{"post_secs":0}"#;
     cluster.settle::<Credits>(every_round, "++").unwrap();
     let before = cluster.memory.clone();
+
     for (seen, reasons) in [
         ("?-", [Why::Unknown.into(), Why::Down.into()]),
         ("-?", [Why::Down.into(), Why::Unknown.into()]),
@@ -75,6 +76,7 @@ fn unknown_and_down_earn_nothing_and_lose_nothing() {
         assert_eq!(cluster.settle::<Credits>(every_round, seen).unwrap(), [0, 0]);
         assert_eq!((&cluster.memory, &cluster.reasons[..]), (&before, &reasons[..]));
     }
+
     cluster.round.suspect = true;
     assert_eq!(cluster.settle::<Credits>(every_round, "-+").unwrap(), [0, 25]);
     assert_eq!((&cluster.memory, cluster.reasons[0]), (&before, Why::Unknown.into()));
@@ -86,10 +88,12 @@ fn what_is_owed_waits_for_the_end_of_a_suspension() {
     let minute =
         |cluster: &mut Cluster, seen| (0..6).map(|_| cluster.settle::<Credits>("{}", seen).unwrap()[0]).sum::<i64>();
     (0..5).for_each(|_| assert_eq!(cluster.settle::<Credits>("{}", "++").unwrap(), [0, 0]));
+
     cluster.members.standing = vec![Standing::Suspended.code(); 2];
     cluster.settle::<Credits>("{}", "++").unwrap();
     assert_eq!(minute(&mut cluster, "++"), 0);
     assert_eq!(cluster.reasons, [Why::NotPaid; 2]);
+
     cluster.members.standing = vec![Standing::Probation.code(); 2];
     // The member gets points for 50 s before the suspension, and for one round of 10 s in this minute.
     cluster.settle::<Credits>("{}", "++").unwrap();
@@ -136,7 +140,9 @@ proptest! {
         let mut cluster = Cluster::new(1);
         cluster.round.interval_ms = interval_ms;
         cluster.members.class = vec![u32::from(is_anchor)];
-        let (mut connected_ms, mut paid) = (0_u128, 0_u128);
+
+        let mut connected_ms = 0_u128;
+        let mut paid = 0_u128;
         let mut now_ms = cluster.round.now_ms;
         for (letter, standing, suspect, elapsed_ms) in rounds {
             let before_ms = now_ms;
@@ -145,6 +151,7 @@ proptest! {
             cluster.round.suspect = suspect;
             cluster.members.standing = vec![standing];
             let points = cluster.settle::<Credits>(&config, &letter.to_string()).unwrap()[0];
+
             let is_paid = standing != 2 && letter != '?' && !(suspect && letter == '-');
             if is_paid && letter == '+' {
                 connected_ms += u128::from(interval_ms);

@@ -84,12 +84,14 @@ fn the_shortest_review_is_37_days() {
     let mut cluster = perfect();
     windows(&mut cluster, "{}", "-", 25);
     assert_eq!(audit(&mut cluster, "{}", "+"), Standing::Suspended);
+
     let began_ms = cluster.round.now_ms - cluster.round.interval_ms;
     let closed = (0..2_000).find(|_| {
         audit(&mut cluster, "{}", "+");
         cluster.reasons[0] == Reason::NONE
     });
     assert!(closed.is_some());
+
     let took_ms = cluster.round.now_ms - cluster.round.interval_ms - began_ms;
     // This is the first audit after 37 days.
     assert_eq!(took_ms, 37 * 24 * 3_600_000 + 3_600_000);
@@ -109,6 +111,7 @@ fn a_low_score_after_the_review_bans_only_where_the_switch_is_on() {
     let mut cluster = hourly();
     half(&mut cluster, "{}", 200);
     assert_eq!(cluster.standing(0), Standing::Suspended);
+
     let config = r#"{"disqualify":true}"#;
     let mut cluster = hourly();
     half(&mut cluster, config, 60);
@@ -117,6 +120,7 @@ fn a_low_score_after_the_review_bans_only_where_the_switch_is_on() {
     assert_eq!(cluster.standing(0), Standing::Suspended);
     assert_eq!(audit(&mut cluster, config, "+"), Standing::Banned);
     assert_eq!((cluster.reasons[0], cluster.until[0]), (Why::Disqualified.into(), u32::MAX));
+
     // The ban is permanent: on probation, the member is banned again. An unknown presence changes nothing.
     cluster.members.standing = vec![Standing::Probation.code()];
     assert_eq!(audit(&mut cluster, config, "?"), Standing::Probation);
@@ -136,6 +140,7 @@ fn a_window_without_an_audit_stops_the_judging_for_a_period() {
     let mut cluster = perfect();
     windows(&mut cluster, "{}", "-", 25);
     assert_eq!(audit(&mut cluster, "{}", "-"), Standing::Suspended);
+
     for _ in 0..35 {
         audit(&mut cluster, "{}", "?");
     }
@@ -149,7 +154,9 @@ fn a_window_without_an_audit_stops_the_judging_for_a_period() {
 fn no_news_moves_nothing() {
     let mut cluster = perfect();
     windows(&mut cluster, "{}", "-", 26);
-    let (before, standing) = (cluster.memory.clone(), cluster.standing(0));
+    let before = cluster.memory.clone();
+    let standing = cluster.standing(0);
+
     windows(&mut cluster, "{}", "?", 3);
     cluster.round.suspect = true;
     windows(&mut cluster, "{}", "-", 3);
@@ -195,18 +202,22 @@ impl Model {
         if self.banned {
             return;
         }
+
         self.audits.push((now, is_up));
         let current = now / limits.window_secs;
         let of = |window: u64| self.audits.iter().filter(move |(at, _)| at / limits.window_secs == window);
         let complete = current - limits.windows..current;
         let is_full = complete.clone().all(|window| of(window).count() > 0);
+
         let mut sum = (0_u128, 1_u128);
         for window in complete.clone().filter(|window| of(*window).count() > 0) {
-            let (up, seen) = (of(window).filter(|(_, up)| *up).count() as u128, of(window).count() as u128);
+            let up = of(window).filter(|(_, up)| *up).count() as u128;
+            let seen = of(window).count() as u128;
             sum = reduced(sum.0 * seen + up * sum.1, sum.1 * seen);
         }
         let is_low = is_full && sum.0 * 10_000 < limits.online_bp * u128::from(limits.windows) * sum.1;
         let was_there = complete.chain([current]).any(|window| of(window).any(|(_, up)| *up));
+
         self.suspended = is_low;
         match self.review_since {
             None if is_low => self.review_since = Some(now),
@@ -246,7 +257,9 @@ proptest! {
         let config = format!(
             r#"{{"disqualify":{disqualify},"grace_secs":{grace_secs},"online_bp":{online_bp},"stray":{stray},"window_secs":60,"windows":{windows}}}"#
         );
-        let (mut cluster, mut model) = (Cluster::new(1), Model::default());
+        let mut cluster = Cluster::new(1);
+        let mut model = Model::default();
+
         // In each stretch the member answers about the same share of rounds. One in sixteen rounds is unknown.
         for (at, (up, pause)) in
             stretches.iter().flat_map(|(up, rounds, pause)| (0..*rounds).map(move |at| (up, if at == 0 { *pause } else { 0 }))).enumerate()
@@ -268,7 +281,8 @@ proptest! {
     /// The ratios are precise enough for all counts of a window: a score equal to the limit is never rated as below it.
     #[test]
     fn exactly_the_limit_is_good(up in 0..=4_320_u16, seen in 1..=4_320_u16) {
-        let (window, rest) = (Window { up: up.min(seen), seen }, Window { up: seen - up.min(seen), seen });
+        let window = Window { up: up.min(seen), seen };
+        let rest = Window { up: seen - up.min(seen), seen };
         let sum = window.ratio().unwrap() + rest.ratio().unwrap();
         let halves = Score { sum, windows: 2 };
         prop_assert!(!halves.is_below(5_000));
