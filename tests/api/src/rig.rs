@@ -39,7 +39,7 @@ use rest::{App, Context, Part, Routers, create_routers};
 use serde_json::{Value, json};
 use store::Store;
 use supernode::alerts::{AlertSources, Alerts};
-use supernode::checks::{Checker, CheckerParts};
+use supernode::checks::{Checker, CheckerContext};
 use supernode::connected_followers::ConnectedFollowers;
 use supernode::group::{Disks, Group};
 use supernode::metrics::SuperMetrics;
@@ -382,7 +382,7 @@ pub fn super_context(name: &str, part: Arc<SuperPart>) -> Context {
 pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::Receiver<PingOrder>) -> SuperPart {
     let (policies, streams) =
         (PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()), ConnectedFollowers::default());
-    let checker = Checker::new(CheckerParts {
+    let checker = Checker::new(CheckerContext {
         group: group.clone(),
         policies: policies.clone(),
         streams: streams.clone(),

@@ -12,7 +12,7 @@ mod trace;
 
 use alloc::boxed::Box;
 
-pub use comparison::{Change, ChangedMember, Comparison};
+pub use comparison::{ChangedMember, Comparison, DifferenceKind};
 use score::Sighting;
 pub use score::{Exclusions, MemberScore, Sample, Score};
 use trace::TraceCluster;

@@ -53,7 +53,7 @@ pub struct Checker {
 }
 
 struct Inner {
-    parts: CheckerParts,
+    context: CheckerContext,
     filter: Mutex<Filter>,
     latest: Mutex<Option<Arc<CheckedRound>>>,
     ended: Arc<Notify>,
@@ -64,7 +64,7 @@ struct Inner {
 }
 
 /// The parts of a super that its checks use.
-pub struct CheckerParts {
+pub struct CheckerContext {
     pub group: Group,
     pub policies: PolicyManager,
     pub streams: ConnectedFollowers,
@@ -75,9 +75,9 @@ pub struct CheckerParts {
 
 impl Checker {
     /// Starts with the default filter.
-    pub fn new(parts: CheckerParts) -> Self {
+    pub fn new(context: CheckerContext) -> Self {
         let inner = Inner {
-            parts,
+            context,
             filter: Mutex::default(),
             latest: Mutex::default(),
             ended: Arc::default(),
@@ -91,7 +91,7 @@ impl Checker {
     /// Takes the secret, the network's name and the filter from a config. Returns whether the filter changed.
     pub fn configure(&self, config: &Config) -> bool {
         self.load_secret(config);
-        self.inner.parts.engine.prober.set_network(&config.cluster_id, config.public_url.as_deref());
+        self.inner.context.engine.prober.set_network(&config.cluster_id, config.public_url.as_deref());
         let mut filter = config.check_filter.clone();
         // Behind a router, the public address of this machine is on none of its interfaces.
         filter.own.extend(config.advertise.as_ref().and_then(|address| address.host.parse::<IpAddr>().ok()));
@@ -100,7 +100,7 @@ impl Checker {
 
     /// Makes the next check over TLS read the certificate authorities again.
     pub fn reload_authorities(&self) {
-        self.inner.parts.engine.reload_authorities();
+        self.inner.context.engine.reload_authorities();
     }
 
     /// The checks of the last settled round; `None` if it had none, and while checks are off.
@@ -114,7 +114,7 @@ impl Checker {
 
     /// Reads the checks of the last settled round from history, so that a restart hides no result. Blocks the thread.
     pub(crate) fn load_latest(&self, store: &Store) -> Result<(), StoreError> {
-        let group = &self.inner.parts.group;
+        let group = &self.inner.context.group;
         let (round, mode) = group.read(|state| (state.meta.settled, state.check_mode()));
         if mode == CheckMode::Off {
             return Ok(());
@@ -146,26 +146,26 @@ impl Checker {
         zero: Instant,
         connections: usize,
     ) -> Option<RunningChecks> {
-        let parts = &self.inner.parts;
+        let context = &self.inner.context;
         let (plan, targets) =
-            parts.group.read(|state| Some((state.check_plan(open.round)?, Targets::of(state, queue))))?;
+            context.group.read(|state| Some((state.check_plan(open.round)?, Targets::of(state, queue))))?;
         let walk = CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero));
-        Some(parts.engine.start(self.job(walk, zero, connections)))
+        Some(context.engine.start(self.job(walk, zero, connections)))
     }
 
     fn job(&self, walk: CheckWalk, zero: Instant, connections: usize) -> Job {
-        let parts = &self.inner.parts;
-        let component = parts.group.read(|state| self.component(state, &walk.plan().policy));
-        let group = parts.group.clone();
-        let reader = parts.group.clone();
+        let context = &self.inner.context;
+        let component = context.group.read(|state| self.component(state, &walk.plan().policy));
+        let group = context.group.clone();
+        let reader = context.group.clone();
 
         Job {
             walk,
             zero,
             component,
-            streams: parts.streams.clone(),
+            streams: context.streams.clone(),
             filter: self.filter(),
-            concurrency: concurrency(parts.descriptors, connections),
+            concurrency: concurrency(context.descriptors, connections),
             is_clock_off: Arc::new(move || group.stamp().off_ms.is_some()),
             clock_offsets_ms: Arc::new(move || reader.read(State::check_offsets_ms)),
             ended: self.ended(),
@@ -188,7 +188,7 @@ impl Checker {
         if let Some((_, stand_in)) = self.inner.stand_in.lock().clone().filter(|(replaced, _)| replaced == policy) {
             return Some(stand_in);
         }
-        let policies = &self.inner.parts.policies;
+        let policies = &self.inner.context.policies;
         Some(Arc::new(policies.prepared(policy)?.with_limits(policies.limits(state.meta.settings.policy_limits()))))
     }
 }

@@ -25,14 +25,14 @@ use tokio::sync::watch;
 use wire::records::NodeInfo;
 
 use crate::alerts::{AlertSources, Alerts};
-use crate::checks::{self, Checker, CheckerParts};
+use crate::checks::{self, Checker, CheckerContext};
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::{self, EarlyWarnings};
 use crate::group::Disks;
 use crate::joining::ListedNodes;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
-use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeParts};
+use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeContext};
 use crate::rounds::peers::Peers;
 use crate::shadow::Shadows;
 use crate::{SuperPart, notify, statements};
@@ -73,7 +73,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
     let waits_for_operator = !network::ask_to_join(&base, &replica);
     network::announce_to_supers(&base, part.group.clone(), info);
 
-    let rounds = Box::new(Supernode::new(SupernodeParts {
+    let rounds = Box::new(Supernode::new(SupernodeContext {
         key: Arc::clone(&part.key),
         group: part.group.clone(),
         peers: Peers::new(part.group.clone(), Arc::new(replica.connector.clone())),
@@ -118,7 +118,7 @@ fn create_part(
     let policies = PolicyManager::new(group.clone(), node, compiler::engine(compiler, cache)?);
 
     let streams = ConnectedFollowers::default();
-    let checker = Checker::new(CheckerParts {
+    let checker = Checker::new(CheckerContext {
         group: group.clone(),
         policies: policies.clone(),
         streams: streams.clone(),

@@ -38,7 +38,7 @@ pub(crate) mod view;
 
 use std::sync::Arc;
 
-pub(crate) use change::Change;
+pub(crate) use change::RecordsTransaction;
 #[cfg(test)]
 pub(crate) use index::digest_prefix;
 use kernel::records::attempts::LostAttempts;
@@ -234,7 +234,7 @@ impl Records {
     /// Writes the changes of `work` durably. If there are none, nothing is written.
     pub(crate) fn change<T>(
         &self,
-        work: impl FnOnce(&mut Change<'_>) -> Result<T, StoreError>,
+        work: impl FnOnce(&mut RecordsTransaction<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let _writer = self.writer.lock();
         let (is_written, answer) = self.store_failure(self.files().and_then(|open| open.change(work)))?;

@@ -45,12 +45,12 @@ pub enum Observed {
     Presence(Seat),
     RttUs(Seat),
     ResponseUs,
-    /// A part of one super's check, or without a seat of the merged result.
-    Check(Option<Seat>, CheckPart),
+    /// A field of one super's check, or without a seat of the merged result.
+    Check(Option<Seat>, CheckField),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CheckPart {
+pub enum CheckField {
     Outcome,
     Reason,
     Value,
@@ -109,10 +109,10 @@ impl Observed {
 
         if let Some(part) = name.strip_prefix("check.") {
             let part = match part {
-                "result" => CheckPart::Outcome,
-                "reason" => CheckPart::Reason,
-                "value" => CheckPart::Value,
-                "us" => CheckPart::DurationUs,
+                "result" => CheckField::Outcome,
+                "reason" => CheckField::Reason,
+                "value" => CheckField::Value,
+                "us" => CheckField::DurationUs,
                 _ => return None,
             };
             return Some(Self::Check(None, part));
@@ -126,8 +126,8 @@ impl Observed {
         match kind {
             "presence" => Some(Self::Presence(seat)),
             "rtt-us" => Some(Self::RttUs(seat)),
-            "check-result" => Some(Self::Check(Some(seat), CheckPart::Outcome)),
-            "check-value" => Some(Self::Check(Some(seat), CheckPart::Value)),
+            "check-result" => Some(Self::Check(Some(seat), CheckField::Outcome)),
+            "check-value" => Some(Self::Check(Some(seat), CheckField::Value)),
             _ => None,
         }
     }
@@ -158,10 +158,10 @@ impl Observed {
                     None => checks.result(at)?,
                 };
                 Some(match part {
-                    CheckPart::Outcome => verdict.outcome.code().into(),
-                    CheckPart::Reason => verdict.reason.into(),
-                    CheckPart::Value => verdict.value,
-                    CheckPart::DurationUs => duration_us.into(),
+                    CheckField::Outcome => verdict.outcome.code().into(),
+                    CheckField::Reason => verdict.reason.into(),
+                    CheckField::Value => verdict.value,
+                    CheckField::DurationUs => duration_us.into(),
                 })
             }
         }
@@ -176,7 +176,7 @@ impl Observed {
 
     /// The value for a member without an observation.
     pub fn missing(self) -> i64 {
-        let is_code = matches!(self, Self::Presence(_) | Self::Check(_, CheckPart::Outcome));
+        let is_code = matches!(self, Self::Presence(_) | Self::Check(_, CheckField::Outcome));
         if is_code { presence::UNKNOWN.into() } else { 0 }
     }
 }

@@ -10,7 +10,7 @@ use crate::NodeId;
 crate::named_enum! {
     /// The most important difference for a member.
     #[derive(PartialOrd, Ord)]
-    pub enum Change {
+    pub enum DifferenceKind {
         /// Only the candidate ever excludes it.
         NewlyExcluded = "newly_excluded",
         /// Only the baseline ever excludes it.
@@ -29,7 +29,7 @@ crate::named_enum! {
 pub struct ChangedMember<'a> {
     pub node: NodeId,
     /// The most important difference.
-    pub change: Change,
+    pub change: DifferenceKind,
     /// Its result under the baseline.
     pub baseline: Cow<'a, MemberScore>,
     /// Its result under the candidate.
@@ -71,23 +71,23 @@ impl<'a> Comparison<'a> {
             let [candidate, baseline] =
                 [candidate, baseline].map(|score| score.member(node).map(Cow::Borrowed).unwrap_or_default());
             let side = match (candidate.first_exclusion.is_some(), baseline.first_exclusion.is_some()) {
-                (true, false) => Some(Change::NewlyExcluded),
-                (false, true) => Some(Change::Spared),
+                (true, false) => Some(DifferenceKind::NewlyExcluded),
+                (false, true) => Some(DifferenceKind::Spared),
                 _ => None,
             };
             let pay = match candidate.points.cmp(&baseline.points) {
-                Ordering::Less if candidate.unseen_ms == 0 => Some(Change::PaidLess),
-                Ordering::Greater if baseline.unseen_ms == 0 => Some(Change::PaidMore),
+                Ordering::Less if candidate.unseen_ms == 0 => Some(DifferenceKind::PaidLess),
+                Ordering::Greater if baseline.unseen_ms == 0 => Some(DifferenceKind::PaidMore),
                 Ordering::Less | Ordering::Greater | Ordering::Equal => None,
             };
 
-            this.newly_excluded += u64::from(side == Some(Change::NewlyExcluded));
-            this.spared += u64::from(side == Some(Change::Spared));
-            this.paid_less += u64::from(pay == Some(Change::PaidLess));
-            this.paid_more += u64::from(pay == Some(Change::PaidMore));
+            this.newly_excluded += u64::from(side == Some(DifferenceKind::NewlyExcluded));
+            this.spared += u64::from(side == Some(DifferenceKind::Spared));
+            this.paid_less += u64::from(pay == Some(DifferenceKind::PaidLess));
+            this.paid_more += u64::from(pay == Some(DifferenceKind::PaidMore));
 
             let differs = (candidate.excluded_ms, candidate.bans.total) != (baseline.excluded_ms, baseline.bans.total);
-            if let Some(change) = side.or(pay).or(differs.then_some(Change::ExcludedDifferently)) {
+            if let Some(change) = side.or(pay).or(differs.then_some(DifferenceKind::ExcludedDifferently)) {
                 this.members.push(ChangedMember { node: *node, change, baseline, candidate });
             }
         }

@@ -18,14 +18,14 @@ impl Checker {
             tracing::error!(%error, hint = SecretFileError::HINT, "checks that need the secret do not count");
             None
         });
-        self.inner.parts.engine.prober.set_secret(secret);
+        self.inner.context.engine.prober.set_secret(secret);
     }
 
     /// What an operator who stages this check should know about its credential.
     pub async fn secret_warnings(&self, check: PreparedPolicy, config: &str) -> Vec<String> {
         let Some(request) = sample_request(check, config).await else { return Vec::new() };
         let mut warnings = Vec::new();
-        if self.inner.parts.engine.prober.lacks_secret_for(&request) {
+        if self.inner.context.engine.prober.lacks_secret_for(&request) {
             warnings.push(format!(
                 "the check uses {PLACEHOLDER}, but this super has no secret, so its checks would not count; set \
                  `checks.secret_file` to a readable file on each super, and reload them"

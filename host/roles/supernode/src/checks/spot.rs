@@ -52,7 +52,7 @@ pub enum SpotError {
 impl Checker {
     /// Checks a member for an operator. `own` is this super. Returns the result, and whether the cluster has stored it.
     pub async fn check_now(&self, own: NodeId, node: NodeId) -> Result<(CheckView, bool), SpotError> {
-        let group = &self.inner.parts.group;
+        let group = &self.inner.context.group;
         let seat = group.read(|state| {
             state.running_check().ok_or(SpotError::NoCheck)?;
             own_endpoint(state, &node).ok_or(SpotError::NoService)?;
@@ -71,7 +71,7 @@ impl Checker {
 
     /// Checks the members that are due while this super leads. The state says which they are, so a new leader continues.
     pub(crate) async fn run_spot_checks(self, own: NodeId, draining: CancellationToken) -> anyhow::Result<()> {
-        let group = &self.inner.parts.group;
+        let group = &self.inner.context.group;
         let mut ticks = interval(Duration::from_micros(SPACING_US * SPOT_BATCH as u64));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut batches = FuturesUnordered::new();
@@ -109,7 +109,7 @@ impl Checker {
     async fn check_due(&self, own: NodeId, due: Vec<NodeId>) -> Vec<NodeId> {
         let stored = async { self.propose_results(self.check_batch(own, &due).await?).await }.await;
         tracing::debug!(due = due.len(), ?stored, "spot checks ended");
-        if self.inner.parts.group.read(|state| state.due_spot_checks().any(|node| due.binary_search(&node).is_ok())) {
+        if self.inner.context.group.read(|state| state.due_spot_checks().any(|node| due.binary_search(&node).is_ok())) {
             sleep(RETRY_PAUSE).await;
         }
         due
@@ -117,27 +117,27 @@ impl Checker {
 
     /// `nodes` are in order of key. A follower has a result only if it is connected here from its published address.
     async fn check_batch(&self, own: NodeId, nodes: &[NodeId]) -> Result<SpotChecks, SpotError> {
-        let parts = &self.inner.parts;
+        let context = &self.inner.context;
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|_| SpotError::NoRandom)?;
-        let planned = parts.group.read(|state| {
+        let planned = context.group.read(|state| {
             let endpoints: Vec<_> = nodes.iter().map(|node| own_endpoint(state, node)).collect();
             Some((short_walk(state, nodes, secret)?, endpoints))
         });
         let (walk, endpoints) = planned.ok_or(SpotError::NoCheck)?;
 
-        let job = self.job(walk, Instant::now(), parts.streams.count());
+        let job = self.job(walk, Instant::now(), context.streams.count());
         // The other half stays free for the checks of rounds, on which pay depends.
         let job = Job { concurrency: job.concurrency / 2, ended: Arc::default(), ..job };
         let ended = Arc::clone(&job.ended);
-        let running = parts.engine.start(job);
+        let running = context.engine.start(job);
         let _void_if_late = timeout(Duration::from_micros(running.deadline_us()), ended.notified()).await;
         let checks = running.finish();
 
         let members = nodes.iter().zip(endpoints).enumerate();
         let results =
             members.filter_map(|(at, (node, endpoint))| SpotResult::of(*node, endpoint?, &checks, at)).collect();
-        Ok(SpotChecks { via: Some(own), policy: checks.policy, results, now_ms: parts.group.now_ms() })
+        Ok(SpotChecks { via: Some(own), policy: checks.policy, results, now_ms: context.group.now_ms() })
     }
 
     /// Returns the number of results that the cluster has stored.
@@ -146,7 +146,7 @@ impl Checker {
         if checks.results.is_empty() {
             return Ok(0);
         }
-        let reply = self.inner.parts.group.propose(Command::SpotChecks(checks)).await?;
+        let reply = self.inner.context.group.propose(Command::SpotChecks(checks)).await?;
         Ok(if let Ok(Reply::Changed { count }) = reply { count } else { 0 })
     }
 }

@@ -49,7 +49,7 @@ impl Trials {
         request: pb::CheckServiceRequest,
     ) -> Result<pb::CheckServiceAnswer, Status> {
         let service = request.service.map(read_valid_service).transpose()?;
-        let group = &self.checker.inner.parts.group;
+        let group = &self.checker.inner.context.group;
         group.read(|state| state.check_key(&node)).map_err(|error| Status::permission_denied(error.to_string()))?;
         if !group.read(|state| state.members.get(&node).is_some()) {
             return Err(Status::permission_denied("supers check only nodes that have joined; start the node"));
@@ -97,12 +97,12 @@ impl Checker {
     /// Checks a member with a component that need not be staged, at the endpoint and with the filter of a round. `None`
     /// if the node is no member, or the component no check.
     pub async fn try_candidate(&self, node: NodeId, candidate: &Admitted, config: &str) -> Option<TrialResult> {
-        let parts = &self.inner.parts;
-        let source = parts.streams.read(|all| all.get(&node).map(|stream| stream.ip));
-        let (trial, endpoint) = parts.group.read(|state| {
+        let context = &self.inner.context;
+        let source = context.streams.read(|all| all.get(&node).map(|stream| stream.ip));
+        let (trial, endpoint) = context.group.read(|state| {
             let profile = &state.members.get(&node)?.profile;
             let settings = &state.meta.settings;
-            let policy = Arc::new(candidate.policy.with_limits(parts.policies.limits(settings.policy_limits())));
+            let policy = Arc::new(candidate.policy.with_limits(context.policies.limits(settings.policy_limits())));
             let trial = Trial {
                 transport: candidate.description.transport?,
                 component: Some(Component { policy, config: config.into() }),
@@ -132,12 +132,12 @@ impl Checker {
     }
 
     async fn dial(&self, trial: Trial, endpoint: Endpoint) -> Result<(CheckResult, Option<Ip>), Verdict> {
-        let parts = &self.inner.parts;
-        if parts.group.stamp().off_ms.is_some() {
+        let context = &self.inner.context;
+        if context.group.stamp().off_ms.is_some() {
             return Err(HostReason::WrongClock.into());
         }
-        let work = trial.run(parts.engine.prober.clone(), self.filter(), endpoint);
-        parts.engine.spawn(work).map_err(busy)?.await.map_err(busy)?
+        let work = trial.run(context.engine.prober.clone(), self.filter(), endpoint);
+        context.engine.spawn(work).map_err(busy)?.await.map_err(busy)?
     }
 }
 

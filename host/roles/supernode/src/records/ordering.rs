@@ -22,7 +22,7 @@ use wire::rejection::{RecordRejection, RejectionCode};
 
 use crate::group::{Group, GroupError};
 
-/// Maximum number of [`BatchPart`]s that wait for a batch.
+/// Maximum number of [`ForwardChunk`]s that wait for a batch.
 const QUEUE_CAPACITY: usize = 256;
 /// Maximum number of batches that one super has in flight. Records that arrive meanwhile fill the next batch, because a
 /// full batch costs hardly more than a small one.
@@ -39,13 +39,13 @@ const MAX_CHECKS: usize = 2;
 #[derive(Clone, Debug)]
 pub struct RecordOrderer {
     group: Group,
-    queue: mpsc::Sender<BatchPart>,
+    queue: mpsc::Sender<ForwardChunk>,
     checks: Arc<Semaphore>,
 }
 
 /// Records from one forwarded message ([`Forward`]) that fit into one batch.
 #[derive(Debug)]
-struct BatchPart {
+struct ForwardChunk {
     forward: Arc<Forward>,
     records: Vec<SubmittedRecord>,
     bytes: usize,
@@ -55,8 +55,8 @@ struct BatchPart {
 impl RecordOrderer {
     /// Creates the orderer, and a future that orders its records until `stop`. The caller must spawn the future.
     pub fn new(group: Group, stop: CancellationToken) -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let (queue, parts) = mpsc::channel(QUEUE_CAPACITY);
-        let work = order_all(group.clone(), parts, stop);
+        let (queue, chunks) = mpsc::channel(QUEUE_CAPACITY);
+        let work = order_all(group.clone(), chunks, stop);
         (Self { group, queue, checks: Arc::new(Semaphore::new(MAX_CHECKS)) }, work)
     }
 
@@ -92,9 +92,9 @@ impl RecordOrderer {
             }
 
             let (answer, answered) = oneshot::channel();
-            let part = BatchPart { forward: Arc::clone(&forward), records, bytes, answer };
+            let chunk = ForwardChunk { forward: Arc::clone(&forward), records, bytes, answer };
             self.queue
-                .send(part)
+                .send(chunk)
                 .await
                 .map_err(|_| RecordRejection::new(RejectionCode::Stopping, "this super is stopping"))?;
             answers.push(answered);
@@ -160,9 +160,9 @@ impl RecordOrderer {
     }
 }
 
-/// Groups the parts into batches and orders them.
-async fn order_all(group: Group, parts: mpsc::Receiver<BatchPart>, stop: CancellationToken) {
-    let mut batcher = Batcher::new(parts, IN_FLIGHT, |part| (part.records.len(), part.bytes));
+/// Groups the chunks into batches and orders them.
+async fn order_all(group: Group, chunks: mpsc::Receiver<ForwardChunk>, stop: CancellationToken) {
+    let mut batcher = Batcher::new(chunks, IN_FLIGHT, |chunk| (chunk.records.len(), chunk.bytes));
     let limits = || {
         group.read(|state| {
             let settings = &state.meta.settings;
@@ -174,11 +174,11 @@ async fn order_all(group: Group, parts: mpsc::Receiver<BatchPart>, stop: Cancell
         })
     };
 
-    while let Some(Some((parts, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
+    while let Some(Some((chunks, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
         let group = group.clone();
         tokio::spawn(async move {
-            let records = parts.iter().map(|part| part.records.len()).sum::<usize>() as u32;
-            if let Some(batch) = order_batch(&group, parts).await {
+            let records = chunks.iter().map(|chunk| chunk.records.len()).sum::<usize>() as u32;
+            if let Some(batch) = order_batch(&group, chunks).await {
                 let max_wait = MAX_SEAL_WAIT + SEAL_WAIT_PER_RECORD * records;
                 let _is_sealed = timeout(max_wait, wait_until_sealed(&group, batch)).await;
             }
@@ -197,11 +197,11 @@ async fn wait_until_sealed(group: &Group, batch: u64) {
     }
 }
 
-/// Orders the records of several parts as one batch. Returns the batch's number, or `None` if no record was ordered.
-async fn order_batch(group: &Group, parts: Vec<BatchPart>) -> Option<u64> {
+/// Orders the records of several chunks as one batch. Returns the batch's number, or `None` if no record was ordered.
+async fn order_batch(group: &Group, chunks: Vec<ForwardChunk>) -> Option<u64> {
     let mut order = Order { now_ms: group.now_ms(), ..Order::default() };
     let mut answers = Vec::new();
-    for BatchPart { forward, records, answer, .. } in parts {
+    for ForwardChunk { forward, records, answer, .. } in chunks {
         let forward_index = u16::try_from(order.forwards.len()).unwrap_or(u16::MAX);
         order.forwards.push(Arc::unwrap_or_clone(forward));
         answers.push((answer, records.len()));
@@ -233,8 +233,8 @@ async fn order_batch(group: &Group, parts: Vec<BatchPart>) -> Option<u64> {
     };
 
     for (answer, count) in answers {
-        let part = results.as_mut().map(|results| results.by_ref().take(count).collect());
-        let _gone = answer.send(part.map_err(|refused| refused.clone()));
+        let chunk_results = results.as_mut().map(|results| results.by_ref().take(count).collect());
+        let _gone = answer.send(chunk_results.map_err(|refused| refused.clone()));
     }
     batch
 }

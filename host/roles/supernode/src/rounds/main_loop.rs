@@ -53,7 +53,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-use changes::{Change, ChangeSources};
+use changes::{Wakeup, WakeupSources};
 
 /// Maximum number of followers' messages that the loop reads before it checks deadlines again. Without this limit, a
 /// flood of messages would block all other work.
@@ -69,7 +69,7 @@ const RESULT_CAPACITY: usize = 1_024;
 const SETTLEMENT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The connections, channels and shared state of a super's main loop.
-pub struct SupernodeParts {
+pub struct SupernodeContext {
     pub key: Arc<NodeKey>,
     /// The cluster's replicated state.
     pub group: Group,
@@ -224,10 +224,10 @@ pub(super) enum TaskResult {
 
 impl Supernode {
     /// Starts with no followers and no open round.
-    pub fn new(parts: SupernodeParts) -> Self {
+    pub fn new(context: SupernodeContext) -> Self {
         let (results_tx, results) = mpsc::channel(RESULT_CAPACITY);
         let mut queues = Queues::default();
-        let (timing, settings_version, accepted_versions, welcome_content) = parts.group.read(|state| {
+        let (timing, settings_version, accepted_versions, welcome_content) = context.group.read(|state| {
             queues.store(state);
             let settings = &state.meta.settings;
             let accepted_versions = settings.accept_versions.to_string();
@@ -235,18 +235,18 @@ impl Supernode {
         });
 
         Self {
-            node: parts.key.id(),
+            node: context.key.id(),
             open_since_ms: 0,
             wake_due_us: 0,
             lag_us: 0,
             oldest_message_us: None,
             timing,
             settings_version,
-            level: parts.group.read(|state| state.meta.level),
+            level: context.group.read(|state| state.meta.level),
             accepted_versions,
             welcome_version: 0,
             welcome_content,
-            public_url: parts.public_url,
+            public_url: context.public_url,
             availability: Availability::default(),
             availability_due_us: 0,
             queues,
@@ -255,28 +255,28 @@ impl Supernode {
             waiting_hellos: VecDeque::new(),
             excused: BTreeMap::new(),
             carry: Carry::default(),
-            key: parts.key,
-            group: parts.group,
-            peers: parts.peers,
-            policies: parts.policies,
-            checker: parts.checker,
-            metrics: parts.metrics,
-            events: parts.events,
-            tasks: parts.tasks,
-            followers: FollowerLinks::new(parts.streams),
-            order: parts.order,
-            rejected_handshakes: parts.gate.overloaded(),
-            gate: parts.gate,
-            max_followers: parts.max_followers,
+            key: context.key,
+            group: context.group,
+            peers: context.peers,
+            policies: context.policies,
+            checker: context.checker,
+            metrics: context.metrics,
+            events: context.events,
+            tasks: context.tasks,
+            followers: FollowerLinks::new(context.streams),
+            order: context.order,
+            rejected_handshakes: context.gate.overloaded(),
+            gate: context.gate,
+            max_followers: context.max_followers,
             refused_when_full: 0,
-            refused_members: parts.refused_members,
-            hub: parts.hub,
+            refused_members: context.refused_members,
+            hub: context.hub,
             lone_watch: LoneWatch::default(),
-            link_watch: parts.link_watch,
-            load_watch: parts.load_watch,
+            link_watch: context.link_watch,
+            load_watch: context.load_watch,
             spare_streams: None,
-            mailbox: parts.mailbox,
-            super_messages: parts.super_messages,
+            mailbox: context.mailbox,
+            super_messages: context.super_messages,
             results_tx,
             results,
             clock_was_off: Arc::default(),
@@ -291,7 +291,7 @@ impl Supernode {
             excluded_members: 0,
             pending_statuses: VecDeque::new(),
             awaiting_checks_us: None,
-            warnings: parts.warnings,
+            warnings: context.warnings,
             awaiting_warnings: Vec::new(),
             pending_policy_changes: VecDeque::new(),
             uncommitted_services: BTreeMap::new(),
@@ -315,7 +315,7 @@ impl Supernode {
         let mut settled = applied.borrow_and_update().settled;
         self.handle_leadership(*leadership.borrow_and_update());
 
-        let mut changes = pin!(ChangeSources { draining, leadership, applied, events, warnings }.into_stream());
+        let mut changes = pin!(WakeupSources { draining, leadership, applied, events, warnings }.into_stream());
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         // The time in which the super prepared its policies, or waited to join, is no lag: nothing was due.
         self.wake_due_us = self.now_us();
@@ -335,18 +335,18 @@ impl Supernode {
                 Some(done) = self.results.recv() => self.handle_result(done),
                 change = changes.next() => match change {
                     None => anyhow::bail!("the group has ended"),
-                    Some(Change::Draining) => break,
-                    Some(Change::Leadership(leadership)) => self.handle_leadership(leadership),
-                    Some(Change::Applied(applied)) => {
+                    Some(Wakeup::Draining) => break,
+                    Some(Wakeup::Leadership(leadership)) => self.handle_leadership(leadership),
+                    Some(Wakeup::Applied(applied)) => {
                         self.handle_applied();
                         if std::mem::replace(&mut settled, applied.settled) != applied.settled {
                             self.handle_settlement(settled);
                         }
                     }
-                    Some(Change::Event(event)) => self.handle_cluster_event(&event),
+                    Some(Wakeup::Event(event)) => self.handle_cluster_event(&event),
                     // The next settlement closes the other streams that the missed events named.
-                    Some(Change::EventsMissed) => self.close_outdated(),
-                    Some(Change::Warnings) => self.pending_statuses.extend(self.awaiting_warnings.drain(..)),
+                    Some(Wakeup::EventsMissed) => self.close_outdated(),
+                    Some(Wakeup::Warnings) => self.pending_statuses.extend(self.awaiting_warnings.drain(..)),
                 },
                 message = self.super_messages.recv() => match message {
                     Some(message) => self.handle_super_message(message),

@@ -13,7 +13,7 @@ use crate::error::StoreError;
 use crate::rows::encode;
 
 /// Nothing is visible to readers or written to the disk until the change is complete.
-pub(crate) struct Change<'s> {
+pub(crate) struct RecordsTransaction<'s> {
     /// The index with the changes so far. Change it only through this type, so that the frame gets each row.
     pub(crate) view: View,
     pub(super) tally: Tally,
@@ -34,7 +34,7 @@ pub(super) struct Prepared {
     pub(super) frees_segment: bool,
 }
 
-impl<'s> Change<'s> {
+impl<'s> RecordsTransaction<'s> {
     pub(super) fn new(view: View, segments: &'s Segments, active: &ActiveSegment) -> Result<Self, StoreError> {
         let tally = view.tally()?;
         let frame = Frame::at(active.end);

@@ -9,7 +9,7 @@ use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
 
 use super::Records;
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::rows;
 use super::view::{ALL, Table};
 use crate::Direction;
@@ -50,7 +50,7 @@ impl Records {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     /// Notes a stored batch. A repeated call changes nothing.
     pub(super) fn cover(&mut self, sequences: RangeInclusive<u64>) -> Result<(), StoreError> {
         let (mut first, mut last) = sequences.into_inner();

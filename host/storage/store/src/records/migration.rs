@@ -6,7 +6,7 @@
 use kernel::LogIndex;
 use redb::{ReadableDatabase as _, ReadableTable as _, TableHandle as _};
 
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::open_files::OpenFiles;
 use super::rows::SealedLocation;
 use super::view::Table;
@@ -19,7 +19,7 @@ use crate::tables::{PENDING_CONTENTS, SEALED, U64Table};
 /// The file is compacted whenever its size divided by this has moved. That share is the extra disk space.
 const COMPACTION_DIVISOR: u64 = 8;
 
-type CopyRow = fn(&mut Change<'_>, u64, &[u8]) -> Result<(), StoreError>;
+type CopyRow = fn(&mut RecordsTransaction<'_>, u64, &[u8]) -> Result<(), StoreError>;
 
 pub(super) fn finish(mut open: OpenFiles, disk: &Disk) -> Result<OpenFiles, StoreError> {
     let reader = open.database.begin_read().map_err(disk_error)?;
@@ -85,7 +85,7 @@ fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<O
     Ok(Some(bytes))
 }
 
-fn copy_sealed(change: &mut Change<'_>, at: u64, row: &[u8]) -> Result<(), StoreError> {
+fn copy_sealed(change: &mut RecordsTransaction<'_>, at: u64, row: &[u8]) -> Result<(), StoreError> {
     let key = Table::SealedLocations.key(at);
     // A crash may have come between the copy and the deletion.
     if change.view.contains(key)? {
@@ -96,7 +96,7 @@ fn copy_sealed(change: &mut Change<'_>, at: u64, row: &[u8]) -> Result<(), Store
     change.put(key, &location)
 }
 
-fn copy_pending(change: &mut Change<'_>, batch: u64, row: &[u8]) -> Result<(), StoreError> {
+fn copy_pending(change: &mut RecordsTransaction<'_>, batch: u64, row: &[u8]) -> Result<(), StoreError> {
     let key = Table::PendingLocations.key(batch);
     if change.view.contains(key)? {
         return Ok(());

@@ -12,7 +12,7 @@ use kernel::{Genesis, LogIndex};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use redb::{Database, ReadableDatabase as _, TableHandle as _};
 
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::frame::RowChange;
 use super::index::{Index, IndexKind, PerIndex};
 use super::rows::{self, Tally};
@@ -151,10 +151,10 @@ impl OpenFiles {
     /// Writes the changes of `work` durably, all or none. Returns whether there were any, and the answer of `work`.
     pub(super) fn change<T>(
         &self,
-        work: impl FnOnce(&mut Change<'_>) -> Result<T, StoreError>,
+        work: impl FnOnce(&mut RecordsTransaction<'_>) -> Result<T, StoreError>,
     ) -> Result<(bool, T), StoreError> {
         let mut writer = self.writer()?;
-        let mut change = Change::new(View::clone(&self.view()), &self.segments, &writer.active)?;
+        let mut change = RecordsTransaction::new(View::clone(&self.view()), &self.segments, &writer.active)?;
         let answer = work(&mut change)?;
         let full_bytes = (change.tally.bytes / SEGMENT_DIVISOR).clamp(self.tuning.segment_bytes, MAX_SEGMENT_BYTES);
         let Some(prepared) = change.finish()? else {

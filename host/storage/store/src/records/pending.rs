@@ -4,7 +4,7 @@ use kernel::Digest;
 use kernel::records::order::BatchContents;
 
 use super::Records;
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::rows::{self, Location, decode_signed_root, encode_signed_root, signed_key};
 use super::view::{ALL, Key, Table};
 use crate::Direction;
@@ -80,7 +80,7 @@ impl Records {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     pub(super) fn persist_pending(&mut self, pending: &PendingBatch<'_>) -> Result<SignPermission, StoreError> {
         let key = Key { table: Table::Signed, number: pending.batch, attempt: pending.attempt };
         let key_bytes = signed_key(pending.batch, pending.attempt);

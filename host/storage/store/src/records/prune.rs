@@ -10,7 +10,7 @@ use kernel::LogIndex;
 use kernel::records::retention::{Edge, Limits};
 
 use super::Records;
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::index::IndexKind;
 use super::rows::{self, End, Head, LastPruned, Location, SealedLocation, Tally};
 use super::view::{ALL, Table, View};
@@ -167,7 +167,7 @@ impl View {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     pub(super) fn forget_pruning(&mut self) -> Result<(), StoreError> {
         let pruned = std::mem::take(&mut self.tally.pruned);
         if pruned == LogIndex(0) {

@@ -7,7 +7,7 @@ use kernel::LogIndex;
 use kernel::records::sealed_batch::SealedBatch;
 
 use super::Records;
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::rows::{self, Head, SealedLocation};
 use super::view::{ALL, Table};
 use crate::error::StoreError;
@@ -27,7 +27,7 @@ impl Records {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     /// Lists a new batch if it has refused bodies.
     pub(super) fn list_refused_bodies(&mut self, batch: &SealedBatch) -> Result<(), StoreError> {
         let bytes = batch.refused_bytes();

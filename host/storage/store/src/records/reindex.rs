@@ -5,7 +5,7 @@
 
 use kernel::LogIndex;
 
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::rows::{self, Head, SealedLocation};
 use super::view::{ALL, Table};
 use super::{OpenFiles, Records};
@@ -35,7 +35,7 @@ impl Records {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     fn cover_more(&mut self) -> Result<(), StoreError> {
         let mut covered_to: LogIndex = self.view.required(rows::COVERED_TO)?;
         for _ in 0..HEADS {

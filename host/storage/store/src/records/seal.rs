@@ -2,7 +2,7 @@
 
 use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
 
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::index::IndexKind;
 use super::rows::{self, Head, Location, SealedLocation};
 use super::view::{ALL, Key, Table};
@@ -73,7 +73,7 @@ impl Records {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     fn store_sealed(&mut self, batch: &SealedBatch) -> Result<SealResult, StoreError> {
         let at = batch.log_index;
         let number = batch.number();

@@ -12,7 +12,7 @@ use kernel::LogIndex;
 use kernel::records::filter::RecordFilter;
 use kernel::records::sealed_batch::SealedBatch;
 
-use super::change::Change;
+use super::change::RecordsTransaction;
 use super::index::{IndexKind, author_key, digest_prefix};
 use super::lookup::sealed;
 use super::rows::{self, Head};
@@ -195,7 +195,7 @@ impl View {
     }
 }
 
-impl Change<'_> {
+impl RecordsTransaction<'_> {
     /// Notes where the time falls between a stored batch and its neighbours.
     pub(super) fn note_rewinds(&mut self, head: &Head) -> Result<(), StoreError> {
         let view = &self.view;

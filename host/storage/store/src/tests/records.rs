@@ -23,7 +23,7 @@ use super::draw::Draw;
 use crate::lossy::{Failure, LossyDisk, Power};
 use crate::records::rows::{self, SealedLocation};
 use crate::records::view::{Key, Table};
-use crate::records::{Change, Tuning};
+use crate::records::{RecordsTransaction, Tuning};
 use crate::rows::file_format::{self, FileFormat};
 use crate::tables::{DIGESTS, UNINDEXED};
 use crate::{
@@ -620,7 +620,7 @@ fn a_damaged_row_is_an_error() {
     transaction.open_table(DIGESTS).unwrap().insert(wrong, ()).unwrap();
     transaction.commit().unwrap();
 
-    let write_wrong_rows = |change: &mut Change<'_>| {
+    let write_wrong_rows = |change: &mut RecordsTransaction<'_>| {
         let wrong = change.append(&[1, 2])?;
         change.insert(Table::SealedByBatch.key(number), &[1]);
         change.insert(Table::Sequences.key(first), &[1]);

@@ -12,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 use crate::early_warnings::LatestWarnings;
 use crate::group::{Applied, Leadership};
 
-pub(super) enum Change {
+/// A change that wakes the main loop.
+pub(super) enum Wakeup {
     Draining,
     Leadership(Leadership),
     Applied(Applied),
@@ -23,7 +24,7 @@ pub(super) enum Change {
 }
 
 /// Where the changes come from, the most urgent first.
-pub(super) struct ChangeSources {
+pub(super) struct WakeupSources {
     pub(super) draining: CancellationToken,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) applied: watch::Receiver<Applied>,
@@ -31,27 +32,27 @@ pub(super) struct ChangeSources {
     pub(super) warnings: LatestWarnings,
 }
 
-impl ChangeSources {
+impl WakeupSources {
     /// The changes, until the group ends. The stream stays registered with the sources between two polls, so the loop
     /// does not register again for each ping.
-    pub(super) fn into_stream(self) -> impl Stream<Item = Change> {
+    pub(super) fn into_stream(self) -> impl Stream<Item = Wakeup> {
         unfold(self, |mut sources| async move { Some((sources.next().await?, sources)) })
     }
 
-    async fn next(&mut self) -> Option<Change> {
+    async fn next(&mut self) -> Option<Wakeup> {
         tokio::select! {
             biased;
-            () = self.draining.cancelled() => Some(Change::Draining),
+            () = self.draining.cancelled() => Some(Wakeup::Draining),
             changed = self.leadership.changed() => {
-                changed.ok().map(|()| Change::Leadership(*self.leadership.borrow_and_update()))
+                changed.ok().map(|()| Wakeup::Leadership(*self.leadership.borrow_and_update()))
             }
-            changed = self.applied.changed() => changed.ok().map(|()| Change::Applied(*self.applied.borrow_and_update())),
+            changed = self.applied.changed() => changed.ok().map(|()| Wakeup::Applied(*self.applied.borrow_and_update())),
             event = self.events.recv() => match event {
-                Ok(event) => Some(Change::Event(event)),
-                Err(RecvError::Lagged(_)) => Some(Change::EventsMissed),
+                Ok(event) => Some(Wakeup::Event(event)),
+                Err(RecvError::Lagged(_)) => Some(Wakeup::EventsMissed),
                 Err(RecvError::Closed) => None,
             },
-            Ok(()) = self.warnings.changed() => Some(Change::Warnings),
+            Ok(()) = self.warnings.changed() => Some(Wakeup::Warnings),
         }
     }
 }

@@ -20,7 +20,7 @@ use wire::message::{
 };
 
 use super::*;
-use crate::checks::{self, CheckerParts};
+use crate::checks::{self, CheckerContext};
 use crate::group::{self, Disks};
 use crate::mailbox::{FollowerSender, Outbox, StreamId};
 
@@ -58,7 +58,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
     let (other_supers, super_messages) = mpsc::channel(1);
     let policies = PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap());
     let streams = ConnectedFollowers::default();
-    let checker = Checker::new(CheckerParts {
+    let checker = Checker::new(CheckerContext {
         group: group.clone(),
         policies: policies.clone(),
         streams: streams.clone(),
@@ -66,7 +66,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
         descriptors: 0,
     });
 
-    let supernode = Supernode::new(SupernodeParts {
+    let supernode = Supernode::new(SupernodeContext {
         warnings: watch::channel(Arc::default()).1,
         peers: Peers::new(group.clone(), Arc::new(group::SuperConnector::none())),
         policies,
