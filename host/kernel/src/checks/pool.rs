@@ -1,5 +1,9 @@
 //! The pool: the checked endpoints that get traffic. See `internals/pool-rules.md#who-is-in-the-pool`.
 //!
+//! Operators give the pool to a load balancer, or publish it as a mirror list. Removing every service that fails would
+//! be dangerous. If the origin of all mirrors stops, they all fall behind, and the pool would be empty. So a single
+//! stale mirror leaves the pool, but mirrors that are stale together stay.
+//!
 //! Traffic goes to what serves best. [Blame](crate::round::blame) decides only whether a silent member has failed.
 //! 1. A member that passes is in the pool at the address where it passed, unless it has to [wait](super::damping).
 //! 2. A member that fails leaves at once, unless the failure has a [common cause](super::common_cause) and no other

@@ -1,6 +1,19 @@
-//! How a super answers a hello, and when a refused follower retries. [`State::check_hello`] decides whether the cluster
-//! admits the node. This module adds what depends on the super: its load, and whether it is open. Supers and
-//! simulations share this code.
+//! How a super answers a hello, the first message of a follower that connects.
+//!
+//! [`State::check_hello`] decides whether the cluster admits the node. This module adds what depends on one super: its
+//! load, and whether it is open for followers. In [`SuperLoad::answer_hello`], the first matching line applies:
+//!
+//! ```text
+//! the cluster does not admit the node       Refuse
+//! another machine answers with this key     Refuse
+//! this super has no capacity                Full
+//! this super is not open                    Wait
+//! the hello has data that the state lacks   Join, through the log
+//! otherwise                                 Welcome, without a log entry
+//! ```
+//!
+//! The super also tells followers when to retry. Handshakes cost processor time, and thousands at once would delay the
+//! pings of the connected followers. Supers and simulations share this code.
 
 use alloc::string::String;
 

@@ -1,6 +1,18 @@
 //! Whether a member is to blame for a round in which it did not serve.
 //! See `internals/excuses.md#why-was-there-no-strike`.
 //!
+//! The default ban policy gives a *strike* for a round in which a member is `down`, and strikes lead to a ban. But a
+//! working member also looks dead while its super restarts. An *excuse* is a reason not to count such a round. The
+//! kernel finds the excuses, so that no policy needs to know how supers fail.
+//!
+//! ```text
+//! what happened                                    excuse         presence
+//! the member served                                none           up
+//! it was silent, and a super stalled at its ping   no_result      unknown
+//! it was absent just after its super restarted     reconnecting   unknown
+//! it was silent, and nothing explains that         none           down
+//! ```
+//!
 //! `blame` tries the excuses in turn. With the first one that applies, policies get the presence
 //! `unknown`, and without any they get `down`. Two excuses concern more than one member's round, and so follow when a
 //! report is read ([`Report::excuse`]): the [guard](super::guard) doubts a whole round, and the ban policy decides what

@@ -4,6 +4,16 @@
 //! and so is whether it gets [traffic](crate::checks::pool). A [`Condition`] is the word that people read. The bars and
 //! the uptime of a node and of the network are sums of conditions.
 //!
+//! The same observation can give different conditions:
+//!
+//! ```text
+//! observation   circumstances                        condition
+//! no_answer     none                                 down
+//! no_answer     the super may have been cut off      doubtful
+//! no_answer     the owner had declared maintenance   maintenance
+//! served        any                                  up
+//! ```
+//!
 //! Invariant: no excuse changes an observation, and no excuse makes a member [`Condition::Up`].
 
 use minicbor::{Decode, Encode};

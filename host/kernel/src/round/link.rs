@@ -4,6 +4,12 @@
 //! super also asks *witnesses*: other members on that path that were working. Such an extra attempt is a *control*. Its
 //! answer shows only that the path works, and counts neither for nor against the witness.
 //!
+//! ```text
+//! a is silent, witnesses b and c answer in time   the path works, unless it loses packets
+//! a is silent, and so are b and c                 this super may be cut off
+//! a is silent, and there is no witness            the path is untested
+//! ```
+//!
 //! A path that loses packets still delivers most answers, but many of them after a retransmission. That shows in all
 //! attempts of a round.
 //!

@@ -1,5 +1,16 @@
 //! Merges the partial reports of all supers into one report. See `protocol.md#rounds`.
 //!
+//! Each super sees only the followers that are connected to it, and its own network can fail. So one answer at any
+//! super outweighs silence at the others. Without checks of services, two reports merge like this:
+//!
+//! ```text
+//! member   super 0    super 1    observation
+//! a        answered   absent     served
+//! b        missed     answered   served
+//! c        missed     absent     no_answer
+//! d        absent     absent     not_seen
+//! ```
+//!
 //! The merge collects what the supers saw of each member. [`blame`](super::blame) then gives each member its presence,
 //! and the [`guard`] decides whether the round is trusted.
 //!
@@ -159,9 +170,13 @@ pub fn merge_without(
     partials: &[PartialReport],
 ) -> Report {
     let mut partials: Vec<&PartialReport> = partials.iter().collect();
+    // The result must not depend on the order in which the reports arrived.
     partials.sort_by_key(|partial| partial.seat);
     let settings = &state.meta.settings;
     let len = state.queue.len();
+
+    // A round can open before the previous one is settled. That settlement can add or remove members, so a position in
+    // a partial report may differ from the member's position now.
     let positions = PositionMap::between(queue, &state.queue);
 
     // Followers that lost a super reconnect within the spread that the other supers announce.
@@ -210,6 +225,7 @@ pub fn merge_without(
             Some(_) | None => Pings::default(),
         };
         let mut facts = if member.is_listed() { fact::LISTED } else { pings.facts() };
+        // These are sets of seats. An absence counts as silence only at the supers that pinged the member last.
         let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
         let all_agree =
             |seats: &[u8]| seats.get(at).is_some_and(|seats| silent & seats != 0 && silent & can_confirm & !seats == 0);

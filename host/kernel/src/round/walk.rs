@@ -1,4 +1,7 @@
-//! One super's walk over the queue: which members to ping and when, and what to report about each of them.
+//! A *walk* is the pings of one super in one round: when to ping each member, and what to report about it.
+//!
+//! A member that knew the time of its ping could be online for only that moment, so the times are random. [`Walk`] does
+//! no I/O. The caller passes it the time and the messages, and sends the pings that it returns.
 //!
 //! For each member of the queue, a ping is due at a random time in `[0, I - T)`. Some members get a second ping. `I` is
 //! the interval between rounds, and `T` the time for an answer. Times and nonces are derived from a secret that the
@@ -6,6 +9,16 @@
 //!
 //! A member that has no stream when its ping is due is *absent*. Otherwise the ping opens a window of `T`. The member
 //! answers with a pong or with a ping of its own; both carry the nonce of the super's ping.
+//!
+//! For example, with `I` = 10 s and `T` = 2 s:
+//!
+//! ```text
+//! member   due at   what happens                                   result
+//! a        0.4 s    its pong arrives at 0.5 s                      answered
+//! b        1.0 s    no answer by 3.0 s                             missed
+//! c        3.5 s    it has no stream                               absent
+//! d        7.0 s    no answer, but this super stalls until 8.5 s   void: the ping does not count
+//! ```
 //!
 //! A silent member may be gone, or this super may be cut off from the network. To find out, the module `control` pings
 //! other members.
@@ -323,6 +336,7 @@ impl Walk {
         let void_lag_us = self.timing.void_lag_us();
         let late_us = now_us.saturating_sub(self.due_us);
         let stalled = late_us > void_lag_us;
+        // A late tick shows that this super stalled, which must not count against the members.
         self.handle_lag(now_us, late_us);
         self.close_windows(now_us);
 

@@ -1,5 +1,19 @@
 //! Settling a round: applies observations and decisions in one step. See `protocol.md#settlement`.
 //!
+//! The leader has already run the policies, and their answers are in the command. Every super applies that command
+//! here, and so reaches the same state. The answers are only requests: the *guardrails* limit, for example, how many
+//! members a policy can exclude at once.
+//!
+//! ```text
+//! settling round 41
+//! 1. check that round 40 is the last settled one
+//! 2. store what the supers saw of each member
+//! 3. apply the ban policy's answer: strikes, suspensions, bans
+//! 4. apply the reward policy's answer: points
+//! 5. update the pool of services, then the queue of members
+//! 6. activate the policies and settings that are scheduled for round 42
+//! ```
+//!
 //! A settlement is rejected if it is not for the next round, does not fit the queue, or was made with policies or
 //! settings that are not active. A rejection changes nothing, so a policy swap is atomic and a retry is harmless. Any
 //! other error is a policy's fault. It does not stop the round, but the policy's slot decides nothing in that round.
@@ -43,6 +57,8 @@ impl State {
 
         let members_for_points = self.members_for_points(self.queue.len());
         self.note_most_members(members_for_points);
+
+        // Judging comes before paying, so that a member that is suspended or banned in this round earns nothing.
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
         settlement.judge(fx);
@@ -77,6 +93,8 @@ impl State {
         }
 
         self.drop_stale_policies(round, fx);
+
+        // Scheduled policies and settings take over here, between two rounds, so no round mixes old and new ones.
         for slot in Slot::ALL {
             self.stop_unapproved(slot, round.next(), fx);
             self.activate_scheduled(slot, round.next(), fx);

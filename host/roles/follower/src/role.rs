@@ -1,5 +1,16 @@
-//! The follower: it attaches to supers, answers their pings, receives its standing, and reconnects after an
-//! interruption.
+//! The follower: the role that an owner runs to show that a machine is online.
+//!
+//! The follower dials the supers, so it needs no open port for pings. It is *attached* to a super once that super has
+//! answered its hello with a welcome. The same stream then carries every round:
+//!
+//! ```text
+//! follower                super
+//!    | ------ hello ------> |
+//!    | <----- welcome ----- |   or a refusal
+//!    | <----- ping -------- |   in each round, at a secret moment
+//!    | ------ pong -------> |   repeats the ping's nonce
+//!    | <----- status ------ |   after the round: standing and points
+//! ```
 //!
 //! A follower attaches to several supers at once: to [`OBSERVERS`] of them, until a welcome contains the cluster's
 //! setting. Each attached super has its own link. A link dials, sends hello, answers pings, and waits before it

@@ -1,6 +1,17 @@
 //! The leader's extra work: it opens rounds, merges the supers' reports, runs the policies, and proposes the
 //! settlement.
 //!
+//! A *settlement* is the command that ends a round. It contains the merged report and the policies' answers, so the
+//! other supers apply it without running a policy. Each policy is called once for all members:
+//!
+//! ```text
+//! handle_partial        collects the supers' signed reports
+//! prepare_to_settle     checks that those reports confirm this leader's state
+//! build_settlement      merges them, calls the ban policy, then the reward policy
+//! settle                runs the two steps above, and proposes the result to the Raft log
+//! handle_settle_reply   schedules a retry if the proposal failed
+//! ```
+//!
 //! [`kernel::round::leader`] decides when each step is due. Policies run on their own thread, because a call may take
 //! up to its time limit. Meanwhile, the loop continues with the next round.
 //!
@@ -281,6 +292,8 @@ fn build_settlement(
     events: &Events,
     gathered: &MergeInput,
 ) -> Settle {
+    // Copy the inputs, so that the state is not locked while the policies run. If another policy or other settings
+    // become active meanwhile, the kernel rejects the settlement.
     let (stamp, inputs, limits) = group.read(|state| {
         let stamp = group.stamp_in(state);
         let report = gathered.merge(state);

@@ -1,5 +1,16 @@
 //! A super's main loop: it receives its followers' messages, runs the rounds, and reports each follower's standing.
 //!
+//! The kernel has the rules of a round, but neither a clock nor sockets. This loop supplies both. Start reading at
+//! [`Supernode::run`], which repeats these steps:
+//!
+//! ```text
+//! 1. read the clock
+//! 2. pass the waiting messages, such as pongs, to the kernel
+//! 3. send the pings that are due, and report the rounds whose pings have ended
+//! 4. on the leader: open or settle a round, if that is due
+//! 5. sleep until the next deadline, message or change of the cluster
+//! ```
+//!
 //! Everything that affects how pings are judged happens here, in one task. The loop reads the mailbox before it checks
 //! deadlines, and it measures its own lag. It never waits for a policy or a peer: slow work runs in other tasks, which
 //! send their results as messages. Only reading the state can block it, while a batch of commands is written to the
