@@ -2,6 +2,27 @@
 //! activated from a round on. An operator can roll it back. After repeated faults this happens automatically. See
 //! `protocol.md#policy-changes`.
 //!
+//! A cluster has one *slot* for each kind of decision: reward, ban, check and signing. A slot has at most one active
+//! policy, and is *neutral* without one. A *staged* policy is known to the cluster, but decides nothing yet. A *fault*
+//! is a call that fails or returns an invalid answer.
+//!
+//! All supers must switch at the same point, so an activation names a round instead of a time. The next round is too
+//! early for a replacement, because its settlement may already be in flight. Here, B replaces A and turns out to be
+//! broken:
+//!
+//! ```text
+//! last settled   what happens                                  active   scheduled
+//! 40             B is staged, and the supers report ready      A
+//! 40             an operator activates B                       A        B from 42
+//! 41             the settlement switches the slot              B
+//! 42, 43         B traps, and decides nothing                  B
+//! 44             B traps a third time, the default limit       B        A from 46
+//! 45             the settlement switches the slot back         A
+//! ```
+//!
+//! A policy can store a few bytes for each member between rounds: its [`Memory`]. A new policy takes them over only if
+//! it declares the same schema and size.
+//!
 //! Invariant: the log alone determines which policy decides a round. A settlement by another policy is rejected.
 
 use alloc::boxed::Box;
@@ -301,6 +322,7 @@ impl State {
         let row = self.policies.get(&policy).filter(|row| row.slot == slot).ok_or(Rejection::UnknownPolicy)?;
         self.check_approved(&policy)?;
 
+        // A majority is enough, so that a super that is down cannot block a change.
         let seats = &self.meta.seats;
         let missing: Vec<Seat> = seats.iter().map(|s| s.seat).filter(|seat| !row.ready_seats.contains(seat)).collect();
         if (seats.len() - missing.len()) * 2 <= seats.len() {

@@ -1,6 +1,17 @@
 //! Code that applies commands to a second state: to check the past ([`audit`]), to try a policy ([`shadow`],
 //! [`backtest`], [`rehearsal`]), or to look ahead ([`outlook`]).
 //!
+//! The kernel does no I/O, so the same commands always give the same state. An operator can therefore see what a policy
+//! would do before it affects any member. Each module answers one question:
+//!
+//! ```text
+//! audit       Do the signed reports and the policies really give the settlements in the log?
+//! shadow      What would another policy decide in this cluster's rounds?
+//! backtest    How would policies have compared over a history or an uptime trace?
+//! rehearsal   Does one call of a staged policy work with the present members?
+//! outlook     What will happen to a member that stays away?
+//! ```
+//!
 //! No other folder of the kernel imports this one.
 
 pub mod audit;

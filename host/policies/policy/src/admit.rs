@@ -1,5 +1,21 @@
 //! Admission: a checklist for components. A component that passes is ready to run. A rejected one changes nothing, and
 //! each finding says what is wrong and how to fix it.
+//!
+//! A *component* is the WebAssembly file of a policy. Admission finds its mistakes while an operator is waiting for the
+//! answer, before they can spoil a round. The first checks only inspect the file, and the later ones run it in the
+//! sandbox. The first check that fails ends the admission.
+//!
+//! ```text
+//! size, component, decode, compile   Is it a valid component of an acceptable size?
+//! imports                            Does it need nothing but the log and WASI?
+//! world, version                     Does it export its slot's interface, in a version that this release runs?
+//! resources, start                   Does it start within the limits?
+//! config, description                Does it accept its config, and describe itself correctly?
+//! self-test                          Does it handle made-up input?
+//! ```
+//!
+//! Passing does not prove that a policy works for every input, so its later calls have limits too. A policy that has
+//! passed before is loaded with [`prepare`], which checks less.
 
 use std::sync::Arc;
 
@@ -102,6 +118,7 @@ pub fn admit_for_cluster(
     let policy = PreparedPolicy::new(Arc::new(program), description.clone(), *limits);
     self_test::run(slot, &policy, config)?;
 
+    // The digest covers the config too, so a new config is a new policy that can be activated and rolled back.
     let component = Digest::of(bytes);
     let config_digest = Digest::of(config.as_bytes());
     let digest = Digest::of_policy(component, config_digest);

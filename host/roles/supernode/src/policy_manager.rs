@@ -1,5 +1,20 @@
-//! Activates policies. A policy is admitted, uploaded through the log, compiled on every super, and then activated from
-//! a round on. See `protocol.md#policy-changes`.
+//! Replaces a policy in a running cluster. See `protocol.md#policy-changes`.
+//!
+//! A *policy* is a WebAssembly component with a config; it decides, for example, who is paid. Any super can become the
+//! leader and must then run the policy, but compiling can take minutes. So a change has several steps, and the old
+//! policy keeps deciding until the last one takes effect:
+//!
+//! ```text
+//! step       where             what happens
+//! admit      this super        checks, compiles and tests the component
+//! upload     through the log   every super receives the bytes, in pieces
+//! stage      through the log   component and config become a candidate, which decides nothing yet
+//! ready      through the log   each super reports that it has compiled the candidate
+//! activate   through the log   the candidate gets its first round; a majority must be ready
+//! ```
+//!
+//! This module does the I/O, and [`kernel::policies`] accepts or rejects the commands. Start reading at `staging`,
+//! which drives a change. `compiling` runs on every super, and keeps the policies of the state compiled.
 //!
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a
 //! policy fails admission, the active policy stays and the caller gets the findings.
