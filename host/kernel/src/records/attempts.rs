@@ -1,5 +1,16 @@
-//! The attempts at a batch. A validator signs at most one root in each attempt, so it abstains from those in which it
-//! may have signed before it lost its disk. The leader then starts the next attempt, in which the validator signs again.
+//! Attempts: how a batch that gets too few signatures is tried again.
+//!
+//! A validator that signs two different roots for one batch looks dishonest. Yet a stuck batch may need new verdicts,
+//! for example from a repaired policy. So each signature names an *attempt*, and the rule is one root per attempt.
+//!
+//! A validator remembers its roots on its disk. After losing the disk, it abstains from every attempt in which it may
+//! have signed. If the batch gets no quorum, the leader starts the next attempt:
+//!
+//! ```text
+//! batch 7, attempt n       a and b sign; c is down; d returns with an empty disk and abstains
+//! RenewAttempt             the records and the policy stay the same
+//! batch 7, attempt n + 1   a, b and d sign, which is a quorum
+//! ```
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};

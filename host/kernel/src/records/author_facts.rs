@@ -1,5 +1,9 @@
 //! What a signing policy may know about the author of a record. See `protocol.md#facts-about-authors`.
 //!
+//! Suppose that a policy allows each author 100 records a day. If validators counted for themselves, one that had
+//! missed a batch would reach another verdict, and its signature would not match. So the supers count, and send the
+//! result with the batch.
+//!
 //! Invariant: the facts of a record are fixed when it is ordered. They do not depend on when, how often or with which
 //! other records it is judged.
 

@@ -1,5 +1,13 @@
 //! How much of a disk records may take. A follower is a guest on its owner's machine, so it deletes records to keep a
 //! reserve free. A validator has the copies that count, so it only reports a low disk.
+//!
+//! The reserve is a quarter of the disk, but at most 1 GiB. For a follower with a large disk and no records yet:
+//!
+//! ```text
+//! free space                                      1,536 MiB
+//! without the reserve                               512 MiB
+//! without margins for writes and unused space       440 MiB   the budget, unless the owner's limit is lower
+//! ```
 
 const MIB: u64 = 1 << 20;
 /// The default limit of a follower that stores in memory. It suits a machine of 256 MB.

@@ -1,5 +1,18 @@
 //! Counts the copies of the sealed records. Each validator reports its [`Holdings`] to every super. The reports are
 //! not in the state, because they change with each batch.
+//!
+//! A quorum stores each record before it is sealed, but disks fail and validators leave. Counting shows the operator a
+//! shortage before the last copy is gone. Followers' copies do not count. With four validators, three copies are
+//! wanted:
+//!
+//! ```text
+//! stored by   the other validators            the record is
+//! a, b, c     lack it                         safe
+//! a           lack it                         scarce
+//! none        lack it                         lost
+//! none        deleted it, by their limits     given up, on purpose
+//! none        one has not reported yet        not counted as lost, because that one may have it
+//! ```
 
 use alloc::collections::BTreeMap;
 use alloc::vec;

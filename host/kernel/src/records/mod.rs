@@ -1,5 +1,19 @@
 //! Records: data of users that a quorum of validators has signed. See `protocol.md#records`.
 //!
+//! *Validators* are nodes that other people than the operator may run. A *quorum* is more than two thirds of them, such
+//! as 3 of 4. Signing each record singly would be slow, so they sign a *batch* of records at once.
+//!
+//! The signing policy gives each record a *verdict*: signed, or refused with a reason. The batch's *root* is the Merkle
+//! hash over its records and their verdicts. A validator signs an *attestation*, which names the batch and that root.
+//! With the signatures of a quorum, the attestation is a *certificate*.
+//!
+//! ```text
+//! author --> follower or --> supers ---------> validators -----> supers --------> followers and
+//!            validator                                                            validators
+//! signs      forwards        order the batch   judge, store,     seal the batch   store it with
+//!                            in the log        sign the root     in the log       its certificate
+//! ```
+//!
 //! The flow of a record: its author signs it, and a follower or validator accepts and forwards it ([`record`]). The
 //! leader orders records into batches through the log ([`order`]). Validators judge a batch by the signing policy
 //! ([`review`]), which determines its root ([`tree`]), and sign the root ([`certificate`]). A quorum of signatures

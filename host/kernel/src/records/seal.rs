@@ -1,4 +1,16 @@
 //! Sealing of batches: a quorum of the validator set has signed the root, which makes the records final.
+//!
+//! One validator collects the signatures, and the supers need not trust it. A [`Seal`] contains no root, only the
+//! policy's code for each record. Every super computes the root from those codes and the ordered records, and verifies
+//! the signatures against it. A changed verdict gives another root, for which the signatures are invalid.
+//!
+//! ```text
+//! records      r1   r2   r3
+//! codes        0    2    0    r1 and r3 are signed; r2 is refused with the policy's second reason
+//! signatures   a, b, d        3 of 4 validators: the batch is sealed
+//! ```
+//!
+//! The seal also removes the records' bodies from the supers' state. Each signer has stored them before it signed.
 
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
@@ -136,6 +148,7 @@ impl State {
             return Err(Rejection::StaleSet { version: self.validators.version });
         }
 
+        // Compute the root here, so that the signatures also prove the verdicts.
         let unsigned = |why: &str| Rejection::Unsigned { why: why.to_string() };
         let attestation = self
             .attestation(batch, &seal.codes)

@@ -4,6 +4,9 @@
 //! only as many bytes in flight as its line was seen to carry in 0.4 s. That limit is its [`Window`]. A [`Download`]
 //! applies it through the flow control of HTTP/2, and an [`Upload`] through the socket's send buffer.
 //!
+//! For example, a line that carries 250 kB/s needs 4 s for a queue of 1 MB. A ping behind that queue times out,
+//! although the follower works. A window of about 100 kB keeps the line busy and the wait short.
+//!
 //! Connections need no common budget: each one measures only its own share of the line.
 
 mod download;

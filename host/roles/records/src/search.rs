@@ -1,4 +1,15 @@
 //! Searches the records of one cluster incarnation: in this node's store, and on the validators if that lacks some.
+//!
+//! A node may have deleted old records or missed new ones, so an empty result does not prove that nothing matches. Each
+//! page of results therefore says which records could not be searched.
+//!
+//! The pages of several nodes are merged by sequence number. The merged page must not go beyond a page that has more:
+//!
+//! ```text
+//! this node     3, 9   and no more
+//! a validator   3, 5   and more
+//! merged        3, 5   and more; 9 must wait, because the validator may have 7
+//! ```
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

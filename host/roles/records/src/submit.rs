@@ -1,8 +1,18 @@
 //! A follower or validator accepts users' records and forwards them to a super. See `protocol.md#records`.
 //!
+//! A *record* is a user's data with its author's signature. This is the first step of its path, which
+//! [`kernel::records`] describes. A *forward* is this node's signed list of the records in one message.
+//! [`Ingress::submit`] returns once the supers have given the record a sequence number; the validators may still refuse
+//! it.
+//!
 //! The node forwards records that arrive at about the same time together, and signs them once. If a super fails or does
 //! not answer, the node retries with another super. That is safe, because a record is identified by its digest and gets
 //! only one sequence number.
+//!
+//! ```text
+//! forward r to super 0   r gets the number 17, but the answer is lost
+//! forward r to super 1   the digest is known, so the answer is 17 again
+//! ```
 //!
 //! A follower paces its forwards, so that they do not delay its pongs. See [`net::pace`].
 

@@ -3,6 +3,19 @@
 //!
 //! A follower gets new batches by [`follow`]ing one validator, and a validator gets them from the leader. Beside that,
 //! both [`repair`] their gaps, and [`ask`] validators for what a client wants meanwhile.
+//!
+//! A *certificate* is the signatures of a quorum of validators. The *directory*, which a super signs, lists their keys
+//! and the sealed records. A node compares that list with its store to find its gaps:
+//!
+//! ```text
+//! sealed, says the directory        1..=900
+//! deleted here to save space        1..=100
+//! stored here                       101..=500, 601..=900
+//! missing, and therefore fetched    501..=600
+//! ```
+//!
+//! A restore from a backup starts a new *incarnation* of the cluster. Each incarnation has its own store, and the
+//! records of earlier ones are copied too.
 
 mod absence;
 mod ask;

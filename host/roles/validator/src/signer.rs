@@ -1,6 +1,18 @@
 //! How a validator signs a batch: it checks the records' signatures, runs the signing policy, persists the records with
 //! the resulting root, and then signs. As the collector it gathers the other signatures. See `protocol.md#records`.
 //!
+//! The *root* is one hash over the batch's records and the policy's verdicts. Each validator computes it independently,
+//! and signs only its own result. The *collector* is the validator that the leader has chosen for this batch.
+//!
+//! ```text
+//! judge     every validator   checks the records, runs the policy, computes the root
+//! persist   every validator   writes records and root to the disk
+//! gather    the collector     asks the others to sign, and sends a quorum's signatures to the leader
+//! ```
+//!
+//! Writing comes first for two reasons. A signature promises that a copy of the records exists. And a validator that
+//! forgot its root in a crash might sign another one. That is *equivocation*, for which the cluster removes it.
+//!
 //! Invariant: the validator persists the records and the root in its signature table before it signs. It never signs
 //! another root for the same batch and attempt.
 

@@ -79,6 +79,8 @@ impl RecordOrderer {
         let forward = Arc::new(forward);
 
         let mut answers = Vec::new();
+        // A forward can exceed the limits of a batch, so it is split. Each chunk carries the whole signed list of
+        // digests, because the signature cannot be split.
         let mut rest = VecDeque::from(submitted);
         while !rest.is_empty() {
             let mut records = Vec::new();
