@@ -48,6 +48,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     validator.kill();
     run_ok(folder, &["join", "--from-file", "deleted.txt", "--dir", "val", "--no-run"]);
     assert_eq!(run_err(folder, &["join", "--dir", "refused"]).0, 2);
+    assert!(run_err(folder, &["join", &for_validator[..80], "--dir", "val", "--no-run"]).1.contains("incomplete"));
     let _validator = join(folder, "val", &for_validator, &[]);
     until("the validator", || run(&folder.join("val"), &["health"]).status.success().then_some(()));
     wait_until_paid(&site.api, "anna");

@@ -14,7 +14,7 @@ use kernel::supers::permits::Applicant;
 use net::dial::host_port;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
-use net::joining::token::{JoinToken, TOKEN_BYTES, read_invitation};
+use net::joining::token::{JoinToken, TOKEN_BYTES, TokenError, read_invitation};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::{files, keys};
@@ -73,7 +73,9 @@ impl Join {
             note("note: ignoring TOKEN and PINGWARD_JOIN_TOKEN, because --from-file names the token");
         }
 
-        let config = match self.read_token() {
+        let parsed = self.read_token().map(|text| text.parse::<JoinToken>());
+        let is_damaged = matches!(parsed, Ok(Err(TokenError::Damaged)));
+        let config = match parsed.and_then(|token| token.map_err(token_failure)) {
             Ok(token) => {
                 program.require_role(token.role)?;
                 if file.exists() {
@@ -82,6 +84,8 @@ impl Join {
                     block_on(create_node(self.node, &token))?
                 }
             }
+            // Storing the token is the only work of `--no-run`. A container's node must start in any case.
+            Err(failure) if is_damaged && self.no_run => return Err(failure),
             Err(failure) => {
                 let config = continue_without_token(&file, failure)?;
                 program.require_role(config.role)?;
@@ -103,19 +107,17 @@ impl Join {
         print_files(&config, self.output)
     }
 
-    fn read_token(&self) -> Result<JoinToken, Failure> {
-        let text = match (&self.from_file, &self.token) {
-            (Some(file), _) => read_text(file, "the token", TOKEN_BYTES, TOKEN_HINT)?,
-            (None, Some(text)) => text.clone(),
-            (None, None) => {
-                return Err(Failure::usage("give the TOKEN, or name its file with --from-file", TOKEN_HINT));
-            }
-        };
-
-        text.parse().map_err(|error| {
-            Failure::usage(format!("{error}"), "copy the whole line that `pingward token create` has printed")
-        })
+    fn read_token(&self) -> Result<String, Failure> {
+        match (&self.from_file, &self.token) {
+            (Some(file), _) => read_text(file, "the token", TOKEN_BYTES, TOKEN_HINT),
+            (None, Some(text)) => Ok(text.clone()),
+            (None, None) => Err(Failure::usage("give the TOKEN, or name its file with --from-file", TOKEN_HINT)),
+        }
     }
+}
+
+fn token_failure(error: TokenError) -> Failure {
+    Failure::usage(error.to_string(), "copy the whole line that `pingward token create` has printed")
 }
 
 /// The keys of an existing config that the options would change. Loading the config reports a file that is invalid.
@@ -403,7 +405,7 @@ fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failu
         return Err(failure);
     }
 
-    note(&format!("note: no usable token; using the existing {}, which needs none", file.display()));
+    note(&format!("note: no usable token ({}); using the existing {}", failure.message, file.display()));
     Ok(config)
 }
 
