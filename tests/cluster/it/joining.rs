@@ -197,6 +197,23 @@ fn nodes_that_do_not_run_yet_get_different_ports_and_health_knows_who_answers() 
 }
 
 #[test]
+fn join_says_when_a_copied_config_gets_a_new_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let (site, _super) = start_super(folder, "");
+    let token = site.run_ok(&["token", "create", "follower"]);
+
+    run_ok(folder, &["join", &token, "--dir", "old", "--no-run"]);
+    std::fs::create_dir_all(folder.join("new")).unwrap();
+    std::fs::copy(folder.join("old/node.toml"), folder.join("new/node.toml")).unwrap();
+
+    for (name, is_new) in [("old", false), ("new", true)] {
+        let notes = String::from_utf8(run(folder, &["join", &token, "--dir", name, "--no-run"]).stderr).unwrap();
+        assert_eq!(notes.contains("this is a new node"), is_new, "{notes}");
+    }
+}
+
+#[test]
 fn a_follower_moves_with_its_key_and_returns_without_it() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

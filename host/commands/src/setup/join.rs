@@ -318,7 +318,15 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
             .at(file.display().to_string()));
     }
 
-    NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
+    let (_, is_new_key) =
+        NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
+    if is_new_key {
+        note(&format!(
+            "note: created {}, so this is a new node; to move a node instead, copy its key over that file",
+            config.key_file.display()
+        ));
+    }
+
     unless_dispensable(store_token(&config, token).and_then(|()| store_supers(&config, token)))?;
     if token.secret.is_empty() {
         remove_refused_invitation(&config).await?;
