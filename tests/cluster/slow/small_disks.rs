@@ -122,6 +122,20 @@ fn a_follower_takes_only_its_budget_and_yields_to_its_owner() {
 }
 
 #[test]
+fn a_follower_warns_when_a_full_disk_costs_its_records() {
+    with_own_mounts(|site| {
+        let _validator = start_validator(site, &new_validator(site));
+        let home = Site::of_follower(site.folder.parent().unwrap(), "home", site);
+        mount_small_disk(&home);
+        shell(&home, "echo old >data/records.redb.damaged; cat /dev/zero >data/photos || true");
+
+        let running = home.start();
+        let line = running.wait_for_line("the deletion", |line| line.contains("deleted all stored records"));
+        assert!(line.contains("WARN") && line.contains("the disk is full"), "{line}");
+    });
+}
+
+#[test]
 fn a_follower_earns_on_a_full_or_read_only_disk() {
     with_own_mounts(|site| {
         for (name, fault) in [("full", "cat /dev/zero >data/photos || true"), ("worn", "mount -o remount,bind,ro data")]

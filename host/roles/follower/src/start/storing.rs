@@ -165,7 +165,7 @@ async fn delete_records(folder: &Path, why: &'static str) {
     let path = folder.to_owned();
     match tokio::task::spawn_blocking(move || stores::files::delete_all(&path)).await {
         Ok(Ok(0)) => {}
-        Ok(Ok(freed_bytes)) => tracing::info!(freed_bytes, why, "deleted the stored records"),
+        Ok(Ok(freed_bytes)) => tracing::warn!(freed_bytes, why, "deleted all stored records"),
         Ok(Err(error)) => tracing::warn!(folder = %folder.display(), %error, "cannot delete the stored records"),
         Err(error) => tracing::error!(%error, "deleting the stored records panicked"),
     }
