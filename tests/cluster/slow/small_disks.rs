@@ -110,6 +110,7 @@ fn a_follower_takes_only_its_budget_and_yields_to_its_owner() {
         wait_for_status(&home, "the deletion", |status| {
             status["records_budget_bytes"] == 0 && status["records_kept"].as_u64().is_some_and(|kept| kept <= 1)
         });
+        until("the advice", || home.doctor().contains("earns without records").then_some(()));
         seal_large(&validator, 2);
         shell(&home, "rm data/photos");
         wait_until_current(&home, &validator);

@@ -132,7 +132,11 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     }];
     findings.extend(status.own.as_ref().and_then(judge_member));
     if let Some(why) = status.kept.as_ref().and_then(|kept| kept.records_incomplete.clone()) {
-        let hint = "the node copies them from the validators; `pingward validators list` shows whether those have them";
+        let hint = if status.kept.as_ref().is_some_and(|kept| kept.records_budget_bytes == Some(0)) {
+            "free disk space; the node earns without records too"
+        } else {
+            "the node copies them from the validators; `pingward validators list` shows whether those have them"
+        };
         findings.push(Finding::warning("records", why, hint));
     }
 
