@@ -1,6 +1,6 @@
 //! The life cycle of a policy: it is uploaded through the log in pieces, staged, acknowledged by the supers, and
-//! activated from a round on. An operator can roll it back. After repeated faults this happens automatically. See
-//! `protocol.md#policy-changes`.
+//! activated from a round on. An operator can roll it back. A reward or ban policy is also rolled back automatically
+//! after repeated faults, but a check or signing policy is not. See `protocol.md#policy-changes`.
 //!
 //! A cluster has one *slot* for each kind of decision: reward, ban, check and signing. A slot has at most one active
 //! policy, and is *neutral* without one. A *staged* policy is known to the cluster, but decides nothing yet. A *fault*
@@ -19,6 +19,9 @@
 //! 44             B traps a third time, the default limit       B        A from 46
 //! 45             the settlement switches the slot back         A
 //! ```
+//!
+//! The traps need not be consecutive: each one counts for [`FAULT_WINDOW_ROUNDS`] rounds. Timeouts are counted
+//! separately and only in a row, because the leader may be slow rather than the policy.
 //!
 //! A policy can store a few bytes for each member between rounds: its [`Memory`]. A new policy takes them over only if
 //! it declares the same schema and size.

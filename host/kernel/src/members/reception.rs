@@ -1,7 +1,8 @@
 //! How a super answers a hello, the first message of a follower that connects.
 //!
 //! [`State::check_hello`] decides whether the cluster admits the node. This module adds what depends on one super: its
-//! load, and whether it is open for followers. In [`SuperLoad::answer_hello`], the first matching line applies:
+//! load, and whether it is *open*. A super is open while it takes part in rounds; otherwise its pings would not count.
+//! In [`SuperLoad::answer_hello`], the first matching line applies:
 //!
 //! ```text
 //! the cluster does not admit the node       Refuse

@@ -11,6 +11,9 @@
 //! RenewAttempt             the records and the policy stay the same
 //! batch 7, attempt n + 1   a, b and d sign, which is a quorum
 //! ```
+//!
+//! The leader also starts an attempt after a [disagreement](super::disagreement). For any other stuck batch, the leader
+//! raises an alert. Only a retry by an operator switches a batch to the active signing policy.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};

@@ -1,5 +1,8 @@
 //! Sealing of batches: a quorum of the validator set has signed the root, which makes the records final.
 //!
+//! The *root* is the Merkle hash over the records and their verdicts. A refused record is final too, and keeps its
+//! sequence number. A *quorum* is more than two thirds of the validators; `records.quorum` can require more.
+//!
 //! One validator collects the signatures, and the supers need not trust it. A [`Seal`] contains no root, only the
 //! policy's code for each record. Every super computes the root from those codes and the ordered records, and verifies
 //! the signatures against it. A changed verdict gives another root, for which the signatures are invalid.

@@ -12,7 +12,8 @@
 //! ```
 //!
 //! The merge collects what the supers saw of each member. [`blame`](super::blame) then gives each member its presence,
-//! and the [`guard`] decides whether the round is trusted.
+//! and the [`guard`] decides whether the round is trusted. A round is *suspect* if the cluster itself is the likely
+//! cause of missing members. Standings can then only improve, and only members that are up are paid.
 //!
 //! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore
 //! needs a new feature level.

@@ -13,6 +13,9 @@
 //! activate   through the log   the candidate gets its first round; a majority must be ready
 //! ```
 //!
+//! A signing policy runs on the validators, so a quorum of them must be ready too. If the cluster has *approvers*,
+//! enough of those keys must sign the digest of the candidate before the activation.
+//!
 //! This module does the I/O, and [`kernel::policies`] accepts or rejects the commands. Start reading at `staging`,
 //! which drives a change. `compiling` runs on every super, and keeps the policies of the state compiled.
 //!

@@ -12,11 +12,14 @@
 //! handle_settle_reply   schedules a retry if the proposal failed
 //! ```
 //!
+//! The leader waits for the reports of all supers, but at most one interval plus the ping timeout from the opening.
+//! After that, the leader merges the reports that have arrived.
+//!
 //! [`kernel::round::leader`] decides when each step is due. Policies run on their own thread, because a call may take
 //! up to its time limit. Meanwhile, the loop continues with the next round.
 //!
 //! Invariant: no round is skipped. A settlement that was rejected, or could not be proposed, is retried with the
-//! reports of the same round.
+//! reports of the same round. A new leader lacks those reports and opens the round again, so the supers ping again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
