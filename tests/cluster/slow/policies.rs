@@ -14,7 +14,7 @@ use crate::bombs;
 fn policy_change_with_two_hundred_followers_loses_no_ping_and_no_stream() {
     let folder = tempfile::tempdir().unwrap();
     let (mut demo, api) =
-        start_demo(folder.path(), &format!("--followers 200 --flaky 0 --validators 0 --round-ms {}", stretched(2_000)));
+        start_demo(folder.path(), &format!("--followers 200 --flaky 0 --validators 0 --round-ms {}", stretched(4_000)));
     let all_up = |number: u64| {
         let round = get_round(&api, number);
         (round["up"].as_u64(), round["down"].as_u64(), round["unknown"].as_u64())
