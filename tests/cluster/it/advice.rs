@@ -35,6 +35,8 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_outage_after_the_recove
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (site, supernode) = start_super(folder, &format!("{ONLY_WARNINGS}{HOOK}"));
+    // With these as witnesses, a busy machine causes no warning for late answers.
+    let _others = ["other-1", "other-2"].map(|name| Site::of_follower(folder, name, &site).start());
     let (home, token) = (Site::new(folder, "home"), site.run_ok(&["token", "create", "follower"]));
     let rest = home.api.trim_start_matches("http://");
     let joined = run(folder, &["join", token.trim(), "--dir", "home", "--rest", rest, "--no-run"]);
@@ -42,7 +44,9 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_outage_after_the_recove
     assert_contains(&String::from_utf8_lossy(&joined.stderr), &[&page]);
 
     let follower = home.start();
-    wait_until_paid(&site.api, "home");
+    for name in ["home", "other-1", "other-2"] {
+        wait_until_paid(&site.api, name);
+    }
     assert_contains(&run_err(folder, &["explain", "home", "--api", &home.api]).1, &["wrong_role", &site.api]);
     follower.kill();
     wait_for_standing(&site.api, "home", "warned");
