@@ -9,7 +9,8 @@ use openraft::ChangeMembers;
 use store::Replica;
 use wire::raft::RefusalCode;
 
-use super::{ChangeError, Editor, check_majority, refuse};
+use super::editor::{Editor, check_majority};
+use super::{ChangeError, refuse};
 use crate::network::CallError;
 use crate::offer::{AcceptedOffer, ReplicaOffer};
 use crate::status::Member;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use openraft::async_runtime::WatchReceiver as _;
 use wire::raft::MembershipChange;
 
-use super::{ChangeError, Editor};
+use super::ChangeError;
+use super::editor::Editor;
 use crate::group::{Group, GroupError};
 use crate::types::RaftMembership;
 
