@@ -188,7 +188,8 @@ impl<'a> Evidence<'a> {
 
     /// Whether other services show the cause of a failure at the super on a seat.
     fn is_common(&self, seat: Seat, CheckResult { verdict, duration_us }: CheckResult) -> bool {
-        let (Some(comparison), Some(times)) = (self.comparison(verdict), self.times.get(&seat)) else { return false };
+        let Some(comparison) = self.comparison(verdict) else { return false };
+        let Some(times) = self.times.get(&seat) else { return false };
         match comparison {
             // Both numbers include the failure itself.
             Comparison::Value(_) => times.by_reason.get(&verdict.reason).is_some_and(|(values, failed)| {

@@ -92,7 +92,8 @@ impl Report {
             members.filter(|(_, (_, (_, facts)))| **facts & fact::FAILED_CHECK != 0)
         {
             let confirms = |partial: &&PartialReport| {
-                let (Some(checks), Some(at)) = (&partial.checks, to_base(at)) else { return false };
+                let Some(checks) = &partial.checks else { return false };
+                let Some(at) = to_base(at) else { return false };
                 checks.columns.get(at).is_some() && checks.unconfirmed.binary_search(&(at as u32)).is_err()
             };
 

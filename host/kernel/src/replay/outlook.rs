@@ -177,7 +177,8 @@ impl Projection {
         }
 
         self.away.retain(|node, worst| {
-            let (Some(member), Some(outlook)) = (self.state.members.get(node), all.get_mut(node)) else { return false };
+            let Some(member) = self.state.members.get(node) else { return false };
+            let Some(outlook) = all.get_mut(node) else { return false };
             let standing = member.hot.standing;
             let strikes = member.hot.strikes;
             outlook.rounds = misses;

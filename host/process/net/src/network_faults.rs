@@ -93,7 +93,8 @@ impl NetworkFaults {
     /// Puts the simulated network between a socket and the node that opened it. `to` is the expected key of the other
     /// side, if known.
     pub fn wrap(&self, socket: impl Io, from: NodeId, to: Option<NodeId>) -> Box<dyn Io> {
-        let (Some(faults), Some(to)) = (&self.faults, to) else { return Box::new(socket) };
+        let Some(faults) = &self.faults else { return Box::new(socket) };
+        let Some(to) = to else { return Box::new(socket) };
 
         let (ours, theirs) = duplex(CHUNK_BYTES);
         let (from_node, to_node) = tokio::io::split(theirs);

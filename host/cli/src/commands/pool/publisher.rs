@@ -212,7 +212,8 @@ impl Publisher {
     /// Runs the command if it has not succeeded since the file last changed. Returns whether it ran.
     pub async fn reload(&self) -> Result<bool, Failure> {
         let due = PoolFile::find(&self.out).ok().filter(PoolFile::is_reload_due);
-        let (Some(command), Some(file)) = (&self.command, due) else { return Ok(false) };
+        let Some(command) = &self.command else { return Ok(false) };
+        let Some(file) = due else { return Ok(false) };
 
         match timeout(self.time_limit, external::run(command, &[], String::new())).await {
             Ok(Ok(status)) if status.success() => {

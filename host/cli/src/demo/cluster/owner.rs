@@ -95,7 +95,8 @@ impl Cluster {
     }
 
     fn send_later(&self, payload: &impl Payload, signers: &[Signer]) {
-        let (Ok(api), Ok(request)) = (ApiClient::url(&self.rest_url()), Request::new(payload, signers)) else { return };
+        let Ok(api) = ApiClient::url(&self.rest_url()) else { return };
+        let Ok(request) = Request::new(payload, signers) else { return };
         tokio::spawn(async move {
             if let Err(failure) = request.submit(&api, None).await {
                 tracing::debug!(reason = failure.message, "owner's request not accepted");

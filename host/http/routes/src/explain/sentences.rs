@@ -291,7 +291,8 @@ fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
 
 fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let exceptions = &background.exceptions;
-    let (Some(part), Some(points)) = (&explanation.reward_policy, explanation.points) else { return Vec::new() };
+    let Some(part) = &explanation.reward_policy else { return Vec::new() };
+    let Some(points) = explanation.points else { return Vec::new() };
 
     let mut text = policy("reward", part);
     let amount = pluralize(&points.unsigned_abs(), "point", "points");

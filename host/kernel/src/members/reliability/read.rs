@@ -37,7 +37,8 @@ impl State {
 
     /// A member's uptimes, up to the last settled round.
     pub fn uptimes(&self, member: &Member) -> [Uptime; 3] {
-        let (Some(calendar), Some(tally)) = (&self.meta.calendar, member.hot.tally) else { return Default::default() };
+        let Some(calendar) = &self.meta.calendar else { return Default::default() };
+        let Some(tally) = member.hot.tally else { return Default::default() };
         let (current, _) = tally.total(calendar.rounds);
         self.past(member).map(|past| past.uptimes(calendar)).unwrap_or_default().map(|past| past.plus(current))
     }

@@ -186,7 +186,8 @@ impl Case {
         for (at, row) in self.rows().iter().enumerate() {
             let label = row_label("member", at, &row.get_ref().name);
             let mut compare = |property: &str, expected: Option<String>, got: Option<String>| {
-                let (Some(expected), got) = (expected, got.unwrap_or_else(|| "nothing".into())) else { return };
+                let Some(expected) = expected else { return };
+                let got = got.unwrap_or_else(|| "nothing".into());
                 if expected != got {
                     out.push(format!("{label}: {property} should be {expected}, but is {got}"));
                 }

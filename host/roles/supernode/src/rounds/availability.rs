@@ -90,7 +90,8 @@ impl Supernode {
     pub(super) fn handle_applied(&mut self) {
         let (timing, version, level, accept, welcome_content) = self.group.read(|state| {
             self.queues.store(state);
-            let (meta, settings) = (&state.meta, &state.meta.settings);
+            let meta = &state.meta;
+            let settings = &meta.settings;
             let accept = settings.accept_versions.to_string();
             (Timing::of(settings), meta.settings_version, meta.level, accept, WelcomeContent::of(state))
         });
