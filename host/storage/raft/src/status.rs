@@ -39,6 +39,8 @@ pub struct Member {
     pub problem: Option<String>,
     /// Whether it is known to be excluded, because its state differs from that of the majority.
     pub diverged: bool,
+    /// Whether it is receiving or installing a snapshot. It runs, although it may answer no heartbeats meanwhile.
+    pub copying: bool,
 }
 
 impl Member {
@@ -107,6 +109,7 @@ impl Inner {
             if let Some(report) = &report {
                 let Some(health) = report.iter().find(|health| health.replica == member.replica) else { continue };
                 member.diverged |= health.diverged;
+                member.copying = health.copying;
                 member.lag = Some(health.lag);
                 member.reachable = Some(health.reachable);
                 member.since_answer = health.silent_ms.map(Duration::from_millis);
@@ -148,6 +151,7 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
         let reachable = since_answer.is_some_and(|since_answer| since_answer < election_timeout);
 
         let contact = core.introducer.contact(*id);
+        let copying = leads && contact.refusal.is_none() && core.network.transfers().sent_bytes(*id).is_some();
         Member {
             replica: *id,
             key: replica.key,
@@ -161,6 +165,7 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
             since_answer: since_answer.filter(|_| leads),
             problem: contact.refusal,
             diverged: contact.diverged,
+            copying,
         }
     };
     config.nodes().map(member).collect()

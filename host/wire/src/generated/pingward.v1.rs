@@ -1094,6 +1094,9 @@ pub struct MemberHealth {
     /// Whether it has reported that it is excluded, because its state differs from that of the majority.
     #[prost(bool, tag = "5")]
     pub diverged: bool,
+    /// Whether it is receiving or installing a snapshot.
+    #[prost(bool, tag = "6")]
+    pub copying: bool,
 }
 /// How far a replica has stored the log on its disk. Both positions consist of the term of its vote and the index of its
 /// last entry.

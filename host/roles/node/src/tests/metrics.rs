@@ -124,6 +124,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         since_answer: None,
         problem: None,
         diverged: false,
+        copying: false,
     };
     let report = |problem: Option<&str>, is_difference| {
         let problem = problem.map(str::to_owned);

@@ -129,6 +129,11 @@ impl Health {
     /// Adds the alerts about other supers that are silent, behind or distant.
     fn push_super_alerts(&self, all: &mut Vec<Alert>) {
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
+            if member.copying {
+                all.extend(copying_alert(member));
+                continue;
+            }
+
             let name = member.display_name();
             let if_lost = match self.lost_majority() {
                 Some(_) => "it cannot be removed without a majority".to_owned(),
@@ -272,6 +277,18 @@ impl Health {
     }
 }
 
+/// Every new super copies a snapshot, so only a voter causes an alert: the group lacks its vote meanwhile.
+fn copying_alert(member: &Member) -> Option<Alert> {
+    if !member.voter {
+        return None;
+    }
+
+    let name = member.display_name();
+    let summary = format!("the super {name} at {} is copying the leader's state and history", member.address);
+    let hint = "leave it running, because a restart begins the copy again";
+    Some(AlertCode::SuperBehind.alert(summary, hint).about(member.replica))
+}
+
 #[cfg(test)]
 mod tests {
     use std::borrow::Cow;
@@ -292,6 +309,7 @@ mod tests {
             since_answer: None,
             problem: None,
             diverged: false,
+            copying: false,
         }
     }
 
@@ -375,6 +393,17 @@ mod tests {
         for (voter, lag) in [(true, MAX_LAG), (true, u64::MAX), (false, MAX_LAG + 1)] {
             assert_eq!(codes_with(voter, true, lag), [""; 0], "{voter} {lag}");
         }
+    }
+
+    #[test]
+    fn a_super_that_copies_a_snapshot_is_not_silent() {
+        let mut health = healthy();
+        health.members[2] = Member { copying: true, ..member(3, Some(false)) };
+        assert_eq!(codes(&health), ["super_behind"]);
+        assert!(health.alerts()[0].hint.starts_with("leave it running"));
+
+        health.members[2].voter = false;
+        assert_eq!(codes(&health), [""; 0]);
     }
 
     #[test]

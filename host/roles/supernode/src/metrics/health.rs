@@ -64,12 +64,12 @@ impl Health {
                 lags.get_or_create(&label).set(gauge_value(lag));
             }
             if let Some(is_answering) = member.reachable {
-                answers.get_or_create(&label).set(is_answering.into());
+                answers.get_or_create(&label).set(i64::from(is_answering || member.copying));
             }
         }
 
         series.add("group_lag_entries", "Log entries that a super has not yet received", lags);
-        series.add("group_answers", "1 if a super answers, 0 if not", answers);
+        series.add("group_answers", "1 if a super answers or copies a snapshot, 0 if not", answers);
     }
 
     fn add_validators(&self, series: &mut Series) {

@@ -74,6 +74,7 @@ fn health(member: &Member) -> MemberHealth {
         lag: member.lag.unwrap_or(u64::MAX),
         silent_ms: member.since_answer.map(|elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)),
         diverged: member.diverged,
+        copying: member.copying,
     }
 }
 
@@ -84,7 +85,7 @@ fn log_reachability(core: &Core, members: &[Member], missing: &mut BTreeSet<u64>
         let name = member.display_name();
         let address = &member.address;
         match member.reachable {
-            Some(false) if missing.insert(member.replica) => {
+            Some(false) if !member.copying && missing.insert(member.replica) => {
                 tracing::warn!(name, address, voter = member.voter, "a super does not answer");
             }
             Some(true) if missing.remove(&member.replica) => {

@@ -325,6 +325,7 @@ mod tests {
             since_answer: None,
             problem: None,
             diverged: false,
+            copying: false,
         }
     }
 

@@ -46,6 +46,7 @@ async fn one_slow_snapshot_is_enough_although_the_log_has_moved_on() {
     let (network, first, late) = slow_transfer(SHORT_LOG).await;
     let refusal = in_time(first.group.promote(key(1))).await.unwrap_err();
     assert!(refusal.to_string().contains("is still copying the leader's state and history"), "{refusal}");
+    assert!(first.group.members().unwrap()[1].copying);
 
     add_members(&first, 100..300).await;
     let longest = log_bytes(&first);
@@ -53,6 +54,7 @@ async fn one_slow_snapshot_is_enough_although_the_log_has_moved_on() {
     assert!(log_bytes(&late) > longest / 2, "the later members came as entries, not in another snapshot");
     assert_eq!(network.count(key(1), Lane::Snapshots), 1, "the slow connection was not given up");
     until(|| log_bytes(&first) < longest / 2).await;
+    until(|| !first.group.members().unwrap()[1].copying).await;
 }
 
 #[tokio::test(start_paused = true)]
