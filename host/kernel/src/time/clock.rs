@@ -13,6 +13,8 @@ use crate::{Feature, LogIndex, Meta, RoundId};
 
 /// A super that has not compared the clocks for this long is no longer the leader, µs.
 const COMPARISON_VALID_US: u64 = 10_000_000;
+/// A super has caught up when the stamps of its commands have kept pace with its monotonic clock for this long, ms.
+const CAUGHT_UP_MS: u64 = 2 * CLOCK_AGREES_MS;
 
 /// The cluster time that a leader writes into a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +66,8 @@ pub struct Clock {
     steady: Option<(i64, u64)>,
     /// Whether the time runs at half speed, so that the majority catches up.
     is_slewing: bool,
+    /// While this super catches up after a snapshot: the `base` with which the later stamps have kept pace.
+    catching_up: Option<(u64, u64)>,
 }
 
 impl Clock {
@@ -76,10 +80,35 @@ impl Clock {
         });
         if is_newer {
             self.base = (time.stamp_ms, now_us);
+            self.track_catching_up();
         }
 
         self.is_running |= self.seen.is_some_and(|seen| seen.settled != time.settled);
         self.seen = Some(time);
+    }
+
+    /// Notes that the last observed state came from a snapshot. Its time lags by the duration of the transfer.
+    pub const fn note_snapshot(&mut self) {
+        self.catching_up = Some(self.base);
+    }
+
+    /// Old commands are applied faster than they were stamped, and current ones are not.
+    const fn track_catching_up(&mut self) {
+        let Some((since_ms, since_us)) = self.catching_up else { return };
+        let (stamp_ms, now_us) = self.base;
+        let elapsed_ms = now_us.saturating_sub(since_us) / 1_000;
+
+        if stamp_ms.saturating_sub(since_ms) > elapsed_ms.saturating_add(CLOCK_AGREES_MS) {
+            self.catching_up = Some(self.base);
+        } else if elapsed_ms >= CAUGHT_UP_MS {
+            self.catching_up = None;
+        }
+    }
+
+    /// [`Stamp::off_ms`], if it justifies an alert. A correct clock seems to be ahead while its super catches up.
+    pub fn certain_off_ms(&self, clock_ms: u64, now_us: u64) -> Option<i64> {
+        let off_ms = self.stamp(clock_ms, now_us).off_ms?;
+        if off_ms > 0 && self.catching_up.is_some() { None } else { Some(off_ms) }
     }
 
     /// The stamp of a new command. `clock_ms` is this machine's clock, which is used only if it agrees with the last
@@ -125,6 +154,7 @@ impl Clock {
         let majority_ms = now_ms.max(at_least_ms).min(at_most_ms);
         let offset = offset_ms(now_ms, majority_ms);
         self.compared_us = Some(now_us);
+        self.catching_up = None;
 
         let has_corrections = meta.level.has(Feature::TimeCorrections);
         let unconfirmed_ms = meta.stamp_ms.saturating_sub(meta.confirmed_ms());
@@ -190,4 +220,31 @@ impl ClockOffsets {
 
 const fn is_off(offset_ms: i64) -> bool {
     offset_ms.unsigned_abs() > CLOCK_OFF_MS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Applies a settlement that was stamped at one second and arrives at another.
+    fn settle(clock: &mut Clock, stamp_s: u64, now_s: u64) {
+        let time = StateTime { stamp_ms: stamp_s * 1_000, changed_at: LogIndex(0), settled: RoundId(stamp_s) };
+        clock.observe(time, now_s * 1_000_000);
+    }
+
+    #[test]
+    fn the_age_of_a_snapshot_is_not_blamed_on_the_clock() {
+        let mut clock = Clock::default();
+        settle(&mut clock, 0, 0);
+        settle(&mut clock, 100, 1_000);
+        clock.note_snapshot();
+        assert_eq!(clock.certain_off_ms(1_000_000, 1_000_000_000), None);
+        assert_eq!(clock.certain_off_ms(0, 1_000_000_000), Some(-100_000), "no delay explains a clock that is behind");
+
+        for (stamp_s, now_s) in [(101, 1_001), (400, 1_020), (800, 1_040), (1_050, 1_050), (1_060, 1_060)] {
+            settle(&mut clock, stamp_s, now_s);
+            assert_eq!(clock.certain_off_ms(now_s * 1_000, now_s * 1_000_000), None, "{now_s}");
+        }
+        assert_eq!(clock.certain_off_ms(1_120_000, 1_060_000_000), Some(60_000), "the super has caught up");
+    }
 }

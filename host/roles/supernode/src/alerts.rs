@@ -223,7 +223,7 @@ impl Alerts {
             overload: self.load_watch.alert(),
             doubted_paths: self.link_watch.alerts(),
             stuck_batches: self.hub.stuck(),
-            clock_off_ms: self.group.stamp().off_ms,
+            clock_off_ms: self.group.clock_off_ms(),
             diverged: self.diverged.get(),
             is_disputed: self.group.is_disputed(),
             has_wrong_state: self.group.divergence().is_some(),

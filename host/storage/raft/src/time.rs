@@ -56,6 +56,16 @@ impl ClusterClock {
         self.clock.lock().stamp(self.machine_ms(), self.now_us())
     }
 
+    /// See [`Clock::certain_off_ms`].
+    pub(crate) fn certain_off_ms(&self) -> Option<i64> {
+        self.clock.lock().certain_off_ms(self.machine_ms(), self.now_us())
+    }
+
+    /// See [`Clock::note_snapshot`].
+    pub(crate) fn note_snapshot(&self) {
+        self.clock.lock().note_snapshot();
+    }
+
     /// See [`Clock::is_running`].
     pub(crate) fn is_running(&self) -> bool {
         self.clock.lock().is_running()

@@ -97,6 +97,10 @@ impl Watcher for ViewWatcher {
 impl StateView {
     fn publish_applied(&self, batch: &machine::AppliedBatch) {
         self.time.observe(batch.index.0, batch.time);
+        if batch.from_snapshot {
+            self.time.note_snapshot();
+        }
+
         self.applied.send_replace(Applied { index: batch.index, settled: batch.settled });
         self.watcher.on_applied(batch);
     }

@@ -35,6 +35,11 @@ impl Group {
         self.stamp()
     }
 
+    /// How far this machine's clock is ahead of the cluster's time, ms, if that justifies an alert.
+    pub fn clock_off_ms(&self) -> Option<i64> {
+        self.inner.time.certain_off_ms()
+    }
+
     /// Lets the time follow the clock of a single super now, so that no round is settled by the time before a jump.
     pub fn follow_own_clock(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
