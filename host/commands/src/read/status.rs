@@ -121,6 +121,9 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
         if let Some(bytes) = records.records_budget_bytes {
             rows.push(("budget", budget::describe(Budget { bytes, reserve_bytes: records.records_reserve_bytes })));
         }
+        if let Some(failure) = &records.records_budget_failure {
+            rows.push(("budget", format!("cannot measure the disk: {}; check the data folder", field(failure))));
+        }
         if let Some(failure) = &records.records_failure {
             rows.push(("not stored", format!("{failure}: check the disk and its free space")));
         }

@@ -138,9 +138,14 @@ fn records_status(part: &RecordsPart) -> RecordsStatus {
         current.seal_before_sequence(*first.start()).ok()
     });
 
-    let budget = part.budget.measure(figures.as_ref().map(|figures| figures.bytes)).ok().flatten();
+    let (budget, records_budget_failure) = match part.budget.measure(figures.as_ref().map(|figures| figures.bytes)) {
+        Ok(budget) => (budget, None),
+        Err(error) => (None, Some(error.to_string())),
+    };
+
     RecordsStatus {
         records_budget_bytes: budget.map(|budget| budget.bytes),
+        records_budget_failure,
         records_reserve_bytes: budget.and_then(|budget| budget.reserve_bytes),
         records_kept: figures.as_ref().map(|figures| figures.records),
         records_missing: missing.map(|missing| missing.len()),

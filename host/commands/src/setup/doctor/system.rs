@@ -67,8 +67,14 @@ async fn file_limit_of_running_node(config: &Config) -> Option<u64> {
 
 /// A follower's records adapt to its disk, so a small disk is no fault.
 fn check_budget(config: &Config, folder: &Path) -> Finding {
-    let (Ok(space), Ok(Some(found))) = (Space::of(folder), budget::measure(config, folder)) else {
-        return check_space(folder, 0);
+    let Ok(space) = Space::of(folder) else { return check_space(folder, 0) };
+    let found = match budget::measure(config, folder) {
+        Ok(Some(found)) => found,
+        Ok(None) => return check_space(folder, 0),
+        Err(error) => {
+            let detail = format!("cannot measure the records in {}: {error}", folder.display());
+            return Finding::warning("disk", detail, "check that this user may read the folder");
+        }
     };
 
     let detail = format!("{} MiB free; the budget is {}", space.free_bytes >> 20, budget::describe(found));

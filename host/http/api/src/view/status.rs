@@ -299,6 +299,9 @@ pub struct RecordsStatus {
     /// Space that the records may use at the moment, bytes; absent if nothing limits it, or if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records_budget_bytes: Option<u64>,
+    /// The system's error if the disk cannot be measured; otherwise absent. The last known budget then applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_budget_failure: Option<String>,
     /// Disk space that a follower keeps free, bytes; absent unless that lowers its budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records_reserve_bytes: Option<u64>,
