@@ -125,61 +125,66 @@ fn haproxy_sends_a_listed_member_its_own_name() {
     assert!(file.contains(&format!(" 127.0.0.1:{port} weight 256 # a\n")), "{file}");
 }
 
-#[test]
-fn no_trouble_of_the_supers_leaves_an_empty_or_silently_old_list() {
-    let [Some(nginx), Some(haproxy)] = ["nginx", "haproxy"].map(|name| find_program(&[name])) else {
-        test_support::skip("load balancers were not tested, because nginx or HAProxy is missing: run .ci/install");
-        return;
-    };
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    let ports = MIRRORS.map(|name| WebServer::with_body(Ipv4Addr::LOCALHOST, "200 OK", name).address.port());
-    let (supers, mut running) = start_group(folder, CHECKS);
-    let _followers = [0, 1, 2].map(|at| {
-        let follower = Site::of_follower(folder, MIRRORS[at], &supers[0]);
-        follower.add_config(&format!("[service]\nport = {}\n", ports[at]));
-        follower.start()
-    });
-    until("the whole pool", || try_get(&supers[0].api, "/v1/pool")?["entries"].get(2).map(drop));
-    let balancers = [Balancer::nginx(&nginx, folder, &supers), Balancer::haproxy(&haproxy, folder, &supers)];
-    let wait_for = |mirrors: &[&str], is_old| {
-        until(&format!("the mirrors {mirrors:?}, old: {is_old}"), || {
-            (balancers.each_ref().map(|balancer| balancer.serves(mirrors, is_old)) == [true; 2]).then_some(())
-        });
-    };
-    // Only members of class 0 are in the files.
-    let set_class = |site: &Site, name, class| {
-        until("a change of class", || {
-            balancers.iter().for_each(|balancer| _ = balancer.serves(&[], false));
-            run(&site.folder, &["nodes", "set", name, "--class", class]).status.success().then_some(())
-        });
-    };
-    wait_for(&MIRRORS, false);
+/// The other tests here and `mirrors` run both balancers without faults of supers.
+mod long {
+    use super::*;
 
-    let leader = until("the leader", || {
-        supers.iter().map(|site| get(&site.api, "/v1/status")).position(|status| status["leader"] == status["node"])
-    });
-    running.remove(leader).kill();
-    set_class(&supers[(leader + 1) % 3], "c", "1");
-    wait_for(&["a", "b"], false);
+    #[test]
+    fn no_trouble_of_the_supers_leaves_an_empty_or_silently_old_list() {
+        let [Some(nginx), Some(haproxy)] = ["nginx", "haproxy"].map(|name| find_program(&[name])) else {
+            test_support::skip("load balancers were not tested, because nginx or HAProxy is missing: run .ci/install");
+            return;
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        let ports = MIRRORS.map(|name| WebServer::with_body(Ipv4Addr::LOCALHOST, "200 OK", name).address.port());
+        let (supers, mut running) = start_group(folder, CHECKS);
+        let _followers = [0, 1, 2].map(|at| {
+            let follower = Site::of_follower(folder, MIRRORS[at], &supers[0]);
+            follower.add_config(&format!("[service]\nport = {}\n", ports[at]));
+            follower.start()
+        });
+        until("the whole pool", || try_get(&supers[0].api, "/v1/pool")?["entries"].get(2).map(drop));
+        let balancers = [Balancer::nginx(&nginx, folder, &supers), Balancer::haproxy(&haproxy, folder, &supers)];
+        let wait_for = |mirrors: &[&str], is_old| {
+            until(&format!("the mirrors {mirrors:?}, old: {is_old}"), || {
+                (balancers.each_ref().map(|balancer| balancer.serves(mirrors, is_old)) == [true; 2]).then_some(())
+            });
+        };
+        // Only members of class 0 are in the files.
+        let set_class = |site: &Site, name, class| {
+            until("a change of class", || {
+                balancers.iter().for_each(|balancer| _ = balancer.serves(&[], false));
+                run(&site.folder, &["nodes", "set", name, "--class", class]).status.success().then_some(())
+            });
+        };
+        wait_for(&MIRRORS, false);
 
-    running.clear();
-    wait_for(&["a", "b"], true);
-    for balancer in &balancers {
-        balancer.watch.wait_for_line("that the list is old", |line| line.contains("is old"));
+        let leader = until("the leader", || {
+            supers.iter().map(|site| get(&site.api, "/v1/status")).position(|status| status["leader"] == status["node"])
+        });
+        running.remove(leader).kill();
+        set_class(&supers[(leader + 1) % 3], "c", "1");
+        wait_for(&["a", "b"], false);
+
+        running.clear();
+        wait_for(&["a", "b"], true);
+        for balancer in &balancers {
+            balancer.watch.wait_for_line("that the list is old", |line| line.contains("is old"));
+        }
+        running.extend(supers.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])));
+        set_class(&supers[0], "c", "0");
+        wait_for(&MIRRORS, false);
+
+        let first = &supers[0].folder;
+        run_ok(first, &["cluster", "backup", "backup"]);
+        set_class(&supers[0], "a", "1");
+        wait_for(&["b", "c"], false);
+        running.clear();
+        wait_for(&["b", "c"], true);
+        std::fs::remove_dir_all(first.join("data")).unwrap();
+        run_ok(first, &["cluster", "restore", "backup"]);
+        running.push(Process::start("the restored super", first, &["run"]));
+        wait_for(&MIRRORS, false);
     }
-    running.extend(supers.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])));
-    set_class(&supers[0], "c", "0");
-    wait_for(&MIRRORS, false);
-
-    let first = &supers[0].folder;
-    run_ok(first, &["cluster", "backup", "backup"]);
-    set_class(&supers[0], "a", "1");
-    wait_for(&["b", "c"], false);
-    running.clear();
-    wait_for(&["b", "c"], true);
-    std::fs::remove_dir_all(first.join("data")).unwrap();
-    run_ok(first, &["cluster", "restore", "backup"]);
-    running.push(Process::start("the restored super", first, &["run"]));
-    wait_for(&MIRRORS, false);
 }

@@ -1,9 +1,8 @@
 //! Each alert about supers, validators or a restore whose hint names a command has a test here. The test raises the alert,
 //! runs the commands as the hint spells them, and sees the alert end.
 
-mod dishonest;
+mod long;
 mod relay;
-mod restore;
 mod supers;
 mod validators;
 
@@ -21,10 +20,12 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         ClockOff | TimeJumped => supers::a_jump_of_the_time_is_confirmed_or_taken_back,
         RoundsSuspect | LinkDoubted => supers::nodes_that_fall_silent_together_are_accepted_as_gone,
         MembersRefused => supers::a_member_behind_a_router_that_changes_ports_is_admitted,
-        NoMajority | SuperExcluded | RestoreUnconfirmed => restore::a_group_returns_after_the_loss_of_its_majority,
-        StateDiverged => dishonest::a_super_with_a_wrong_state_is_replaced,
-        ForgedCommand => dishonest::a_super_that_forges_is_removed,
-        StatementRefused => dishonest::a_validator_accepts_a_wrong_round,
+        NoMajority | SuperExcluded | RestoreUnconfirmed => {
+            long::restore::a_group_returns_after_the_loss_of_its_majority
+        }
+        StateDiverged => long::dishonest::a_super_with_a_wrong_state_is_replaced,
+        ForgedCommand => long::dishonest::a_super_that_forges_is_removed,
+        StatementRefused => long::dishonest::a_validator_accepts_a_wrong_round,
         StatementUnchecked => validators::a_validator_with_a_broken_disk_checks_again,
         ValidatorsMissing | RecordsFewCopies => validators::a_lost_validator_is_removed_and_its_records_are_imported,
         BatchStuck => validators::all_waiting_batches_get_sealed,

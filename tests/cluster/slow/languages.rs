@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cluster::kit::{repository, repository_file, run, run_err, run_ok};
-use test_support::seeds;
 
 const PROJECTS: [(&str, &str); 4] =
     [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
@@ -22,12 +21,6 @@ fn is_installed(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok_and(|done| done.status.success())
 }
 
-/// Each component in JavaScript contains an interpreter, which takes a minute to compile. So a plain run builds all
-/// templates, but runs only that of a ban policy.
-fn runs_all_javascript() -> bool {
-    seeds(false, true, true)
-}
-
 /// Creates and builds a project for each slot, and runs its cases. Returns the components.
 fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Path)) -> Vec<Vec<u8>> {
     let built = PROJECTS.map(|(slot, name)| {
@@ -35,10 +28,8 @@ fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Pat
         prepare(&folder.join(name));
         run_ok(folder, &["policy", "build", name]);
         let component = format!("{name}/{name}.wasm");
-        if language != "js" || slot == "ban" || runs_all_javascript() {
-            let output = run_ok(folder, &["policy", "test", &component]);
-            assert!(output.contains("all as expected"), "{output}");
-        }
+        let output = run_ok(folder, &["policy", "test", &component]);
+        assert!(output.contains("all as expected"), "{output}");
         if language == "js" {
             // Skip the remaining commands, because each one would compile the interpreter again.
             return fs::read(folder.join(component)).unwrap();
@@ -130,114 +121,6 @@ fn the_example_with_memory_counts_answers() {
 }
 
 #[test]
-fn the_recipe_without_an_sdk_gives_a_policy_that_can_use_the_standard_library() {
-    if !has_target("wasm32-wasip2") {
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let project = folder.path();
-    symlink(repository().join("wit"), project.join("wit")).unwrap();
-    fs::create_dir(project.join("src")).unwrap();
-    fs::write(project.join("Cargo.toml"), example("# Cargo.toml")).unwrap();
-    // The test must not depend on newer versions of libraries.
-    fs::copy(repository().join("Cargo.lock"), project.join("Cargo.lock")).unwrap();
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("plain");
-    fs::create_dir_all(&target).unwrap();
-    symlink(&target, project.join("target")).unwrap();
-    let commands = example("cargo build --release --target wasm32-wasip2");
-    let [_, build, check] = commands
-        .lines()
-        .map(|line| line.split(' ').skip(1).collect::<Vec<_>>())
-        .collect::<Vec<_>>()
-        .try_into()
-        .unwrap();
-    let compile = |source: &str| {
-        fs::write(project.join("src/lib.rs"), source).unwrap();
-        let done =
-            Command::new("cargo").args(&build).env("CARGO_TARGET_DIR", &target).current_dir(project).output().unwrap();
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    };
-    let source = example("struct Plain");
-    compile(&source);
-    assert!(run_ok(project, &check).contains("plain 1"));
-
-    let usual = r#"
-        let began = std::time::Instant::now();
-        std::thread::sleep(std::time::Duration::from_secs(3_600));
-        let slept = std::collections::HashMap::from([("slept", began.elapsed().as_secs())]);
-        assert!(std::env::vars().count() == 0 && std::fs::read("Cargo.toml").is_err());
-        println!("{slept:?}");
-        assert!(_config == "{}", "the rate is missing");
-        let tariff"#;
-    compile(&source.replace("let tariff", usual));
-    fs::write(project.join("cases.toml"), PAYS_SEVEN).unwrap();
-    let tested = run_ok(project, &["policy", "test", check[2], "--cases", "cases.toml"]);
-    assert!(tested.contains(r#"log: {"slept": 3600}"#), "{tested}");
-    let (_, text) = run_err(project, &["policy", "check", check[2], "--policy-config", r#"{"a":1}"#]);
-    assert!(text.contains("trap: panicked at src/lib.rs:") && text.contains(": the rate is missing"), "{text}");
-
-    compile(&source.replace("let tariff", "let _ = std::time::SystemTime::now(); let tariff"));
-    let (_, text) = run_err(project, &check);
-    assert!(text.contains("it called `wasi:clocks/wall-clock@"), "{text}");
-}
-
-#[test]
-fn project_in_c_passes_its_cases_and_builds_reproducibly() {
-    if !is_installed("clang") || !is_installed("wasm-ld") {
-        test_support::skip("policies in C were not built: run apt-get install clang lld");
-        return;
-    }
-    let (folder, other_folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let deeper = other_folder.path().join("a folder/deeper");
-    fs::create_dir_all(&deeper).unwrap();
-    let first = project_passes_its_cases(folder.path(), "c", &|_| {});
-    assert_eq!(first, project_passes_its_cases(&deeper, "c", &|_| {}));
-    sdk_carries_every_field_of_a_check(folder.path(), "rule.c", include_str!("languages/echo.c"));
-    sdk_carries_every_column(folder.path(), "rule.c", include_str!("languages/columns.c"));
-    let quota = ("rule.c", include_str!("languages/quota.c"));
-    sdk_carries_every_fact_of_an_author(folder.path(), quota, ("pingward.toml", "\nauthors = true"));
-
-    let rule = folder.path().join("my-ban-rule/rule.c");
-    let text = fs::read_to_string(&rule).unwrap();
-    fs::write(&rule, text.replace("row->presence", "row->presense")).unwrap();
-    let done = run(folder.path(), &["policy", "build", "my-ban-rule"]);
-    let stderr = String::from_utf8_lossy(&done.stderr);
-    let line = 1 + text.lines().position(|line| line.contains("row->presence")).unwrap();
-    assert_eq!(done.status.code(), Some(1));
-    assert!(stderr.contains(&format!("rule.c:{line}:")) && stderr.contains("presense"), "{stderr}");
-    assert!(stderr.contains("clang failed, see its messages above"), "{stderr}");
-}
-
-#[test]
-fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
-    let Some(tools) = javascript_tools().filter(|_| is_installed("node")) else {
-        test_support::skip("policies in JavaScript were not built: run npm ci --prefix plugins/cookbook/ripe-atlas-js");
-        return;
-    };
-    let folder = tempfile::tempdir().unwrap();
-    let prepare = |project: &Path| symlink(&tools, project.join("node_modules")).unwrap();
-    let built = project_passes_its_cases(folder.path(), "js", &prepare);
-    assert!(built.iter().all(|component| component.len() < 2 << 20));
-
-    if runs_all_javascript() {
-        sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
-        sdk_carries_every_column(folder.path(), "rule.js", include_str!("languages/columns.js"));
-        let quota = ("rule.js", include_str!("languages/quota.js"));
-        sdk_carries_every_fact_of_an_author(folder.path(), quota, ("package.json", r#", "authors": true"#));
-    }
-
-    let rule = folder.path().join("my-ban-rule/rule.js");
-    let text = fs::read_to_string(&rule).unwrap();
-    for (wrong, place) in
-        [("\nexport const x = {{;\n", "rule.js:"), ("\nnoSuchName.call();\n", "noSuchName is not defined")]
-    {
-        fs::write(&rule, format!("{text}{wrong}")).unwrap();
-        let (code, stderr) = run_err(folder.path(), &["policy", "build", "my-ban-rule"]);
-        assert!(code == 1 && stderr.contains("componentize-qjs failed: ") && stderr.contains(place), "{stderr}");
-    }
-}
-
-#[test]
 fn a_rule_in_typescript_replaces_an_older_one_in_javascript() {
     let Some(tools) = javascript_tools().filter(|_| is_installed("node")) else {
         return test_support::skip("TypeScript was not built: run npm ci --prefix plugins/cookbook/ripe-atlas-js");
@@ -255,4 +138,122 @@ fn a_rule_in_typescript_replaces_an_older_one_in_javascript() {
     fs::write(project.join("rule.ts"), format!("{text}const x: number = 1;")).unwrap();
     fs::remove_file(project.join("rule.js")).unwrap();
     run_ok(&project, &["policy", "build", "."]);
+}
+
+/// These compile for minutes. The slow tests of `authoring` run policies in C and JavaScript too, `.ci/components`
+/// builds them, and the sandbox's tests call WASI.
+mod long {
+    use super::*;
+
+    #[test]
+    fn the_recipe_without_an_sdk_gives_a_policy_that_can_use_the_standard_library() {
+        if !has_target("wasm32-wasip2") {
+            return;
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let project = folder.path();
+        symlink(repository().join("wit"), project.join("wit")).unwrap();
+        fs::create_dir(project.join("src")).unwrap();
+        fs::write(project.join("Cargo.toml"), example("# Cargo.toml")).unwrap();
+        // The test must not depend on newer versions of libraries.
+        fs::copy(repository().join("Cargo.lock"), project.join("Cargo.lock")).unwrap();
+        let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("plain");
+        fs::create_dir_all(&target).unwrap();
+        symlink(&target, project.join("target")).unwrap();
+        let commands = example("cargo build --release --target wasm32-wasip2");
+        let [_, build, check] = commands
+            .lines()
+            .map(|line| line.split(' ').skip(1).collect::<Vec<_>>())
+            .collect::<Vec<_>>()
+            .try_into()
+            .unwrap();
+        let compile = |source: &str| {
+            fs::write(project.join("src/lib.rs"), source).unwrap();
+            let done = Command::new("cargo")
+                .args(&build)
+                .env("CARGO_TARGET_DIR", &target)
+                .current_dir(project)
+                .output()
+                .unwrap();
+            assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+        };
+        let source = example("struct Plain");
+        compile(&source);
+        assert!(run_ok(project, &check).contains("plain 1"));
+
+        let usual = r#"
+            let began = std::time::Instant::now();
+            std::thread::sleep(std::time::Duration::from_secs(3_600));
+            let slept = std::collections::HashMap::from([("slept", began.elapsed().as_secs())]);
+            assert!(std::env::vars().count() == 0 && std::fs::read("Cargo.toml").is_err());
+            println!("{slept:?}");
+            assert!(_config == "{}", "the rate is missing");
+            let tariff"#;
+        compile(&source.replace("let tariff", usual));
+        fs::write(project.join("cases.toml"), PAYS_SEVEN).unwrap();
+        let tested = run_ok(project, &["policy", "test", check[2], "--cases", "cases.toml"]);
+        assert!(tested.contains(r#"log: {"slept": 3600}"#), "{tested}");
+        let (_, text) = run_err(project, &["policy", "check", check[2], "--policy-config", r#"{"a":1}"#]);
+        assert!(text.contains("trap: panicked at src/lib.rs:") && text.contains(": the rate is missing"), "{text}");
+
+        compile(&source.replace("let tariff", "let _ = std::time::SystemTime::now(); let tariff"));
+        let (_, text) = run_err(project, &check);
+        assert!(text.contains("it called `wasi:clocks/wall-clock@"), "{text}");
+    }
+
+    #[test]
+    fn project_in_c_passes_its_cases_and_builds_reproducibly() {
+        if !is_installed("clang") || !is_installed("wasm-ld") {
+            test_support::skip("policies in C were not built: run apt-get install clang lld");
+            return;
+        }
+        let (folder, other_folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let deeper = other_folder.path().join("a folder/deeper");
+        fs::create_dir_all(&deeper).unwrap();
+        let first = project_passes_its_cases(folder.path(), "c", &|_| {});
+        assert_eq!(first, project_passes_its_cases(&deeper, "c", &|_| {}));
+        sdk_carries_every_field_of_a_check(folder.path(), "rule.c", include_str!("languages/echo.c"));
+        sdk_carries_every_column(folder.path(), "rule.c", include_str!("languages/columns.c"));
+        let quota = ("rule.c", include_str!("languages/quota.c"));
+        sdk_carries_every_fact_of_an_author(folder.path(), quota, ("pingward.toml", "\nauthors = true"));
+
+        let rule = folder.path().join("my-ban-rule/rule.c");
+        let text = fs::read_to_string(&rule).unwrap();
+        fs::write(&rule, text.replace("row->presence", "row->presense")).unwrap();
+        let done = run(folder.path(), &["policy", "build", "my-ban-rule"]);
+        let stderr = String::from_utf8_lossy(&done.stderr);
+        let line = 1 + text.lines().position(|line| line.contains("row->presence")).unwrap();
+        assert_eq!(done.status.code(), Some(1));
+        assert!(stderr.contains(&format!("rule.c:{line}:")) && stderr.contains("presense"), "{stderr}");
+        assert!(stderr.contains("clang failed, see its messages above"), "{stderr}");
+    }
+
+    #[test]
+    fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
+        let Some(tools) = javascript_tools().filter(|_| is_installed("node")) else {
+            test_support::skip(
+                "policies in JavaScript were not built: run npm ci --prefix plugins/cookbook/ripe-atlas-js",
+            );
+            return;
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let prepare = |project: &Path| symlink(&tools, project.join("node_modules")).unwrap();
+        let built = project_passes_its_cases(folder.path(), "js", &prepare);
+        assert!(built.iter().all(|component| component.len() < 2 << 20));
+
+        sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
+        sdk_carries_every_column(folder.path(), "rule.js", include_str!("languages/columns.js"));
+        let quota = ("rule.js", include_str!("languages/quota.js"));
+        sdk_carries_every_fact_of_an_author(folder.path(), quota, ("package.json", r#", "authors": true"#));
+
+        let rule = folder.path().join("my-ban-rule/rule.js");
+        let text = fs::read_to_string(&rule).unwrap();
+        for (wrong, place) in
+            [("\nexport const x = {{;\n", "rule.js:"), ("\nnoSuchName.call();\n", "noSuchName is not defined")]
+        {
+            fs::write(&rule, format!("{text}{wrong}")).unwrap();
+            let (code, stderr) = run_err(folder.path(), &["policy", "build", "my-ban-rule"]);
+            assert!(code == 1 && stderr.contains("componentize-qjs failed: ") && stderr.contains(place), "{stderr}");
+        }
+    }
 }

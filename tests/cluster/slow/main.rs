@@ -1,5 +1,5 @@
 //! End-to-end tests that take minutes, or need a browser, a proxy or a compiler. `cargo test` does not run them;
-//! `.ci/run slow` does.
+//! `.ci/run slow` does. It runs the modules named `long` only with `--release`.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
@@ -17,10 +17,7 @@ mod event_source;
 mod address_filter;
 mod balancers;
 mod builtins;
-mod claims;
 mod console;
-mod consortium;
-mod cuts;
 mod event_streams;
 mod exports;
 mod faults_command;
@@ -28,18 +25,13 @@ mod formats;
 mod hints;
 mod lab;
 mod languages;
-mod large_components;
 mod lone_follower;
+mod long;
 mod manual;
 mod mirrors;
 mod outage_messages;
 mod payouts;
 mod policies;
-mod procedures;
 mod readme;
-mod slots;
-mod slow_line;
 mod small_disks;
-mod stolen_secrets;
-mod super_faults;
 mod time_servers;

@@ -11,42 +11,6 @@ use serde_json::Value;
 use crate::bombs;
 
 #[test]
-fn policy_change_with_two_hundred_followers_loses_no_ping_and_no_stream() {
-    let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) =
-        start_demo(folder.path(), &format!("--followers 200 --flaky 0 --validators 0 --round-ms {}", stretched(4_000)));
-    let all_up = |number: u64| {
-        let round = get_round(&api, number);
-        (round["up"].as_u64(), round["down"].as_u64(), round["unknown"].as_u64())
-    };
-    // On a busy machine the super is late at times, and some members are unknown then. So the change is repeated until
-    // all its rounds are complete. No member may be down in any of them.
-    let mut ban_rounds = 3;
-    until("a change of the policy without unknown members", || {
-        let start = until("all 200 followers to be up", || {
-            Some(last_round(&api)).filter(|last| *last > 0 && all_up(*last).0 == Some(200))
-        });
-        let before = active_digest(&api);
-        ban_rounds += 1;
-        let config = format!(r#"{{"warn":5,"suspend":6,"ban":7,"ban_rounds":{ban_rounds}}}"#);
-        demo.type_line(&format!("swap ban builtin:ban-strikes {config}"));
-        until("the new policy", || (active_digest(&api) != before).then_some(()));
-        let end = last_round(&api) + 3;
-        wait_for_round(&api, end);
-        let digests: Vec<Value> = (start..=end).map(|number| policy_of_round(&api, number)).collect();
-        let changes = digests.windows(2).filter(|pair| pair[0] != pair[1]).count();
-        assert_eq!(changes, 1, "the policy must change once: {digests:?}");
-        let rounds: Vec<_> = (start..=end).map(all_up).collect();
-        assert!(rounds.iter().all(|(_, down, _)| *down == Some(0)), "{rounds:?}");
-        rounds.iter().all(|round| *round == (Some(200), Some(0), Some(0))).then_some(())
-    });
-    let nodes = get(&api, "/v1/nodes?limit=1000");
-    assert!(nodes["nodes"].as_array().unwrap().iter().all(|node| node["connected"] == true));
-    demo.type_line("quit");
-    assert!(demo.wait_for_exit().success());
-}
-
-#[test]
 fn expensive_component_is_rejected_while_rounds_continue() {
     let folder = tempfile::tempdir().unwrap();
     let good = policy_config("builtin:ban-strikes", "{ warn = 1, suspend = 2, ban = 3, ban_rounds = 6 }");
@@ -80,19 +44,6 @@ fn expensive_component_is_rejected_while_rounds_continue() {
 }
 
 #[test]
-fn every_other_kind_of_fault_brings_the_previous_policy_back() {
-    check_replacements(&[
-        ("loop", "fuel", "fuel"),
-        ("grow", "memory", "memory"),
-        ("recurse", "stack", "stack"),
-        ("refuse", "refused", "it does not want to"),
-        ("log", "log", "log"),
-        ("length", "length", "memory"),
-        ("huge", "output", "bytes"),
-    ]);
-}
-
-#[test]
 fn policies_run_under_a_limit_on_the_address_space() {
     let folder = tempfile::tempdir().unwrap();
     // A child process compiles this component, and the super itself compiles the builtin reward policy.
@@ -105,4 +56,60 @@ fn policies_run_under_a_limit_on_the_address_space() {
     let _followers = start_followers(&site, folder.path(), 1);
     let ban = &get(&site.api, "/v1/policies")["slots"]["ban"];
     assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window-c"), Some(0)));
+}
+
+/// `cargo test` has the same cases with fewer followers and fewer kinds of fault.
+mod long {
+    use super::*;
+
+    #[test]
+    fn policy_change_with_two_hundred_followers_loses_no_ping_and_no_stream() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut demo, api) = start_demo(
+            folder.path(),
+            &format!("--followers 200 --flaky 0 --validators 0 --round-ms {}", stretched(4_000)),
+        );
+        let all_up = |number: u64| {
+            let round = get_round(&api, number);
+            (round["up"].as_u64(), round["down"].as_u64(), round["unknown"].as_u64())
+        };
+        // On a busy machine the super is late at times, and some members are unknown then. So the change is repeated
+        // until all its rounds are complete. No member may be down in any of them.
+        let mut ban_rounds = 3;
+        until("a change of the policy without unknown members", || {
+            let start = until("all 200 followers to be up", || {
+                Some(last_round(&api)).filter(|last| *last > 0 && all_up(*last).0 == Some(200))
+            });
+            let before = active_digest(&api);
+            ban_rounds += 1;
+            let config = format!(r#"{{"warn":5,"suspend":6,"ban":7,"ban_rounds":{ban_rounds}}}"#);
+            demo.type_line(&format!("swap ban builtin:ban-strikes {config}"));
+            until("the new policy", || (active_digest(&api) != before).then_some(()));
+            let end = last_round(&api) + 3;
+            wait_for_round(&api, end);
+            let digests: Vec<Value> = (start..=end).map(|number| policy_of_round(&api, number)).collect();
+            let changes = digests.windows(2).filter(|pair| pair[0] != pair[1]).count();
+            assert_eq!(changes, 1, "the policy must change once: {digests:?}");
+            let rounds: Vec<_> = (start..=end).map(all_up).collect();
+            assert!(rounds.iter().all(|(_, down, _)| *down == Some(0)), "{rounds:?}");
+            rounds.iter().all(|round| *round == (Some(200), Some(0), Some(0))).then_some(())
+        });
+        let nodes = get(&api, "/v1/nodes?limit=1000");
+        assert!(nodes["nodes"].as_array().unwrap().iter().all(|node| node["connected"] == true));
+        demo.type_line("quit");
+        assert!(demo.wait_for_exit().success());
+    }
+
+    #[test]
+    fn every_other_kind_of_fault_brings_the_previous_policy_back() {
+        check_replacements(&[
+            ("loop", "fuel", "fuel"),
+            ("grow", "memory", "memory"),
+            ("recurse", "stack", "stack"),
+            ("refuse", "refused", "it does not want to"),
+            ("log", "log", "log"),
+            ("length", "length", "memory"),
+            ("huge", "output", "bytes"),
+        ]);
+    }
 }

@@ -85,44 +85,6 @@ fn loopback_bytes() -> u64 {
 }
 
 #[test]
-fn a_follower_takes_only_its_budget_and_yields_to_its_owner() {
-    with_own_mounts(|site| {
-        let validator = new_validator(site);
-        let _validator = start_validator(site, &validator);
-        seal_large(&validator, 256);
-
-        let home = Site::of_follower(site.folder.parent().unwrap(), "home", site);
-        mount_small_disk(&home);
-        let free_bytes = || Space::of(&home.folder.join("data")).unwrap().free_bytes;
-
-        let before = loopback_bytes();
-        let running = home.start();
-        wait_until_current(&home, &validator);
-        assert!(loopback_bytes() - before < 12 << 20, "the network has 16 MiB");
-        assert!(home.run_ok(&["status"]).contains("2 MiB for records, to keep 4 MiB of the disk free"));
-
-        for _ in 0..200 {
-            seal_large(&validator, 1);
-            assert!(free_bytes() >= RESERVE_BYTES);
-        }
-
-        shell(&home, "cat /dev/zero >data/photos || true");
-        wait_for_status(&home, "the deletion", |status| {
-            status["records_budget_bytes"] == 0 && status["records_kept"].as_u64().is_some_and(|kept| kept <= 1)
-        });
-        until("the advice", || home.doctor().contains("earns without records").then_some(()));
-        seal_large(&validator, 2);
-        shell(&home, "rm data/photos");
-        wait_until_current(&home, &validator);
-
-        running.stop();
-        home.add_config("[records]\nkeep = \"none\"\n");
-        let _running = home.start();
-        until("the whole disk", || (free_bytes() > (16 << 20) - 100_000).then_some(()));
-    });
-}
-
-#[test]
 fn a_follower_warns_when_a_full_disk_costs_its_records() {
     with_own_mounts(|site| {
         let _validator = start_validator(site, &new_validator(site));
@@ -170,4 +132,47 @@ fn a_validator_with_a_low_disk_raises_an_alert_and_deletes_nothing() {
         fs::remove_file(data.join("photos")).unwrap();
         wait_for_status(site, "the end of the alert", |status| !has_alert(status));
     });
+}
+
+/// The unit tests of the budget and of the retention have these rules without a real disk.
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_follower_takes_only_its_budget_and_yields_to_its_owner() {
+        with_own_mounts(|site| {
+            let validator = new_validator(site);
+            let _validator = start_validator(site, &validator);
+            seal_large(&validator, 256);
+
+            let home = Site::of_follower(site.folder.parent().unwrap(), "home", site);
+            mount_small_disk(&home);
+            let free_bytes = || Space::of(&home.folder.join("data")).unwrap().free_bytes;
+
+            let before = loopback_bytes();
+            let running = home.start();
+            wait_until_current(&home, &validator);
+            assert!(loopback_bytes() - before < 12 << 20, "the network has 16 MiB");
+            assert!(home.run_ok(&["status"]).contains("2 MiB for records, to keep 4 MiB of the disk free"));
+
+            for _ in 0..200 {
+                seal_large(&validator, 1);
+                assert!(free_bytes() >= RESERVE_BYTES);
+            }
+
+            shell(&home, "cat /dev/zero >data/photos || true");
+            wait_for_status(&home, "the deletion", |status| {
+                status["records_budget_bytes"] == 0 && status["records_kept"].as_u64().is_some_and(|kept| kept <= 1)
+            });
+            until("the advice", || home.doctor().contains("earns without records").then_some(()));
+            seal_large(&validator, 2);
+            shell(&home, "rm data/photos");
+            wait_until_current(&home, &validator);
+
+            running.stop();
+            home.add_config("[records]\nkeep = \"none\"\n");
+            let _running = home.start();
+            until("the whole disk", || (free_bytes() > (16 << 20) - 100_000).then_some(()));
+        });
+    }
 }

@@ -27,39 +27,6 @@ fn every_excuse_has_a_scenario_that_needs_it() {
 }
 
 #[test]
-fn the_oracle_detects_an_endless_excuse_and_an_excused_member_that_is_shown_as_up() {
-    for (bug, expected) in [(PlantedBug::EndlessExcuse, "got no strike"), (PlantedBug::ExcusedAsUp, "did not serve")] {
-        let violation =
-            run_seed(0, Options { bug, ..Options::scripted(Script::LoneFault, 3, 1) }).violation.unwrap_or_default();
-        assert!(violation.contains(expected), "{bug:?}: {violation}");
-        let options = Options { bug, listed: 3, ..Options::scripted(Script::NewList, 2, 1) };
-        let violation = run_seed(0, options).violation.unwrap_or_default();
-        assert!(violation.contains(expected) && violation.contains("listed member"), "{bug:?}: {violation}");
-    }
-}
-
-#[test]
-fn the_oracle_detects_the_faults_of_feature_level_5() {
-    for (script, fault) in [
-        (Script::BlindSupers, "failed and passed nowhere, but is in the pool"),
-        (Script::TwoFamilies, "works, but is not in the pool"),
-        (Script::StoppingOrigin, "kept up with the stopped origin, but is not in the pool"),
-    ] {
-        let options =
-            Options { scenario: Scenario::Scripted(script), bug: PlantedBug::LevelFive, ..Options::default() };
-        let mut violations = (0..4).filter_map(|seed| run_seed(seed, options).violation);
-        assert!(violations.any(|violation| violation.contains(fault)), "{script:?}");
-    }
-}
-
-#[test]
-fn the_oracle_detects_a_deliberate_bug() {
-    let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
-    let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);
-    assert!(violations.any(|violation| violation.contains("has a wrong state at entry")));
-}
-
-#[test]
 fn a_lost_disk_needs_the_abstention_a_current_state_and_a_new_attempt() {
     for (bug, expected) in [
         (PlantedBug::NoAbstention, "signs two roots"),
@@ -81,11 +48,52 @@ fn rare_cases_of_the_scripts_keep_all_invariants() {
     }
 }
 
-#[test]
-fn distant_supers_replace_their_leader_in_time_and_old_ones_cannot_harm_a_restore() {
-    for seed in 0..6 {
-        let run = run_seed(seed, Options { scenario: Scenario::Continents, ..Options::default() });
-        assert_eq!(run.violation, None, "sim --continents --seed {seed}");
-        assert_eq!((run.counts["failovers"], run.counts["restores"]), (5, 1));
+/// `cargo test` plants other bugs for the oracle, and `.ci/run simulations` has distant supers.
+mod long {
+    use super::*;
+
+    #[test]
+    fn the_oracle_detects_an_endless_excuse_and_an_excused_member_that_is_shown_as_up() {
+        for (bug, expected) in
+            [(PlantedBug::EndlessExcuse, "got no strike"), (PlantedBug::ExcusedAsUp, "did not serve")]
+        {
+            let violation = run_seed(0, Options { bug, ..Options::scripted(Script::LoneFault, 3, 1) })
+                .violation
+                .unwrap_or_default();
+            assert!(violation.contains(expected), "{bug:?}: {violation}");
+            let options = Options { bug, listed: 3, ..Options::scripted(Script::NewList, 2, 1) };
+            let violation = run_seed(0, options).violation.unwrap_or_default();
+            assert!(violation.contains(expected) && violation.contains("listed member"), "{bug:?}: {violation}");
+        }
+    }
+
+    #[test]
+    fn the_oracle_detects_the_faults_of_feature_level_5() {
+        for (script, fault) in [
+            (Script::BlindSupers, "failed and passed nowhere, but is in the pool"),
+            (Script::TwoFamilies, "works, but is not in the pool"),
+            (Script::StoppingOrigin, "kept up with the stopped origin, but is not in the pool"),
+        ] {
+            let options =
+                Options { scenario: Scenario::Scripted(script), bug: PlantedBug::LevelFive, ..Options::default() };
+            let mut violations = (0..4).filter_map(|seed| run_seed(seed, options).violation);
+            assert!(violations.any(|violation| violation.contains(fault)), "{script:?}");
+        }
+    }
+
+    #[test]
+    fn the_oracle_detects_a_deliberate_bug() {
+        let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
+        let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);
+        assert!(violations.any(|violation| violation.contains("has a wrong state at entry")));
+    }
+
+    #[test]
+    fn distant_supers_replace_their_leader_in_time_and_old_ones_cannot_harm_a_restore() {
+        for seed in 0..6 {
+            let run = run_seed(seed, Options { scenario: Scenario::Continents, ..Options::default() });
+            assert_eq!(run.violation, None, "sim --continents --seed {seed}");
+            assert_eq!((run.counts["failovers"], run.counts["restores"]), (5, 1));
+        }
     }
 }

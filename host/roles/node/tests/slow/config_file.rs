@@ -266,13 +266,18 @@ async fn a_single_super_applies_every_edit_at_a_start_and_at_a_reload() {
     table.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_group_applies_every_edit_at_a_start_and_at_a_reload() {
-    let mut table = Table::new(3).await;
-    table.run_edits(Trigger::Reload).await;
-    table.run_interruptions().await;
-    table.require_approvals().await;
-    table.run_edits(Trigger::Reload).await;
-    table.run_edits(Trigger::Start).await;
-    table.stop().await;
+/// A single super gets the same edits above, and `cargo test` edits the files of a group.
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_group_applies_every_edit_at_a_start_and_at_a_reload() {
+        let mut table = Table::new(3).await;
+        table.run_edits(Trigger::Reload).await;
+        table.run_interruptions().await;
+        table.require_approvals().await;
+        table.run_edits(Trigger::Reload).await;
+        table.run_edits(Trigger::Start).await;
+        table.stop().await;
+    }
 }

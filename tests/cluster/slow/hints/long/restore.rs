@@ -3,7 +3,7 @@
 use api::view::AlertCode;
 use cluster::kit::{Process, Site, get, last_round, run, run_err, seal_record, start_group, until, wait_for_round};
 
-use super::{alerts, command, operate, wait_for, wait_for_end, wait_for_voters};
+use crate::hints::{alerts, command, operate, wait_for, wait_for_end, wait_for_voters};
 
 /// Where the files of a super end, as text that sorts by time.
 fn end_of_files(findings: &str) -> &str {

@@ -9,7 +9,7 @@ use kernel::{Answer, Command, NodeId, Points, Rejection, Reply, RowWrite, testin
 use store::{Disk, Store};
 use supernode::SuperPart;
 
-use super::{command, operate, wait_for, wait_for_end, wait_for_voters};
+use crate::hints::{command, operate, wait_for, wait_for_end, wait_for_voters};
 
 /// Runs a stopped super in this process, where `act` controls it.
 fn take_over(site: &Site, act: impl AsyncFnOnce(&SuperPart)) {
