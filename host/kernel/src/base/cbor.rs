@@ -1,7 +1,5 @@
 //! CBOR for large values: fast encoding of long columns of small numbers, and codecs that are compiled only once.
 
-use alloc::borrow::Cow;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
@@ -68,26 +66,6 @@ macro_rules! impl_codec {
     };
 }
 pub(crate) use impl_codec;
-
-impl<T: Codec> Codec for Arc<T> {
-    fn to_cbor(&self) -> Vec<u8> {
-        T::to_cbor(self)
-    }
-
-    fn read_cbor(decoder: &mut Decoder<'_>) -> Result<Self, minicbor::decode::Error> {
-        T::read_cbor(decoder).map(Self::new)
-    }
-}
-
-impl<T: Codec + Clone> Codec for Cow<'_, T> {
-    fn to_cbor(&self) -> Vec<u8> {
-        T::to_cbor(self)
-    }
-
-    fn read_cbor(decoder: &mut Decoder<'_>) -> Result<Self, minicbor::decode::Error> {
-        T::read_cbor(decoder).map(Cow::Owned)
-    }
-}
 
 /// Encodes a field with its [`Codec`].
 pub fn encode<C, T: Codec, W: Write>(value: &T, encoder: &mut Encoder<W>, _: &mut C) -> Result<(), Error<W::Error>> {

@@ -5,7 +5,7 @@ use kernel::base::cbor::Codec as _;
 use openraft::raft::AppendEntriesRequest;
 use store::LogEntry;
 use tonic::Status;
-use wire::raft::{COMMAND_BYTES, ENTRY_BYTES};
+use wire::raft::ENTRY_BYTES;
 
 use crate::types::{self, RaftEntry, Types};
 
@@ -56,9 +56,4 @@ pub(crate) fn check_consecutive(append: &AppendEntriesRequest<Types>) -> Result<
 
 pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command, InvalidEntry> {
     Command::from_cbor(bytes).map_err(InvalidEntry::new)
-}
-
-/// Whether a command is short enough for the log.
-pub(crate) fn fits_log(command: &Command) -> bool {
-    command.to_cbor().len() <= COMMAND_BYTES
 }

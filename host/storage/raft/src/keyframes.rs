@@ -15,10 +15,10 @@ use store::{KEYFRAME_ROUNDS, Store};
 
 use crate::blocking::BlockingMode;
 use crate::log::LogView;
-use crate::types::{Proposal, RaftEntry};
+use crate::types::RaftEntry;
 
 pub(crate) fn is_due_after(entry: &RaftEntry) -> bool {
-    let EntryPayload::Normal(Proposal(command)) = &entry.payload else { return false };
+    let EntryPayload::Normal(command) = &entry.payload else { return false };
     matches!(&**command, Command::Settle(settle) if settle.round.0.is_multiple_of(KEYFRAME_ROUNDS))
 }
 

@@ -12,24 +12,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use kernel::base::cbor::Codec as _;
 use kernel::{Command, LogIndex, NodeId, Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::raft::WriteOption;
 use parking_lot::Mutex;
-use store::Exclusion;
+use store::{EncodedCommand, Exclusion};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use wire::raft::{FORWARD_BYTES, FORWARD_COMMANDS};
+use wire::raft::{COMMAND_BYTES, FORWARD_BYTES, FORWARD_COMMANDS};
 
-use crate::encoding;
 use crate::group::{Core, GroupError, Inner};
 use crate::messages::calls::LeaderAnswer;
 use crate::network::CallError;
 use crate::runtime;
-use crate::types::{Proposal, RaftPlace, Types};
+use crate::types::{RaftPlace, Types};
 
 mod leader_call;
 
@@ -62,7 +60,7 @@ pub(crate) struct Waiting {
 }
 
 struct WaitingProposal {
-    command: Arc<Command>,
+    command: EncodedCommand,
     result: oneshot::Sender<Attempt<ProposeResult>>,
 }
 
@@ -80,8 +78,10 @@ impl Inner {
         };
 
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
-        let mut answers: Vec<Option<ProposeResult>> =
-            commands.iter().map(|command| (!encoding::fits_log(command)).then_some(Err(GroupError::TooLong))).collect();
+        let mut answers: Vec<Option<ProposeResult>> = commands
+            .iter()
+            .map(|command| (command.bytes().len() > COMMAND_BYTES).then_some(Err(GroupError::TooLong)))
+            .collect();
         let mut metrics = core.raft.server_metrics();
         let mut known_leader = None;
 
@@ -144,12 +144,12 @@ impl Inner {
         inner: &Arc<Self>,
         core: &Core,
         leader: u64,
-        commands: Vec<Arc<Command>>,
+        commands: Vec<EncodedCommand>,
         deadline: Instant,
     ) -> Vec<Attempt<ProposeResult>> {
         let command = match commands.as_slice() {
             // The leader refuses a whole call if it has a command that only a leader may propose.
-            [command] if !command.is_leader_only() => Arc::clone(command),
+            [command] if !command.is_leader_only() => command.clone(),
             _ => return inner.send_commands(core, leader, &commands, deadline).await,
         };
 
@@ -190,7 +190,7 @@ impl Inner {
         &self,
         core: &Core,
         leader: u64,
-        commands: &[Arc<Command>],
+        commands: &[EncodedCommand],
         deadline: Instant,
     ) -> Vec<Attempt<ProposeResult>> {
         if leader == core.id {
@@ -203,7 +203,7 @@ impl Inner {
         let mut attempts = Vec::with_capacity(commands.len());
         let mut rest = commands;
         while !rest.is_empty() {
-            let bytes = encode_batch(rest);
+            let bytes = first_batch(rest);
 
             let count = bytes.len();
             let call = Box::pin(self.calls.forward(core.route(leader), &replica, bytes, deadline));
@@ -348,7 +348,7 @@ impl Inner {
     }
 
     /// Proposes a command here; `None` if this replica does not lead, or no majority answers it yet.
-    pub(crate) async fn propose_locally(&self, core: &Core, command: &Arc<Command>) -> Option<ProposeResult> {
+    pub(crate) async fn propose_locally(&self, core: &Core, command: &EncodedCommand) -> Option<ProposeResult> {
         let attempts = write_commands(core, std::slice::from_ref(command), Instant::now() + PROPOSE_TIMEOUT).await;
         match attempts.into_iter().next()? {
             Attempt::Done(answer) => Some(answer),
@@ -390,14 +390,13 @@ async fn while_awaited<R, T>(results: &mut [oneshot::Sender<R>], work: impl Futu
     }
 }
 
-/// Encodes as many of the first `commands` as one call to the leader carries.
-fn encode_batch(commands: &[Arc<Command>]) -> Vec<Vec<u8>> {
+/// The bytes of as many of the first `commands` as one call to the leader carries.
+fn first_batch(commands: &[EncodedCommand]) -> Vec<Vec<u8>> {
     let mut batch = Vec::new();
     let mut bytes = 0;
     for command in commands.iter().take(FORWARD_COMMANDS) {
-        let encoded = command.to_cbor();
-        bytes += encoded.len();
-        batch.push(encoded);
+        bytes += command.bytes().len();
+        batch.push(command.bytes().to_vec());
         if bytes > FORWARD_BYTES {
             break;
         }
@@ -405,13 +404,13 @@ fn encode_batch(commands: &[Arc<Command>]) -> Vec<Vec<u8>> {
     batch
 }
 
-fn proposed_by(node: NodeId, mut command: Command) -> Arc<Command> {
+fn proposed_by(node: NodeId, mut command: Command) -> EncodedCommand {
     command.set_via(node);
-    Arc::new(command)
+    command.into()
 }
 
 /// Proposes commands here, as long as this replica leads.
-async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
+async fn write_commands(core: &Core, commands: &[EncodedCommand], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
     let allowed: Vec<bool> = {
         let check = core.machine.state_check().lock();
         commands.iter().map(|command| check.allows(command)).collect()
@@ -421,12 +420,8 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
         return append_commands(core, commands, deadline).await;
     }
 
-    let rest: Vec<_> = commands
-        .iter()
-        .zip(&allowed)
-        .filter(|(_, allowed)| **allowed)
-        .map(|(command, _)| Arc::clone(command))
-        .collect();
+    let rest: Vec<_> =
+        commands.iter().zip(&allowed).filter(|(_, allowed)| **allowed).map(|(command, _)| command.clone()).collect();
     let mut attempts =
         if rest.is_empty() { Vec::new() } else { append_commands(core, &rest, deadline).await }.into_iter();
 
@@ -439,9 +434,9 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
 
 /// Appends commands to the log, and waits for their results. Once openraft has a command, other replicas may store it
 /// even if this one cannot. So from then on, every failure is [`GroupError::Unknown`].
-async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
+async fn append_commands(core: &Core, commands: &[EncodedCommand], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
     let unknown = || Attempt::Done(Err(GroupError::Unknown));
-    let written = core.raft.client_write_many(commands.iter().cloned().map(Proposal), WriteOption::default()).await;
+    let written = core.raft.client_write_many(commands.iter().cloned(), WriteOption::default()).await;
     let mut written = match written {
         // If the core stops, the stream returns an error and ends early. It is polled after its end, hence `fuse`.
         Ok(written) => written.fuse(),

@@ -2,20 +2,18 @@
 //! a new version of openraft cannot change the encoding of old data.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::sync::Arc;
 
-use kernel::{Command, Rejection, Reply};
+use kernel::{Rejection, Reply};
 use openraft::EntryPayload;
 use openraft::impls::leader_id_std;
-use store::{LastApplied, LogEntry, LogPosition, Membership, Payload, Replica, Vote};
+use store::{EncodedCommand, LastApplied, LogEntry, LogPosition, Membership, Payload, Replica, Vote};
 
 use crate::runtime::Runtime;
 
 openraft::declare_raft_types!(
     /// The type parameters that pingward sets for openraft.
     pub Types:
-        D = Proposal,
+        D = EncodedCommand,
         R = Result<Reply, Rejection>,
         NodeId = u64,
         Node = Replica,
@@ -38,22 +36,6 @@ pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Typ
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 /// A snapshot: metadata and bytes.
 pub type Snapshot = openraft::type_config::alias::SnapshotOf<Types, store::Spool>;
-
-/// A command to put into the log. Clones share it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Proposal(pub Arc<Command>);
-
-impl From<Command> for Proposal {
-    fn from(command: Command) -> Self {
-        Self(Arc::new(command))
-    }
-}
-
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a command")
-    }
-}
 
 /// Converts a log position from openraft's type.
 pub const fn place(from: &RaftPlace) -> LogPosition {
@@ -109,7 +91,7 @@ pub struct BadMembership(String);
 pub fn log_entry(from: &RaftEntry) -> LogEntry {
     let payload = match &from.payload {
         EntryPayload::Blank => Payload::Blank,
-        EntryPayload::Normal(Proposal(command)) => Payload::Command(Arc::clone(command)),
+        EntryPayload::Normal(command) => Payload::Command(command.clone()),
         EntryPayload::Membership(members) => Payload::Membership(membership(members)),
     };
     LogEntry { place: place(&from.log_id), payload }
@@ -119,7 +101,7 @@ pub fn log_entry(from: &RaftEntry) -> LogEntry {
 pub fn raft_entry(from: LogEntry) -> Result<RaftEntry, BadMembership> {
     let payload = match from.payload {
         Payload::Blank => EntryPayload::Blank,
-        Payload::Command(command) => EntryPayload::Normal(Proposal(command)),
+        Payload::Command(command) => EntryPayload::Normal(command),
         Payload::Membership(members) => EntryPayload::Membership(raft_membership(members)?),
     };
     Ok(RaftEntry { log_id: raft_place(from.place), payload })
@@ -142,7 +124,7 @@ pub fn raft_last_applied(from: LastApplied) -> Result<(Option<RaftPlace>, Stored
 
 #[cfg(test)]
 mod tests {
-    use kernel::{NodeId, StartTerm, Term};
+    use kernel::{Command, NodeId, StartTerm, Term};
 
     use super::*;
 
@@ -158,7 +140,7 @@ mod tests {
     #[test]
     fn conversions_round_trip() {
         let command = Command::StartTerm(StartTerm { term: Term(7), leader: NodeId([1; 32]), now_ms: 5 });
-        let payloads = [Payload::Blank, Payload::Command(Arc::new(command)), Payload::Membership(members())];
+        let payloads = [Payload::Blank, Payload::Command(command.into()), Payload::Membership(members())];
         for (payload, index) in payloads.into_iter().zip(0..) {
             let entry = LogEntry { place: LogPosition { term: 3, index }, payload };
             let bytes = entry.to_bytes().unwrap();

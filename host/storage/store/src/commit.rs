@@ -42,6 +42,20 @@ pub(crate) enum Row {
     Payout(u32),
 }
 
+/// A command that history stores.
+pub(crate) struct AppliedCommand<'a> {
+    pub(crate) index: LogIndex,
+    pub(crate) command: &'a Command,
+    /// Its CBOR, if the caller has it from the log.
+    pub(crate) bytes: Option<&'a [u8]>,
+}
+
+impl<'a> AppliedCommand<'a> {
+    pub(crate) const fn new(index: LogIndex, command: &'a Command) -> Self {
+        Self { index, command, bytes: None }
+    }
+}
+
 impl Store {
     /// Stores commands that were applied without a log. `entries` are stored as history; `writes` are all rows that
     /// `apply` returned for them, in order. On success, everything is on disk. On failure, nothing takes effect.
@@ -50,7 +64,7 @@ impl Store {
     /// [`StoreError::AlreadyApplied`] and [`StoreError::Mismatch`] change nothing, and the store remains usable. After
     /// [`StoreError::MustReopen`] it must be reopened.
     pub fn commit(&self, entries: &[Entry], writes: &[RowWrite]) -> Result<(), StoreError> {
-        let entries: Vec<_> = entries.iter().map(|entry| (entry.index, &entry.command)).collect();
+        let entries: Vec<_> = entries.iter().map(|entry| AppliedCommand::new(entry.index, &entry.command)).collect();
         let last_applied = metas(writes).next().and_then(LastApplied::without_log);
         self.commit_rows(
             begin(&self.database)?,
@@ -70,13 +84,15 @@ impl Store {
         last_applied: &LastApplied,
     ) -> Result<(), StoreError> {
         self.checkpoint()?;
-        self.commit_rows(begin(&self.database)?, commands, writes, Some((last_applied.clone(), false)))
+
+        let entries: Vec<_> = commands.iter().map(|(index, command)| AppliedCommand::new(*index, command)).collect();
+        self.commit_rows(begin(&self.database)?, &entries, writes, Some((last_applied.clone(), false)))
     }
 
     pub(crate) fn commit_rows(
         &self,
         transaction: WriteTransaction,
-        entries: &[(LogIndex, &Command)],
+        entries: &[AppliedCommand<'_>],
         writes: &[RowWrite],
         last_applied: Option<(LastApplied, bool)>,
     ) -> Result<(), StoreError> {
@@ -96,7 +112,7 @@ impl Store {
 
         let level = meta.map(|meta| meta.level).unwrap_or_default();
         if level.has(Feature::CompactHistory) && bytes.full_from.is_none() {
-            bytes.full_from = entries.first().map(|(index, _)| *index);
+            bytes.full_from = entries.first().map(|entry| entry.index);
         }
 
         let mut rows = BTreeMap::new();
@@ -183,9 +199,9 @@ pub(crate) fn begin(database: &Database) -> Result<WriteTransaction, StoreError>
 
 /// Checks that the log indexes of the entries ascend, begin after the stored ones, and end at the log index in the
 /// rows.
-fn check(entries: &[(LogIndex, &Command)], writes: &[RowWrite], applied: LogIndex) -> Result<(), StoreError> {
+fn check(entries: &[AppliedCommand<'_>], writes: &[RowWrite], applied: LogIndex) -> Result<(), StoreError> {
     let mut last = applied;
-    for (index, _) in entries {
+    for AppliedCommand { index, .. } in entries {
         if *index <= last {
             return Err(StoreError::AlreadyApplied { index: *index, applied: last });
         }

@@ -73,6 +73,7 @@ pub use records::{KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealRe
 use redb::Database;
 pub use replay::KEYFRAME_ROUNDS;
 pub use rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
+pub use rows::encoded_command::EncodedCommand;
 use rows::file_format::{self, FileFormat};
 pub use rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use rows::log_entry::{LogEntry, Payload};

@@ -7,16 +7,15 @@
 //! entry, together with the position of that entry. After a failed write, the store accepts no more results.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::{io, mem};
 
-use kernel::{Command, LogIndex, RowWrite};
+use kernel::{LogIndex, RowWrite};
 use parking_lot::{Mutex, MutexGuard};
 use redb::{Durability, ReadTransaction, ReadableDatabase as _};
 
-use crate::commit::{self, Row};
+use crate::commit::{self, AppliedCommand, Row};
 use crate::error::{StoreError, disk_error};
-use crate::{LastApplied, Store};
+use crate::{EncodedCommand, LastApplied, Store};
 
 /// The queue of a store.
 #[derive(Debug, Default)]
@@ -41,7 +40,7 @@ struct Queue {
 
 #[derive(Debug, Default)]
 pub(crate) struct Results {
-    commands: Vec<(LogIndex, Arc<Command>)>,
+    commands: Vec<(LogIndex, EncodedCommand)>,
     pub(crate) writes: Vec<RowWrite>,
     /// The position in `writes` of each row that a later write can replace.
     positions: BTreeMap<Row, usize>,
@@ -93,7 +92,7 @@ impl Store {
     /// [`StoreError::MustReopen`] if an earlier write has failed.
     pub fn queue(
         &self,
-        commands: Vec<(LogIndex, Arc<Command>)>,
+        commands: Vec<(LogIndex, EncodedCommand)>,
         writes: Vec<RowWrite>,
         last_applied: &LastApplied,
         cost: u64,
@@ -172,7 +171,12 @@ impl Store {
             transaction.set_two_phase_commit(false);
             transaction.set_durability(Durability::None).map_err(disk_error)?;
         }
-        let entries: Vec<_> = results.commands.iter().map(|(index, command)| (*index, &**command)).collect();
+
+        let entries: Vec<_> = results
+            .commands
+            .iter()
+            .map(|(index, command)| AppliedCommand { index: *index, command, bytes: Some(command.bytes()) })
+            .collect();
         self.commit_rows(transaction, &entries, &results.writes, results.last_applied.map(|applied| (applied, false)))
     }
 }

@@ -74,7 +74,7 @@ impl Inner {
         let others = self.read_clocks(core, answers).await;
         let Some(adjust) = self.view.read(|state| self.time.compare(&state.meta, &others)) else { return };
         let jump_ms = adjust.jump_ms;
-        let reply = self.propose_locally(core, &Arc::new(Command::AdjustTime(adjust))).await;
+        let reply = self.propose_locally(core, &Command::AdjustTime(adjust).into()).await;
         if jump_ms == 0 || !matches!(reply, Some(Ok(Ok(_)))) {
             return;
         }

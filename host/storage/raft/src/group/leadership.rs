@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kernel::{Command, CreateCluster, LogIndex, NodeId, StartTerm, State, Super, Term, UpdateSupers};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
-use store::Exclusion;
+use store::{EncodedCommand, Exclusion};
 
 use super::clocks::Answers;
 use super::{Core, GroupError, Inner, Leadership};
@@ -204,7 +204,7 @@ impl Inner {
 
     /// Proposes a command that only the leader may propose, and retries while this replica leads.
     async fn propose_as_leader(&self, core: &Core, command: Command) -> Result<(), GroupError> {
-        let command = Arc::new(command);
+        let command = EncodedCommand::from(command);
         loop {
             match self.propose_locally(core, &command).await {
                 Some(Ok(Ok(_))) => return Ok(()),

@@ -1,7 +1,6 @@
 //! Applies committed entries in batches, and answers their proposers.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use std::{io, mem};
@@ -9,13 +8,13 @@ use std::{io, mem};
 use kernel::{Command, LogIndex, Operation, Outcome, Rejection, Reply, RowWrite, SharedRows, State};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder};
-use store::Exclusion;
+use store::{EncodedCommand, Exclusion};
 
 use super::{MAX_BACKLOG_BYTES, MAX_BATCH, Shared};
 use crate::keyframes;
 use crate::log::error_chain;
 use crate::state_lock::StateUpdate;
-use crate::types::{Proposal, RaftEntry, Types, membership, place};
+use crate::types::{RaftEntry, Types, membership, place};
 
 /// The backlog counts each entry with its size in the log, and with this estimate for the rows that it changes.
 const ENTRY_BYTES: u64 = 1 << 10;
@@ -40,7 +39,7 @@ impl EntryBatch {
     /// Whether it has an operation that can change all members of a list, a table or a payout.
     fn has_bulk_operation(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
-            let EntryPayload::Normal(Proposal(command)) = &entry.payload else { return false };
+            let EntryPayload::Normal(command) = &entry.payload else { return false };
             matches!(
                 command.operation(),
                 Some(Operation::SyncList(_) | Operation::SetLabelTable(_) | Operation::ReturnPayout { .. })
@@ -50,7 +49,7 @@ impl EntryBatch {
 
     fn has_settlement(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
-            matches!(&entry.payload, EntryPayload::Normal(Proposal(command)) if matches!(**command, Command::Settle(_)))
+            matches!(&entry.payload, EntryPayload::Normal(command) if matches!(**command, Command::Settle(_)))
         })
     }
 }
@@ -65,7 +64,7 @@ fn is_read_at_start(entry: &RaftEntry) -> bool {
     match &entry.payload {
         EntryPayload::Blank => false,
         EntryPayload::Membership(_) => true,
-        EntryPayload::Normal(Proposal(command)) => {
+        EntryPayload::Normal(command) => {
             matches!(**command, Command::CreateCluster(_) | Command::RaiseLevel(_))
         }
     }
@@ -156,7 +155,7 @@ impl Shared {
         let EntryBatch { entries: batch, requested, bytes, needs_checkpoint } = batch;
         let is_keyframe_due = needs_keyframe(&batch);
 
-        let mut commands: Vec<(LogIndex, Arc<Command>)> = Vec::new();
+        let mut commands: Vec<(LogIndex, EncodedCommand)> = Vec::new();
         let mut waiting: VecDeque<PendingReply> = VecDeque::with_capacity(batch.len());
         let mut writes: Vec<RowWrite> = Vec::new();
         let mut events = Vec::new();
@@ -172,7 +171,7 @@ impl Shared {
                     last_applied.membership_at = Some(at);
                     Ok(Reply::Done)
                 }
-                EntryPayload::Normal(Proposal(command)) => {
+                EntryPayload::Normal(command) => {
                     // History depends on the level of each command, so the store gets the rows on both sides of a change.
                     let raises_level = matches!(*command, Command::RaiseLevel(_));
                     if raises_level {

@@ -1,7 +1,6 @@
 //! Messages round-trip, and received values are within their limits or malformed.
 
 use std::fmt::Debug;
-use std::sync::Arc;
 
 use kernel::base::cbor::Codec as _;
 use kernel::{Command, Digest, NodeId, Rejection, Reply, StartTerm, Term};
@@ -149,7 +148,7 @@ fn fuzz_raft_messages() {
     let route = Some(ROUTE);
     let vote = Some(VOTE);
     let last = Some(PLACE);
-    let entries = vec![entry(501, Payload::Blank), entry(502, Payload::Command(Arc::new(command())))];
+    let entries = vec![entry(501, Payload::Blank), entry(502, Payload::Command(command().into()))];
     fuzz(&[pb::Append { previous: last, committed: last, ..append(entries) }], |append| {
         write_append(append.route?, &read_append(&append).ok()?).ok()
     });

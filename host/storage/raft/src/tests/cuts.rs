@@ -175,7 +175,7 @@ impl Driver {
         let mut state = State::default();
         for entry in &self.entries[..entries] {
             if let EntryPayload::Normal(command) = &entry.payload {
-                let _ = state.apply(LogIndex(entry.log_id.index), &command.0);
+                let _ = state.apply(LogIndex(entry.log_id.index), command);
             }
         }
         state

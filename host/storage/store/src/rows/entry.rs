@@ -4,7 +4,6 @@
 //! Below level 5, a settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
 //! signed. They are nearly random and hardly deflate, so they are stored once, and restored when the entry is read.
 
-use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use kernel::base::cbor::Codec as _;
@@ -14,6 +13,7 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::append::append;
+use crate::commit::AppliedCommand;
 use crate::error::{StoreError, disk_error};
 use crate::history::Quota;
 use crate::rows::file_format::HistoryBytes;
@@ -27,27 +27,35 @@ const TABLE: &str = "entries";
 const SEATS: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-struct StoredCommand<'a> {
+struct StoredCommand {
     /// Bit i is set if the round-trip times of the report's i-th seat are stored only in the partial report.
     #[n(0)]
     deduplicated: u64,
     #[cbor(n(1), with = "kernel::base::cbor")]
-    command: Cow<'a, Command>,
+    command: Command,
 }
 
-/// Encodes the row of an entry.
-fn pack(packer: &mut Packer, level: FeatureLevel, command: &Command) -> Result<Vec<u8>, StoreError> {
-    let bytes = if let Command::Settle(settle) = command {
-        if level.has(Feature::HistoryColumns) {
-            return settlement::pack(packer, settle);
+/// The start of a [`StoredCommand`] in which nothing is deduplicated: an array of two, and 0. The command follows.
+const UNCHANGED_HEAD: &[u8] = &[0x82, 0];
+
+/// Encodes the row of an entry. `bytes` is the CBOR of the command, if that exists already.
+fn pack(
+    packer: &mut Packer,
+    level: FeatureLevel,
+    command: &Command,
+    bytes: Option<&[u8]>,
+) -> Result<Vec<u8>, StoreError> {
+    let stored = match (command, bytes) {
+        (Command::Settle(settle), _) if level.has(Feature::HistoryColumns) => return settlement::pack(packer, settle),
+        (Command::Settle(settle), _) => {
+            let mut settle = settle.clone();
+            let deduplicated = deduplicate_round_trips(&mut settle);
+            encode(TABLE, &StoredCommand { deduplicated, command: Command::Settle(settle) })?
         }
-        let mut settle = settle.clone();
-        let deduplicated = deduplicate_round_trips(&mut settle);
-        encode(TABLE, &StoredCommand { deduplicated, command: Cow::Owned(Command::Settle(settle)) })
-    } else {
-        encode(TABLE, &StoredCommand { deduplicated: 0, command: Cow::Borrowed(command) })
+        (_, Some(bytes)) => [UNCHANGED_HEAD, bytes].concat(),
+        (_, None) => [UNCHANGED_HEAD, &command.to_cbor()].concat(),
     };
-    bytes.map(|bytes| packer.pack(&bytes))
+    Ok(packer.pack(&stored))
 }
 
 /// The whole row of an entry, from its value in the table.
@@ -61,8 +69,7 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<Command, StoreError> {
         return Ok(Command::Settle(Box::new(settle)));
     }
 
-    let StoredCommand { deduplicated, command } = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
-    let mut command = command.into_owned();
+    let StoredCommand { deduplicated, mut command } = decode(TABLE, key, &pack::unpack(TABLE, key, row)?)?;
     if let Command::Settle(settle) = &mut command {
         restore_round_trips(settle, deduplicated);
     }
@@ -104,12 +111,12 @@ pub(crate) fn write_all(
     packer: &mut Packer,
     level: FeatureLevel,
     history: &HistoryBytes,
-    entries: &[(LogIndex, &Command)],
+    entries: &[AppliedCommand<'_>],
 ) -> Result<u64, StoreError> {
     let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
     let mut space = 0;
-    let rows = entries.iter().map(|(index, command)| {
-        let mut row = pack(packer, level, command)?;
+    let rows = entries.iter().map(|AppliedCommand { index, command, bytes }| {
+        let mut row = pack(packer, level, command, *bytes)?;
         if let Command::Settle(settle) = command
             && level.has(Feature::CompactHistory)
         {
@@ -208,7 +215,7 @@ mod tests {
         // kernel do not change the fixture.
         let any = |draw: &mut Draw| StoredCommand {
             deduplicated: draw.number(),
-            command: Cow::Owned(Player::at_level(FeatureLevel(0), draw.next()).command()),
+            command: Player::at_level(FeatureLevel(0), draw.next()).command(),
         };
         check::round_trip(any, |row| encode(TABLE, row), |row| decode(TABLE, 0, row), "dd40a09060e89e24");
     }
@@ -219,7 +226,9 @@ mod tests {
         for _ in 0..200 {
             let command = player.step().entry.command;
             for level in [FeatureLevel::FOUR, FeatureLevel::NEWEST] {
-                assert_eq!(unpack(0, &pack(&mut Packer::new(), level, &command).unwrap()).unwrap(), command);
+                let row = pack(&mut Packer::new(), level, &command, None).unwrap();
+                assert_eq!(unpack(0, &row).unwrap(), command);
+                assert_eq!(pack(&mut Packer::new(), level, &command, Some(&command.to_cbor())).unwrap(), row);
             }
         }
     }
@@ -228,7 +237,7 @@ mod tests {
     fn identical_round_trips_are_stored_once() {
         let mut settle = settlement();
         let command = Command::Settle(settle.clone());
-        let row = pack(&mut Packer::new(), FeatureLevel::FOUR, &command).unwrap();
+        let row = pack(&mut Packer::new(), FeatureLevel::FOUR, &command, None).unwrap();
         assert!(row.len() < 50_000, "two random bytes per member, not four: {}", row.len());
         assert_eq!(unpack(0, &row).unwrap(), command);
         assert_eq!(deduplicate_round_trips(&mut settle), 1);
@@ -240,6 +249,6 @@ mod tests {
         let mut settle = settlement();
         settle.report.seats[0].rtt[0] ^= 1;
         let command = Command::Settle(settle);
-        assert_eq!(unpack(0, &pack(&mut Packer::new(), FeatureLevel::FOUR, &command).unwrap()).unwrap(), command);
+        assert_eq!(unpack(0, &pack(&mut Packer::new(), FeatureLevel::FOUR, &command, None).unwrap()).unwrap(), command);
     }
 }

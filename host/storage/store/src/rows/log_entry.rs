@@ -1,10 +1,8 @@
 //! An entry of the log, as it is stored and sent.
 
-use std::sync::Arc;
-
-use kernel::Command;
 use minicbor::{Decode, Encode};
 
+use crate::EncodedCommand;
 use crate::error::StoreError;
 use crate::rows::last_applied::{LogPosition, Membership};
 use crate::rows::{decode, encode};
@@ -19,7 +17,7 @@ pub enum Payload {
     Blank,
     /// A command for the kernel.
     #[n(1)]
-    Command(#[cbor(n(0), with = "kernel::base::cbor")] Arc<Command>),
+    Command(#[n(0)] EncodedCommand),
     /// The new members of the group.
     #[n(2)]
     Membership(#[n(0)] Membership),
@@ -60,7 +58,7 @@ mod tests {
         let any = |draw: &mut Draw| {
             let payload = match draw.below(3) {
                 0 => Payload::Blank,
-                1 => Payload::Command(Arc::new(Player::at_level(kernel::FeatureLevel(0), draw.next()).command())),
+                1 => Payload::Command(Player::at_level(kernel::FeatureLevel(0), draw.next()).command().into()),
                 _ => Payload::Membership(Membership {
                     voters: draw.some(|draw| draw.some(Draw::number)),
                     replicas: draw.some(|draw| (draw.number(), replica(draw))),

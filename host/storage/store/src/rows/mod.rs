@@ -30,6 +30,7 @@ pub(crate) mod checkpoint;
 mod columnar;
 pub(crate) mod day;
 pub(crate) mod dictionary;
+pub(crate) mod encoded_command;
 pub(crate) mod entry;
 pub(crate) mod keyframe;
 pub(crate) mod last_applied;

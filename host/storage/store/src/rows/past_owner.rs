@@ -7,6 +7,7 @@ use kernel::{Command, Feature, FeatureLevel, LogIndex, Meta, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
+use crate::commit::AppliedCommand;
 use crate::error::{StoreError, disk_error};
 use crate::history::{put_named, row_space};
 use crate::rows::{decode, encode, hex, meta};
@@ -41,10 +42,10 @@ const fn forgets_owners(level: FeatureLevel) -> bool {
 /// first, replace the stored row.
 pub(crate) fn write_start_if_among<'a>(
     transaction: &WriteTransaction,
-    entries: &[(LogIndex, &Command)],
+    entries: &[AppliedCommand<'_>],
     metas: impl Iterator<Item = &'a Meta>,
 ) -> Result<(), StoreError> {
-    if !entries.iter().any(|(_, command)| matches!(command, Command::RaiseLevel(_))) {
+    if !entries.iter().any(|entry| matches!(entry.command, Command::RaiseLevel(_))) {
         return Ok(());
     }
 

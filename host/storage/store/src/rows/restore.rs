@@ -1,10 +1,11 @@
 //! The time between a backup and its restore. Whatever the cluster did in that time is lost, so sums that overlap it may
 //! be smaller than they once were. These rows are stored permanently.
 
-use kernel::{Command, LogIndex, Meta};
+use kernel::{Command, Meta};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, WriteTransaction};
 
+use crate::commit::AppliedCommand;
 use crate::error::StoreError;
 use crate::history::put_numbered;
 use crate::rows::{decode, each_u64_row, encode, meta};
@@ -25,14 +26,14 @@ pub(crate) struct LostTime {
 /// Stores the lost time if one of the entries is a restore. Call it before `after` replaces the stored row.
 pub(crate) fn write_if_among(
     transaction: &WriteTransaction,
-    entries: &[(LogIndex, &Command)],
+    entries: &[AppliedCommand<'_>],
     after: &Meta,
 ) -> Result<(), StoreError> {
-    if let Some((index, _)) = entries.iter().find(|(_, command)| matches!(command, Command::Restore(_)))
+    if let Some(restore) = entries.iter().find(|entry| matches!(entry.command, Command::Restore(_)))
         && let Some(before) = meta::stored(transaction)?.filter(|before| before.cluster != after.cluster)
     {
         let lost = LostTime { from_ms: before.stamp_ms, to_ms: after.stamp_ms };
-        put_numbered(transaction, RESTORES, index.0, &encode(TABLE, &lost)?)?;
+        put_numbered(transaction, RESTORES, restore.index.0, &encode(TABLE, &lost)?)?;
     }
     Ok(())
 }

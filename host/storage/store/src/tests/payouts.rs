@@ -1,7 +1,6 @@
 //! Payouts outlive all history, and reach every copy of a store.
 
 use std::io::{Seek as _, Write as _};
-use std::sync::Arc;
 
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::points::payout::rows_digest;
@@ -51,7 +50,7 @@ fn payouts_outlive_history_and_are_in_snapshots_keyframes_and_backups() {
     let [queued, installed, restored] = [(); 3].map(|()| Store::open(&Disk::memory(), PLENTY).unwrap());
     for Step { entry, writes, .. } in &steps {
         let applied = Some(LogPosition { term: 1, index: entry.index.0 });
-        let commands = vec![(entry.index, Arc::new(entry.command.clone()))];
+        let commands = vec![(entry.index, entry.command.clone().into())];
         queued.queue(commands, writes.clone(), &LastApplied { applied, ..LastApplied::default() }, 0).unwrap();
     }
 

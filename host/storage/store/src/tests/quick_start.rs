@@ -1,7 +1,6 @@
 //! A large file opens without being read, also after a crash, and its damage is found all the same.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use kernel::LogIndex;
 
@@ -12,7 +11,7 @@ use super::records::{GENESIS, SMALL, batches_of};
 use crate::{Disk, FileKind, KEEP_SIGNED_ROOTS, LastApplied, Records, Store, StoreError, segments_folder};
 
 fn queue(store: &Store, steps: Vec<Step>, player: &Player) {
-    let commands = steps.iter().map(|step| (step.entry.index, Arc::new(step.entry.command.clone()))).collect();
+    let commands = steps.iter().map(|step| (step.entry.index, step.entry.command.clone().into())).collect();
     let last_applied = LastApplied::without_log(&player.state.meta).unwrap();
     store.queue(commands, steps.into_iter().flat_map(|step| step.writes).collect(), &last_applied, 1).unwrap();
 }

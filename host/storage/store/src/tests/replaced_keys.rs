@@ -1,7 +1,6 @@
 //! The history of a member continues under a new key.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use kernel::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, TRANSFER_TYPE};
 use kernel::points::ledger::Account;
@@ -65,7 +64,7 @@ impl Story {
         let [queued, installed] = [(); 2].map(|()| Store::open(&Disk::memory(), PLENTY).unwrap());
         for Step { entry, writes, .. } in &self.steps {
             let applied = Some(LogPosition { term: 1, index: entry.index.0 });
-            let commands = vec![(entry.index, Arc::new(entry.command.clone()))];
+            let commands = vec![(entry.index, entry.command.clone().into())];
             queued.queue(commands, writes.clone(), &LastApplied { applied, ..LastApplied::default() }, 0).unwrap();
         }
 
