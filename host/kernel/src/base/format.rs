@@ -74,16 +74,36 @@ pub fn format_utc(ms: u64) -> String {
 
 /// Bytes as lowercase hex digits, which are only formatted if they are shown.
 pub fn hex(bytes: &[u8]) -> impl Display {
-    fmt::from_fn(|f| {
-        let (words, rest) = bytes.as_chunks();
-        words.iter().try_for_each(|word| write!(f, "{:016x}", u64::from_be_bytes(*word)))?;
-        rest.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    let digit = |value: u8| if value < 10 { b'0' + value } else { b'a' + (value - 10) };
+
+    // A key is written in one piece, so that its `String` is allocated once.
+    fmt::from_fn(move |f| {
+        for piece in bytes.chunks(32) {
+            let mut pairs = [[0; 2]; 32];
+            for (pair, byte) in pairs.iter_mut().zip(piece) {
+                *pair = [digit(byte >> 4), digit(byte & 15)];
+            }
+
+            let (digits, _unused) = pairs.as_flattened().split_at(2 * piece.len());
+            f.write_str(str::from_utf8(digits).expect("hex digits are ASCII"))?;
+        }
+        Ok(())
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hex_has_two_digits_for_each_byte() {
+        let bytes: [u8; 256] = core::array::from_fn(|at| at as u8);
+        let mut expected = String::new();
+        for byte in bytes {
+            expected += &format!("{byte:02x}");
+            assert_eq!(format!("{}", hex(&bytes[..=usize::from(byte)])), expected);
+        }
+    }
 
     #[test]
     fn a_duration_has_at_most_two_units_unless_it_is_exact() {

@@ -110,32 +110,55 @@ pub struct Changes {
 pub struct ChangeContext {
     settings: Settings,
     /// The nodes that the cluster knows, by the key that a change has.
-    nodes: BTreeMap<NodeId, NamedNode>,
+    nodes: BTreeMap<NodeId, KnownNode>,
     policies: BTreeMap<Digest, Option<PolicyRow>>,
+}
+
+/// The facts behind a [`NamedNode`]. Its texts are made later, because most events are never read.
+#[derive(Clone, Debug)]
+struct KnownNode {
+    latest_key: NodeId,
+    name: Option<String>,
+}
+
+impl KnownNode {
+    fn read(key: &NodeId, state: &State) -> Option<Self> {
+        let latest_key = state.latest_key(key);
+        let validator = state.validators.get(&latest_key);
+        let is_super = state.meta.seats.iter().any(|row| row.holder.node == latest_key);
+        if !is_super && validator.is_none() && !state.members.contains_key(&latest_key) {
+            return None;
+        }
+
+        let name = name_of(state, &latest_key).or_else(|| non_empty(&validator?.name));
+        Some(Self { latest_key, name })
+    }
 }
 
 impl ChangeContext {
     /// Reads the nodes and the policies that the changes name.
     pub fn read(changes: &[ChangeLogEntry], state: &State) -> Self {
-        let words = || changes.iter().flat_map(words_of);
-        let keys = words().filter_map(key_in).chain(changes.iter().filter_map(|change| change.via));
-
-        let named = |key: NodeId| {
-            let node = state.latest_key(&key);
-            let validator = state.validators.get(&node);
-            let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
-            let name = name_of(state, &node).or_else(|| non_empty(&validator?.name));
-            let label = name.as_ref().map_or_else(|| key.short(), |name| format!("{name} ({})", key.short()));
-            let is_known = state.members.contains_key(&node) || validator.is_some() || is_super;
-            is_known.then(|| (key, NamedNode { node: node.to_string(), name, label }))
-        };
-
-        let digests: BTreeSet<Digest> = words().filter_map(digest_in).collect();
-        Self {
-            settings: state.meta.settings.clone(),
-            nodes: keys.collect::<BTreeSet<_>>().into_iter().filter_map(named).collect(),
-            policies: digests.into_iter().map(|digest| (digest, state.policies.get(&digest).cloned())).collect(),
+        let mut nodes = BTreeMap::new();
+        let mut policies = BTreeMap::new();
+        for change in changes {
+            for key in words_of(change).filter_map(key_in).chain(change.via) {
+                nodes.extend(KnownNode::read(&key, state).map(|node| (key, node)));
+            }
+            for digest in words_of(change).filter_map(digest_in) {
+                policies.entry(digest).or_insert_with(|| state.policies.get(&digest).cloned());
+            }
         }
+
+        Self { settings: state.meta.settings.clone(), nodes, policies }
+    }
+
+    fn named_node(&self, key: &NodeId) -> Option<NamedNode> {
+        let KnownNode { latest_key, name } = self.nodes.get(key)?;
+        let label = match name {
+            Some(name) => format!("{name} ({})", key.short()),
+            None => key.short(),
+        };
+        Some(NamedNode { node: latest_key.to_string(), name: name.clone(), label })
     }
 
     /// Adds the policies that the state has dropped.
@@ -154,7 +177,7 @@ impl ChangeContext {
     fn with_labels(&self, text: &str) -> String {
         let label = |word: &str| {
             if let Some(key) = key_in(word) {
-                return Some(self.nodes.get(&key).map_or_else(|| key.short(), |node| node.label.clone()));
+                return Some(self.named_node(&key).map_or_else(|| key.short(), |node| node.label));
             }
 
             let short = digest_in(word).and_then(|_| word.strip_prefix("sha256:")?.get(..8))?;
@@ -257,7 +280,7 @@ impl ChangeView {
             } else {
                 None
             },
-            nodes: keys.iter().filter_map(|key| context.nodes.get(key).cloned()).collect(),
+            nodes: keys.iter().filter_map(|key| context.named_node(key)).collect(),
             diff,
         }
     }

@@ -69,6 +69,19 @@ impl ChangeLogEntry {
     pub fn about(&self) -> Option<ChangeSubject> {
         self.typed_subject.clone().or_else(|| untyped::parse(self))
     }
+
+    /// Whether the line is only about a detail of one member. Scripts make such changes by the thousand.
+    pub fn is_member_detail(&self) -> bool {
+        matches!(
+            self.about(),
+            Some(
+                ChangeSubject::Class(_)
+                    | ChangeSubject::Endpoint(_)
+                    | ChangeSubject::Labels(_)
+                    | ChangeSubject::FirstOwner(_)
+            )
+        )
+    }
 }
 
 /// What a line of the change log is about. The values before and after are in the line itself.

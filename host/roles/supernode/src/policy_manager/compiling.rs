@@ -262,7 +262,7 @@ impl PolicyManager {
                 };
 
                 match event {
-                    Ok(event) if matches!(*event, ClusterEvent::Policy { .. } | ClusterEvent::Changed(_)) => break,
+                    Ok(event) if may_concern_policies(&event) => break,
                     Ok(_) => {}
                     Err(RecvError::Lagged(_)) => break,
                     Err(RecvError::Closed) => return Ok(()),
@@ -270,6 +270,13 @@ impl PolicyManager {
             }
         }
     }
+}
+
+fn may_concern_policies(event: &ClusterEvent) -> bool {
+    if let ClusterEvent::Changed(change) = event {
+        return !change.is_member_detail();
+    }
+    matches!(event, ClusterEvent::Policy { .. })
 }
 
 fn has_large_component(state: &State, policy: Digest) -> bool {

@@ -95,6 +95,8 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
             let policy = policy.as_ref().map_or_else(|| "none".to_owned(), Digest::to_string);
             tracing::info!(slot = slot.name(), policy, what = kind.name(), round = round.0, detail, "policy event");
         }
+        // Changes of single members would flood the log of every super. The change log has them.
+        ClusterEvent::Changed(change) if change.is_member_detail() => tracing::debug!(?change, "member changed"),
         ClusterEvent::Changed(change) => {
             tracing::info!(
                 what = change.subject,
