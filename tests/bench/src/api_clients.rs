@@ -12,7 +12,6 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
 use net::keys::NodeKey;
-use rest::capacity::REQUESTS;
 use serde_json::json;
 use test_cluster::kit::try_until;
 use tokio::net::TcpStream;
@@ -45,10 +44,8 @@ impl ApiGroup {
     /// Measures changes of members' classes at the leader.
     pub(crate) async fn load(&self, clients: usize, time: Duration, reason: &str) -> Result<Throughput> {
         let leader = self.leader()?;
-        // A super rejects further requests as `busy`. So further clients share a connection, and the time that they
-        // wait for it counts towards their latency.
         let mut connections = Vec::new();
-        for _ in 0..clients.min(REQUESTS) {
+        for _ in 0..clients {
             connections.push(Mutex::new(connect(leader.rest).await?));
         }
         let connections = Arc::new(connections);
@@ -64,7 +61,7 @@ impl ApiGroup {
                 .body(json!({ "class": number, "reason": reason }).to_string());
             let connections = Arc::clone(&connections);
             async move {
-                let connection = connections.get(number % clients % connections.len()).context("no connection")?;
+                let connection = connections.get(number % clients).context("no connection")?;
                 send(&mut *connection.lock().await, request?).await
             }
         };

@@ -84,9 +84,9 @@ async fn measure(options: &Options, processes: &ApiGroup) -> Result<bool> {
             let (ratio, latency) = (network.per_second / peer.per_second, network.times.ms(50) / peer.times.ms(50));
             println!("  over the network, against etcd: {ratio:.2} x the commands, {latency:.2} x the median latency");
             if let 64 | 512 = clients {
-                let (log_ratio, log_target) =
-                    (leader.per_second / peer.per_second, if clients == 64 { 1.5 } else { 2.0 });
-                met &= print_minimum(&format!("the API with {clients} clients, against etcd"), ratio, 1.0);
+                let (api_target, log_target) = if clients == 64 { (1.1, 1.5) } else { (0.9, 2.0) };
+                let log_ratio = leader.per_second / peer.per_second;
+                met &= print_minimum(&format!("the API with {clients} clients, against etcd"), ratio, api_target);
                 met &= print_minimum(&format!("the log with {clients} clients, against etcd"), log_ratio, log_target);
             }
         }

@@ -15,11 +15,15 @@ use std::time::Duration;
 use api::problem::{Code, Problem};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::input::BODY_BYTES;
 use super::unsent::UnsentResponses;
 use crate::Answer;
 
 /// Maximum number of concurrent requests.
-pub const REQUESTS: usize = 256;
+pub const REQUESTS: usize = 768;
+/// A read or an upload counts as this many requests, because it may hold a thread and much memory. A small change
+/// mostly waits for the log, which commits more at once if more are waiting.
+const HEAVY_WEIGHT: u32 = 3;
 /// Maximum number of open event streams.
 const EVENT_STREAMS: usize = 256;
 /// Maximum number of record streams: each may buffer a batch with its proofs, about 4 MiB.
@@ -151,11 +155,36 @@ impl RequestPermit {
         Self { requests: Arc::clone(requests), permit: Arc::default() }
     }
 
-    /// Takes the capacity.
-    pub fn acquire(&self) -> Result<(), Problem> {
-        let permit = Arc::clone(&self.requests).try_acquire_owned().map_err(|_| Problem::of(Code::Busy))?;
+    pub(crate) fn acquire_for_body(&self, bytes: usize) -> Result<(), Problem> {
+        self.acquire_weight(if bytes > BODY_BYTES { HEAVY_WEIGHT } else { 1 })
+    }
+
+    pub(crate) fn acquire_for_read(&self) -> Result<(), Problem> {
+        self.acquire_weight(HEAVY_WEIGHT)
+    }
+
+    fn acquire_weight(&self, weight: u32) -> Result<(), Problem> {
+        let permit = Arc::clone(&self.requests).try_acquire_many_owned(weight).map_err(|_| Problem::of(Code::Busy))?;
         // If the request has a permit already, the second one is dropped here.
         let _second = self.permit.set(permit);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count_admitted(acquire: fn(&RequestPermit) -> Result<(), Problem>) -> usize {
+        let capacity = Capacity::default();
+        let permits: Vec<_> = (0..1_000).map(|_| RequestPermit::new(&capacity.requests)).collect();
+        permits.iter().filter(|permit| acquire(permit).is_ok()).count()
+    }
+
+    #[test]
+    fn more_changes_than_reads_may_be_in_progress() {
+        assert_eq!(count_admitted(|permit| permit.acquire_for_body(BODY_BYTES)), 768);
+        assert_eq!(count_admitted(|permit| permit.acquire_for_body(BODY_BYTES + 1)), 256);
+        assert_eq!(count_admitted(RequestPermit::acquire_for_read), 256);
     }
 }

@@ -89,7 +89,7 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
     let bytes = tokio::time::timeout(timeout, read_all).await.map_err(|_| Problem::of(Code::BodyTimeout))??;
 
     if let Some(permit) = permit {
-        permit.acquire()?;
+        permit.acquire_for_body(bytes.len())?;
     }
     Ok(bytes.into())
 }

@@ -145,7 +145,7 @@ async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: 
 
     if is_limited {
         // Requests with a body acquire the permit in `input::body`, when the body is complete.
-        if is_read && let Err(busy) = permit.acquire() {
+        if is_read && let Err(busy) = permit.acquire_for_read() {
             return busy.into_response();
         }
         request.extensions_mut().insert(permit.clone());
