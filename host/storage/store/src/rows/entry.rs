@@ -1,5 +1,6 @@
 //! A command of the log as history stores it: deflated CBOR. From feature level 5 on, a [`settlement`] has a form of
 //! its own, and a large row is split into [`pieces`]. From level 10 on, a small settlement uses a [`dictionary`].
+//! A batch of records whose bodies would not shrink is not deflated.
 //!
 //! Below level 5, a settlement has the round-trip times of each super twice: in the report, and in the partial report that the super
 //! signed. They are nearly random and hardly deflate, so they are stored once, and restored when the entry is read.
@@ -7,6 +8,7 @@
 use std::ops::RangeInclusive;
 
 use kernel::base::cbor::Codec as _;
+use kernel::records::order::Order;
 use kernel::round::PartialReport;
 use kernel::{Command, Feature, FeatureLevel, LogIndex, Seat, Settle};
 use minicbor::{Decode, Encode};
@@ -25,6 +27,8 @@ const TABLE: &str = "entries";
 
 /// Only the first 64 seats of a report are deduplicated, because `deduplicated` has one bit for each.
 const SEATS: usize = 64;
+/// A batch with fewer bytes of payloads is always deflated. That takes little time, and its headers shrink.
+const SMALL_BATCH_BYTES: usize = 4 << 10;
 
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 struct StoredCommand {
@@ -55,7 +59,26 @@ fn pack(
         (_, Some(bytes)) => [UNCHANGED_HEAD, bytes].concat(),
         (_, None) => [UNCHANGED_HEAD, &command.to_cbor()].concat(),
     };
+
+    if let Command::Order(order) = command
+        && !is_worth_deflating(order)
+    {
+        return Ok(pack::plain(&stored));
+    }
     Ok(packer.pack(&stored))
+}
+
+/// Deflating random bytes takes about ten times as long as deflating repetitive ones, and saves nothing.
+fn is_worth_deflating(order: &Order) -> bool {
+    let records = || order.records.iter().map(|submitted| &submitted.record);
+    let payload_bytes: usize = records().map(|record| record.payload.len()).sum();
+    if payload_bytes < SMALL_BATCH_BYTES {
+        return true;
+    }
+
+    let random = records().filter(|record| pack::looks_random(record.body()));
+    let random_bytes: usize = random.map(|record| record.body().len()).sum();
+    random_bytes <= payload_bytes / 2
 }
 
 /// The whole row of an entry, from its value in the table.
@@ -193,6 +216,9 @@ pub(crate) fn drop_oldest(
 
 #[cfg(test)]
 mod tests {
+    use kernel::records::order::SubmittedRecord;
+    use kernel::records::record::Record;
+
     use super::*;
     use crate::rows::check;
     use crate::tests::draw::Draw;
@@ -231,6 +257,32 @@ mod tests {
                 assert_eq!(pack(&mut Packer::new(), level, &command, Some(&command.to_cbor())).unwrap(), row);
             }
         }
+    }
+
+    #[test]
+    fn a_batch_is_deflated_unless_it_is_large_and_mostly_random() {
+        let mut draw = Draw::new(1);
+        let author = draw.node();
+        let random: Vec<u8> = (0..65_536).map(|_| draw.next() as u8).collect();
+        let text = b"The quick brown fox jumps over the lazy dog. ".repeat(1_000);
+
+        let is_plain = |bodies: &[&[u8]]| {
+            let mut order = Order::default();
+            for body in bodies {
+                let record = Record::new(author, [b"{}\n".as_slice(), *body].concat(), None);
+                order.records.push(SubmittedRecord { record, forward: 0, expires_ms: 1 });
+            }
+
+            let command = Command::Order(Box::new(order));
+            let row = pack(&mut Packer::new(), FeatureLevel::NEWEST, &command, None).unwrap();
+            assert_eq!(unpack(0, &row).unwrap(), command);
+            row[0] == pack::PLAIN
+        };
+
+        assert!(is_plain(&[random.as_slice()]));
+        assert!(is_plain(&random.chunks(256).collect::<Vec<_>>()));
+        assert!(!is_plain(&[&random[..1_000]]));
+        assert!(!is_plain(&[&random[..8_000], text.as_slice(), b"".as_slice()]));
     }
 
     #[test]

@@ -61,7 +61,7 @@ impl Packer {
     /// Encodes bytes as a row.
     pub(crate) fn pack(&mut self, bytes: &[u8]) -> Vec<u8> {
         let deflated = (bytes.len() >= DEFLATED_FROM).then(|| deflate(&mut self.general, bytes));
-        deflated.flatten().unwrap_or_else(|| [&[PLAIN], bytes].concat())
+        deflated.flatten().unwrap_or_else(|| plain(bytes))
     }
 
     /// Like [`Packer::pack`], for bytes that are independent numbers. It looks only for runs of one byte: other
@@ -69,7 +69,7 @@ impl Packer {
     pub(crate) fn pack_numbers(&mut self, bytes: &[u8]) -> Vec<u8> {
         let numbers = self.numbers.get_or_insert_with(|| compressor(THOROUGH_LEVEL, CompressionStrategy::RLE));
         let deflated = (bytes.len() >= NUMBERS_DEFLATED_FROM).then(|| deflate(numbers, bytes));
-        deflated.flatten().filter(|row| row.len() <= bytes.len()).unwrap_or_else(|| [&[PLAIN], bytes].concat())
+        deflated.flatten().filter(|row| row.len() <= bytes.len()).unwrap_or_else(|| plain(bytes))
     }
 
     /// Deflates bytes as the continuation of a dictionary, so that they can refer to it. `None` if that failed.
@@ -84,6 +84,26 @@ impl Packer {
         }
         finish(primed, bytes, Vec::new())
     }
+}
+
+/// Encodes bytes as a row without deflating them.
+pub(super) fn plain(bytes: &[u8]) -> Vec<u8> {
+    [&[PLAIN], bytes].concat()
+}
+
+/// Guesses from 16 samples of 16 bytes whether data is compressed or encrypted, so that deflating cannot shrink it.
+/// Data below about 200 bytes never looks random, and repeats of random data go unnoticed.
+pub(super) fn looks_random(bytes: &[u8]) -> bool {
+    let mut seen = [false; 256];
+    let sections = bytes.chunks(bytes.len().div_ceil(16).max(1));
+    for byte in sections.flat_map(|section| section.iter().take(16)) {
+        if let Some(is_seen) = seen.get_mut(usize::from(*byte)) {
+            *is_seen = true;
+        }
+    }
+
+    // 256 random bytes have about 162 different values, and text has fewer than 100.
+    seen.into_iter().filter(|is_seen| *is_seen).count() >= 140
 }
 
 /// Undoes [`Packer::deflate_after`]; `None` if the input is invalid, or the result has more than `max_bytes`.
