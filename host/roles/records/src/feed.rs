@@ -4,6 +4,7 @@
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
+use futures_util::FutureExt as _;
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use kernel::{Digest, LogIndex};
 use store::{Records, StoreError};
@@ -108,6 +109,36 @@ impl NewBatches {
         loop {
             if let Some(found) = self.next().await?.find(digest) {
                 return Some(found);
+            }
+        }
+    }
+
+    /// Waits for a record that was submitted after this subscription began. Calls `search_store` only if the feed may
+    /// never bring the record, because a proof from the store reads and hashes all bodies of its batch again.
+    pub(crate) async fn wait_or_search<E, F>(
+        mut self,
+        digest: Digest,
+        may_be_repeated: bool,
+        search_store: impl Fn() -> F,
+    ) -> Result<RecordWithProof, E>
+    where
+        F: Future<Output = Result<Option<RecordWithProof>, E>>,
+    {
+        // A repeated record may have been stored long ago, so only the batches that have already arrived are tried.
+        let announced =
+            if may_be_repeated { self.wait_for(digest).now_or_never().flatten() } else { self.wait_for(digest).await };
+        if let Some(found) = announced {
+            return Ok(found);
+        }
+
+        loop {
+            // Subscribe first, so that no batch is stored unnoticed between the search and the wait.
+            self.0 = self.0.resubscribe();
+            if let Some(found) = search_store().await? {
+                return Ok(found);
+            }
+            if let Some(found) = self.wait_for(digest).await {
+                return Ok(found);
             }
         }
     }

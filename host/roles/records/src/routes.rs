@@ -114,6 +114,10 @@ pub async fn submit(
     let same_site = reject_cross_site(&request);
     let body = body(request, BODY_BYTES).await.map_err(with_size_hint)?;
 
+    // On a busy node, the sealed batch can arrive before this task sees the super's answer.
+    let new_batches = query.wait.map(|Wait::Sealed| part.feed.subscribe());
+    let mut may_be_repeated = true;
+
     let ordered = match read_signed_record(part, &body)? {
         Some(_) if query.expires_ms.is_some() => {
             let problem = Problem::new(Code::BadQuery, "expires_ms: a signed record has its expiry in its header");
@@ -131,6 +135,7 @@ pub async fn submit(
                 }
                 (key, expires_ms) => {
                     let nonce = key.map(|key| key.nonce(header::NONCE_CHARS));
+                    may_be_repeated = nonce.is_some();
                     submit_record(part, &app, create_record(part, &app, nonce, expires_ms, &body)?).await?
                 }
             }
@@ -153,9 +158,10 @@ pub async fn submit(
         ordered_ms: None,
     };
 
-    if query.wait == Some(Wait::Sealed) {
+    if let Some(new_batches) = new_batches {
         let timeout = MAX_WAIT.min(app.response_timeout / 6 * 5);
-        if let Some(sealed) = wait_until_sealed(part, digest, timeout).await? {
+        let stored = new_batches.wait_or_search(digest, may_be_repeated, move || find_stored(part, digest));
+        if let Some(sealed) = wait_until_sealed(part, digest, stored, timeout).await? {
             response.state = sealed.proof.verdict.name().into();
             response.ordered_ms = Some(sealed.ordered_ms);
             response.certificate = Some(CertificateView::of(&sealed.proof));
@@ -241,25 +247,14 @@ pub(super) fn known_cluster(part: &RecordsPart) -> Result<ClusterId, Problem> {
     })
 }
 
-/// Waits until a record is sealed; `None` after the timeout.
+/// Waits until a record is `stored` here, or a validator has its seal; `None` after the timeout.
 async fn wait_until_sealed(
     part: &RecordsPart,
     digest: Digest,
+    stored: impl Future<Output = Result<RecordWithProof, Problem>>,
     timeout: Duration,
 ) -> Result<Option<RecordWithProof>, Problem> {
     let deadline = Instant::now() + timeout;
-    let stored = async {
-        loop {
-            // Subscribe first, so that no batch is stored unnoticed between the search and the wait.
-            let mut new_batches = part.feed.subscribe();
-            if let Some(found) = find_stored(part, digest).await? {
-                return Ok(found);
-            }
-            if let Some(found) = new_batches.wait_for(digest).await {
-                return Ok(found);
-            }
-        }
-    };
 
     // The node may have no stream, or one that is behind, or it may have deleted the record.
     let fetched = async {
@@ -276,6 +271,7 @@ async fn wait_until_sealed(
     };
 
     tokio::select! {
+        biased;
         found = stored => found.map(Some),
         found = fetched => Ok(Some(found)),
         () = sleep_until(deadline) => Ok(None),

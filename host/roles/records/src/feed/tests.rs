@@ -1,4 +1,3 @@
-use futures_util::FutureExt as _;
 use store::{Disk, KEEP_SIGNED_ROOTS};
 
 use super::*;
@@ -95,6 +94,25 @@ async fn a_waiter_gets_its_record_with_a_proof_or_learns_that_it_missed_batches(
     let last = 2 + CAPACITY as u64;
     feed.publish((3..=last).map(batch), LogIndex(last));
     assert_eq!(slow.wait_for(digest).await, None);
+}
+
+#[test]
+fn a_submitter_searches_the_store_only_if_the_feed_may_never_bring_its_record() {
+    let digest = record(RECORDS + 2).digest();
+    let outcome = |published: u64, may_be_repeated: bool| {
+        let feed = SealedFeed::default();
+        let new_batches = feed.subscribe();
+        feed.publish((1..=published).map(batch), LogIndex(published));
+
+        let found = new_batches.wait_or_search(digest, may_be_repeated, || std::future::ready(Err("searched")));
+        found.now_or_never().map(|result| result.map(|found| found.at))
+    };
+
+    assert_eq!(outcome(1, false), None);
+    assert_eq!(outcome(1, true), Some(Err("searched")));
+    assert_eq!(outcome(2, false), Some(Ok(LogIndex(2))));
+    assert_eq!(outcome(2, true), Some(Ok(LogIndex(2))));
+    assert_eq!(outcome(2 + CAPACITY as u64, false), Some(Err("searched")), "the feed has overflowed");
 }
 
 #[test]
