@@ -1,5 +1,6 @@
 //! Commands from clients that come over the network: three supers as processes of their own, and their REST API.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use http_body_util::BodyExt as _;
 use hyper::Request;
+use hyper::body::{Body, Bytes};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
@@ -76,7 +78,10 @@ impl ApiGroup {
     }
 }
 
-pub(crate) async fn connect(address: SocketAddr) -> Result<SendRequest<String>> {
+pub(crate) async fn connect<B>(address: SocketAddr) -> Result<SendRequest<B>>
+where
+    B: Body<Data = Bytes, Error = Infallible> + Send + 'static,
+{
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
     let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;

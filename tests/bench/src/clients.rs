@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use kernel::base::random::Random;
 use tokio::task::JoinSet;
 
 use crate::figures::Samples;
@@ -13,6 +14,16 @@ pub(crate) struct Throughput {
     pub(crate) per_second: f64,
     /// The duration of each request.
     pub(crate) times: Samples,
+}
+
+/// Incompressible bytes for the request with this number.
+pub(crate) fn random_bytes(number: usize, len: usize) -> Vec<u8> {
+    let mut random = Random::new(number as u64);
+    let words: Vec<[u8; 8]> = (0..len.div_ceil(8)).map(|_| random.next_u64().to_le_bytes()).collect();
+
+    let mut bytes = words.into_flattened();
+    bytes.truncate(len);
+    bytes
 }
 
 /// Sends requests for some time. Each request gets a number of its own.

@@ -1,7 +1,6 @@
-//! The peer of the benchmarks of commits and records: three members of etcd on loopback, with default settings.
+//! The peer of the benchmarks of commits and records: three members of etcd on loopback, with default settings
+//! apart from a higher quota.
 
-use std::collections::BTreeMap;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -13,10 +12,12 @@ use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::clients::{Throughput, run_clients};
-use crate::process::cpu_seconds;
+use crate::clients::{Throughput, random_bytes, run_clients};
+use crate::process::Usage;
 
 const VALUE_BYTES: usize = 256;
+/// etcd stores every revision, so large values could fill its default quota of 2 GiB within seconds.
+const QUOTA_BYTES: u64 = 8 << 30;
 const KEYS: usize = 10_000;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -44,6 +45,12 @@ struct ResponseHeader {
     member: u64,
 }
 
+struct Leader {
+    channel: Channel,
+    version: String,
+    pid: u32,
+}
+
 /// A running cluster. Dropping it kills its members.
 pub(crate) struct Etcd {
     members: Vec<(Process, Channel)>,
@@ -67,39 +74,42 @@ impl Etcd {
             command.current_dir(etcd.folder.path()).args(["--name", name, "--initial-cluster", &cluster]);
             command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
             command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+            command.arg(format!("--quota-backend-bytes={QUOTA_BYTES}"));
             let channel = Endpoint::from_shared(client)?.timeout(ANSWER_TIMEOUT).connect_lazy();
             let process = Process::try_spawn("etcd", command.stdout(Stdio::null()).stderr(Stdio::null()))?;
             etcd.members.push((process, channel));
         }
-        println!("etcd {}: three processes, puts of {VALUE_BYTES} bytes over gRPC", etcd.leader().await?.1);
+        println!("etcd {}: three processes, puts of random values over gRPC", etcd.leader().await?.version);
         Ok(Some(etcd))
     }
 
-    /// Measures puts at the leader.
+    /// Measures puts of small values at the leader.
     pub(crate) async fn load(&self, clients: usize, time: Duration) -> Result<Throughput> {
-        let (channel, _) = self.leader().await?;
+        let (puts, _) = self.load_values(clients, time, VALUE_BYTES).await?;
+        Ok(puts)
+    }
+
+    /// Measures puts at the leader. Also returns the leader's processor time for all of them, seconds.
+    pub(crate) async fn load_values(&self, clients: usize, time: Duration, bytes: usize) -> Result<(Throughput, f64)> {
+        let Leader { channel, pid, .. } = self.leader().await?;
         let put = move |number: usize| {
-            let request = PutRequest { key: format!("key-{}", number % KEYS), value: vec![b'x'; VALUE_BYTES] };
+            let request = PutRequest { key: format!("key-{}", number % KEYS), value: random_bytes(number, bytes) };
             call(channel.clone(), "/etcdserverpb.KV/Put", request)
         };
-        run_clients(clients, time, put).await
+
+        let before = Usage::of(pid)?.cpu_seconds();
+        let puts = run_clients(clients, time, put).await?;
+        Ok((puts, Usage::of(pid)?.cpu_seconds() - before))
     }
 
-    /// The processor time of each member so far, seconds.
-    pub(crate) fn cpu_seconds(&self) -> Result<BTreeMap<String, f64>> {
-        let pids = self.members.iter().map(|(child, _)| child.id().to_string());
-        pids.map(|pid| cpu_seconds(&Path::new("/proc").join(&pid)).map(|seconds| (pid, seconds))).collect()
-    }
-
-    /// The connection to the leader, and its version.
-    async fn leader(&self) -> Result<(Channel, String)> {
+    async fn leader(&self) -> Result<Leader> {
         until_async("a leader of etcd", async || {
-            for (_, channel) in &self.members {
+            for (process, channel) in &self.members {
                 if let Ok(StatusResponse { header: Some(header), version, leader }) =
                     call(channel.clone(), "/etcdserverpb.Maintenance/Status", ()).await
                     && header.member == leader
                 {
-                    return Some((channel.clone(), version));
+                    return Some(Leader { channel: channel.clone(), version, pid: process.id() });
                 }
             }
             None

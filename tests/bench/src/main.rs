@@ -52,7 +52,6 @@ mod payout;
 mod pool;
 mod process;
 mod records;
-mod runtimes;
 mod search;
 mod settle;
 mod soak;

@@ -271,7 +271,7 @@ pub(crate) fn node_command(binary: Option<&Path>) -> Result<Command> {
 }
 
 /// Sends a request that must succeed.
-fn call(api: SocketAddr, method: &str, route: &str, headers: &[(&str, &str)], body: &str) -> Result<Answer> {
+pub(crate) fn call(api: SocketAddr, method: &str, route: &str, headers: &[(&str, &str)], body: &str) -> Result<Answer> {
     let answer = request(&api.to_string(), method, route, headers, body.as_bytes())?;
     ensure!(answer.status / 100 == 2, "{route} answered {}: {}", answer.status, answer.text);
     Ok(answer)

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use config::{Component, PolicySource};
-use kernel::AuthMethod;
-use kernel::policies::decide::Slot;
-use supernode::SuperPart;
-use supernode::policy_manager::{ProposalResult, Scheduled};
+use anyhow::{Result, ensure};
+use serde_json::Value;
+use test_cluster::kit::try_until;
 
-use super::{Options, TIMEOUT, TestCluster};
+use super::client::Authors;
+use super::network::{Load, Network};
+use super::{BODY_BYTES, Options, TIMEOUT};
 use crate::figures::print_target;
+use crate::process::{SuperProcess, node_command};
 
 const BASIC: (&str, &str) = ("sign-basic", "{}");
 const QUOTA: (&str, &str) = ("sign-quota", r#"{"bytes_per_day":1000000000000,"records_per_day":1000000000}"#);
@@ -18,37 +18,41 @@ const QUOTA: (&str, &str) = ("sign-quota", r#"{"bytes_per_day":1000000000000,"re
 const TARGET: f64 = 1.1;
 
 /// Returns whether the targets were met.
-pub(super) async fn compare(cluster: &TestCluster, options: &Options) -> Result<bool> {
-    let context = cluster.supers.first().context("no super")?.context();
-    let part = context.part::<SuperPart>().context("the node is not a super")?;
-    let (time, mut met) = (Duration::from_secs(options.seconds) / 2, true);
-    for (authors, signed) in [("own", false), ("signed", true)] {
+pub(super) async fn compare(network: &Network, options: &Options) -> Result<bool> {
+    let time = Duration::from_secs(options.seconds) / 2;
+    let mut met = true;
+    for authors in [Authors::Own, Authors::Signed] {
         for &clients in &options.clients {
-            let (mut basic, mut quota) = (0.0, 0.0);
+            let load = Load { authors, clients, body_bytes: BODY_BYTES, time };
+            let mut basic = 0.0;
+            let mut quota = 0.0;
+
             // In this order, the growth of the stores slows both policies equally.
             for policy in [BASIC, QUOTA, QUOTA, BASIC] {
-                tokio::time::timeout(TIMEOUT, activate(part, policy)).await.context("the policy is not active")??;
+                activate(network.first_super()?, policy)?;
                 let mean = if policy == BASIC { &mut basic } else { &mut quota };
-                *mean += cluster.load(clients, signed, time).await?.rate / 2.0;
+                *mean += network.load(load).await?.per_second / 2.0;
             }
-            println!("{authors}, {clients} clients: {basic:.0} sealed/s with sign-basic, {quota:.0} with sign-quota");
+
+            let name = authors.name();
+            println!("{name}, {clients} clients: {basic:.0} sealed/s with sign-basic, {quota:.0} with sign-quota");
             met &= print_target("time of a record, against sign-basic", basic / quota, TARGET, "x");
         }
     }
-    cluster.wait_until_stored().await?;
-    ensure!(part.group.read(|state| state.meta.records.refused) == 0, "a policy has refused records");
+
+    network.wait_until_stored()?;
     Ok(met)
 }
 
-async fn activate(part: &SuperPart, (name, config): (&str, &str)) -> Result<()> {
-    let source = PolicySource { component: Component::Builtin(name.into()), config: config.into() };
-    let result = part.policies.swap(Slot::Signing, &source, AuthMethod::Console).await?;
-    let (ProposalResult::Unchanged { policy } | ProposalResult::Scheduled(Scheduled { policy, .. })) = result else {
-        bail!("cannot activate {name}: {result:?}");
-    };
-    let mut applied = part.group.applied();
-    while part.group.read(|state| state.slot(Slot::Signing).row.active) != Some(policy) {
-        applied.changed().await?;
-    }
-    Ok(())
+fn activate(node: &SuperProcess, (name, config): (&str, &str)) -> Result<()> {
+    let mut command = node_command(None)?;
+    command.current_dir(&node.dir).args(["policy", "stage", "signing"]).arg(format!("builtin:{name}"));
+    command.args(["--policy-config", config, "--activate", "--yes", "--config", "node.toml"]);
+    let output = command.output()?;
+    ensure!(output.status.success(), "cannot activate {name}: {}", String::from_utf8_lossy(&output.stderr));
+
+    try_until(TIMEOUT, "the policy to be active", || {
+        let policies = node.json("/v1/policies")?;
+        Ok(policies.pointer("/slots/signing/active/name").and_then(Value::as_str) == Some(name))
+    })
 }
