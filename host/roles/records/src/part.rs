@@ -7,10 +7,12 @@ use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
 use kernel::ClusterId;
 use kernel::base::format::pluralize;
+use kernel::records::record_set::RecordSet;
 use net::tasks::{Tasks, infallible};
 use rest::bus::Events;
 use rest::capacity::blocking;
 use rest::metrics::Series;
+use store::{RecordTotals, StoreError};
 use tokio::sync::watch;
 
 use crate::budget::BudgetSource;
@@ -128,15 +130,11 @@ impl RecordsPart {
 
 fn records_status(part: &RecordsPart) -> RecordsStatus {
     let sync = part.sync.borrow().clone();
-    let figures = sync.as_ref().and_then(|sync| sync.stores().totals().ok());
     let missing = sync.as_ref().and_then(RecordSync::missing_here);
-
-    // The store's own index passes gaps, so that they hold up no stream.
-    let before_gap = sync.as_ref().zip(missing.as_ref()).and_then(|(sync, missing)| {
-        let current = sync.stores().current();
-        let (_, first) = missing.ranges().find(|(genesis, _)| *genesis == current.genesis())?;
-        current.seal_before_sequence(*first.start()).ok()
-    });
+    let (figures, read_failure) = match sync.as_ref().map(|sync| read_totals(sync, missing.as_ref())).transpose() {
+        Ok(figures) => (figures, None),
+        Err(error) => (None, Some(format!("cannot read the store: {error}"))),
+    };
 
     let (budget, records_budget_failure) = match part.budget.measure(figures.as_ref().map(|figures| figures.bytes)) {
         Ok(budget) => (budget, None),
@@ -152,11 +150,23 @@ fn records_status(part: &RecordsPart) -> RecordsStatus {
         records_incomplete: part.incompleteness().filter(|_| part.stores_records()),
         records_bytes: figures.as_ref().map(|figures| figures.bytes),
         last_sequence: figures.as_ref().and_then(|figures| figures.last_sequence),
-        complete_to: figures
-            .as_ref()
-            .map(|figures| figures.complete_to.min(before_gap.unwrap_or(figures.complete_to)).0),
+        complete_to: figures.as_ref().map(|figures| figures.complete_to.0),
         set_version: part.directory.borrow().as_ref().map(|directory| directory.validators.version),
-        records_failure: part.failure(),
+        records_failure: part.failure().or(read_failure),
         records_refusal: sync.filter(RecordSync::is_refused).map(|_| REFUSAL.into()),
     }
+}
+
+/// The totals of the stores, which are complete only up to the first missing record.
+fn read_totals(sync: &RecordSync, missing: Option<&RecordSet>) -> Result<RecordTotals, StoreError> {
+    let mut totals = sync.stores().totals()?;
+
+    // The store's own index passes gaps, so that they hold up no stream.
+    let current = sync.stores().current();
+    if let Some(missing) = missing
+        && let Some((_, gap)) = missing.ranges().find(|(genesis, _)| *genesis == current.genesis())
+    {
+        totals.complete_to = totals.complete_to.min(current.seal_before_sequence(*gap.start())?);
+    }
+    Ok(totals)
 }

@@ -22,7 +22,7 @@ export const storedStat = (status) =>
 
 export function storageNotice({ records_failure, records_refusal, records_incomplete }) {
   if (records_failure) {
-    return html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Free disk space to continue." />`;
+    return html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Check the disk and its free space." />`;
   }
   if (records_refusal) return html`<${Notice} tone="bad" title="This node gets no records" quote=${records_refusal} />`;
   return (
