@@ -35,8 +35,8 @@ mod leader_call;
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two attempts while no leader is known. A change of leader ends the pause early.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// How long a read waits for the one before it, which may have gone to a leader that has failed.
-const PREVIOUS_READ_WAIT: Duration = Duration::from_millis(10);
+/// How long a read or a write waits for the one before it, which may depend on a super that is distant or has failed.
+const PREVIOUS_CALL_WAIT: Duration = Duration::from_millis(10);
 
 pub(crate) type ProposeResult = Result<Result<Reply, Rejection>, GroupError>;
 
@@ -57,6 +57,8 @@ pub(crate) struct Waiting {
     reads: Mutex<Vec<oneshot::Sender<Result<LogIndex, GroupError>>>>,
     /// Held during a read, so that more callers share the next one.
     read_lock: tokio::sync::Mutex<()>,
+    /// Held while this replica commits proposals, so that more of them share the next flush on each super.
+    write_lock: tokio::sync::Mutex<()>,
 }
 
 struct WaitingProposal {
@@ -139,7 +141,6 @@ impl Inner {
     }
 
     /// Sends commands to the presumed leader. Single commands that are proposed at the same moment share one call.
-    /// No command waits for another call, because that one may go to a leader that has failed.
     async fn attempt(
         inner: &Arc<Self>,
         core: &Core,
@@ -171,6 +172,11 @@ impl Inner {
     }
 
     async fn send_waiting(inner: Arc<Self>, leader: u64) {
+        // A forwarded command waits for no other call, because that one may go to a leader that has failed.
+        let is_local = inner.core.get().is_some_and(|core| core.id == leader);
+        let _lock =
+            if is_local { Some(timeout(PREVIOUS_CALL_WAIT, inner.waiting.write_lock.lock()).await) } else { None };
+
         // Tasks that are ready to run add their commands first.
         tokio::task::yield_now().await;
         let waiting = inner.waiting.proposals.lock().remove(&leader).unwrap_or_default();
@@ -277,7 +283,7 @@ impl Inner {
     }
 
     async fn read_for_waiting(inner: Arc<Self>) {
-        let _lock = timeout(PREVIOUS_READ_WAIT, inner.waiting.read_lock.lock()).await;
+        let _lock = timeout(PREVIOUS_CALL_WAIT, inner.waiting.read_lock.lock()).await;
         // Tasks that are ready to run join this read.
         tokio::task::yield_now().await;
         let mut results = std::mem::take(&mut *inner.waiting.reads.lock());
