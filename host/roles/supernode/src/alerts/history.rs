@@ -30,8 +30,13 @@ impl HistoryWatch {
         Self { store, latest: Arc::default() }
     }
 
-    /// Measures history again if a round was settled, or if its size has changed.
+    /// Measures history once for each round, because that reads all commands of the recent rounds.
     pub fn measure(&self, settled: RoundId) -> Result<(), StoreError> {
+        if self.latest.lock().usage.is_some_and(|usage| usage.newest == settled) {
+            return Ok(());
+        }
+
+        // The round reaches the file later than the state. A change of the file's size may be that moment.
         let now = Some((settled, self.store.history_bytes()?));
         if self.latest.lock().measured_at != now {
             let usage = self.store.history_usage()?;
