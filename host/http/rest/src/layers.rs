@@ -3,6 +3,7 @@
 
 use std::any::Any;
 use std::convert::Infallible;
+use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -192,9 +193,12 @@ fn generate_request_id() -> String {
     *version = (*version & 0x0f) | 0x40;
     *variant = (*variant & 0x3f) | 0x80;
 
-    let hex = hex(&bytes).to_string();
-    let part = |range| hex.get(range).unwrap_or_default();
-    format!("{}-{}-{}-{}-{}", part(0..8), part(8..12), part(12..16), part(16..20), part(20..32))
+    let mut id = String::with_capacity(36);
+    write!(id, "{}", hex(&bytes)).expect("a string accepts all text");
+    for at in [8, 13, 18, 23] {
+        id.insert(at, '-');
+    }
+    id
 }
 
 #[cfg(test)]
