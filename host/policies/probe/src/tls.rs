@@ -10,7 +10,8 @@ use kernel::checks::exchange::Transport;
 use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::service::Endpoint;
 use rustls::client::Resumption;
-use rustls::crypto::ring;
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::{self, kx_group};
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::{CertificateResult, ErrorKind};
@@ -203,6 +204,8 @@ fn certificate_reason(problem: &CertificateError) -> HostReason {
     deprecated,
     reason = "the provider with post-quantum algorithms has a large C library, which would slow the first build"
 )]
-pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    Arc::new(ring::default_provider())
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    // rustls would begin with P-384, which multiplies the cost of a check for both sides. A service can still ask for it.
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
 }

@@ -46,7 +46,7 @@ pub enum TlsError {
 pub fn server_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
     let (certificate, private) = certificate(key)?;
     let verifier = Arc::new(KeyVerifier::new(None));
-    let mut config = ServerConfig::builder_with_provider(provider())
+    let mut config = ServerConfig::builder_with_provider(node_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(TlsError::Setup)?
         .with_client_cert_verifier(verifier)
@@ -87,7 +87,7 @@ impl ClientTls {
     pub fn new(key: &NodeKey, expected: Option<NodeId>) -> Result<Self, TlsError> {
         let (certificate, private) = certificate(key)?;
         let verifier = Arc::new(KeyVerifier::new(expected));
-        let mut config = ClientConfig::builder_with_provider(provider())
+        let mut config = ClientConfig::builder_with_provider(node_provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(TlsError::Setup)?
             .dangerous()
@@ -123,13 +123,20 @@ pub fn peer(connection: &CommonState) -> Result<NodeId, Error> {
     certificates.first().map_or(Err(Error::NoCertificatesPresented), key_of)
 }
 
-/// The algorithms of every TLS connection.
+/// The algorithms that rustls recommends, for the REST API and its clients.
 #[expect(
     deprecated,
     reason = "the provider with post-quantum algorithms has a large C library, which would slow the first build"
 )]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
+}
+
+/// The algorithms between nodes. rustls chooses P-384 whenever both sides have it. That multiplies the cost of a
+/// handshake, on which the pace of reconnects is based, while a node's identity still rests on the curve of X25519.
+fn node_provider() -> Arc<CryptoProvider> {
+    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
+    Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) })
 }
 
 fn certificate(key: &NodeKey) -> Result<(CertificateDer<'static>, PrivateKeyDer<'static>), TlsError> {
@@ -271,6 +278,7 @@ pub fn anonymous() -> Arc<ClientConfig> {
 mod tests {
     use std::io;
 
+    use rustls::{HandshakeKind, NamedGroup};
     use tokio::io::duplex;
     use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -300,6 +308,35 @@ mod tests {
             let (server, client) = handshake(&ours, client_tls.clone()).await;
             assert_eq!((server.unwrap(), client.unwrap()), (theirs.id(), ours.id()));
             assert_eq!(client_tls.presented_key(), Some(ours.id()));
+        }
+    }
+
+    #[tokio::test]
+    async fn nodes_agree_on_x25519_even_if_the_client_prefers_p384() {
+        let key = NodeKey::from_seed(&[1; 32]);
+        let ours = ClientTls::new(&key, None).unwrap();
+
+        // Release 0.10.0 begins with P-384.
+        let kx_groups = vec![ring::kx_group::SECP384R1, ring::kx_group::X25519, ring::kx_group::SECP256R1];
+        let algorithms = CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) };
+        let earlier = ClientConfig::builder_with_provider(Arc::new(algorithms))
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .unwrap()
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(KeyVerifier::new(None)))
+            .with_client_cert_resolver(Arc::clone(&ours.config.client_auth_cert_resolver));
+
+        let clients =
+            [(ours.config, HandshakeKind::Full), (Arc::new(earlier), HandshakeKind::FullWithHelloRetryRequest)];
+        for (config, kind) in clients {
+            let (a, b) = duplex(16 << 10);
+            let accept = TlsAcceptor::from(server_config(&key).unwrap()).accept(a);
+            let connect = TlsConnector::from(config).connect(ours.name.clone(), b);
+            let (server, _client) = tokio::try_join!(accept, connect).unwrap();
+
+            let session = server.get_ref().1;
+            assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), NamedGroup::X25519);
+            assert_eq!(session.handshake_kind(), Some(kind));
         }
     }
 

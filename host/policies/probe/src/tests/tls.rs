@@ -47,7 +47,11 @@ async fn serve_tls(
     let chain = vec![certificate.signed_by(&key, issuer).unwrap().der().clone()];
     let signer = any_supported_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into()).unwrap();
 
-    let mut config = ServerConfig::builder_with_provider(crate::tls::provider())
+    // If a check began with a costlier group, the facts would show a retry.
+    let mut provider = crate::tls::provider();
+    Arc::make_mut(&mut provider).kx_groups = vec![rustls::crypto::ring::kx_group::X25519];
+
+    let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[version])
         .unwrap()
         .with_no_client_auth()
