@@ -1,4 +1,4 @@
-//! The node's tests have dishonest supers too, and `.ci/deb` restores a group.
+//! The node's tests have dishonest supers too, and `it/backup.rs` has restores.
 
 pub mod dishonest;
 pub mod restore;
