@@ -1,6 +1,8 @@
 //! How the submission of a record ends: with its receipt, or with a failure that names the digest and a way to continue
 //! without a duplicate. `record submit` and `submit` share this.
 
+use std::time::Duration;
+
 use api::problem::Code;
 use api::view::Submitted;
 use clap::ValueEnum;
@@ -8,12 +10,16 @@ use http::Method;
 use kernel::Digest;
 use kernel::records::review::POLICY_FAULT_REASON;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use super::record::{reason_of, signers};
 use crate::client::{ApiClient, decode, is_bad_request, is_outcome_unknown};
 use crate::failure::Failure;
 use crate::signed::Request;
 use crate::text::{field, pairs, pluralize};
+
+/// How long an answer may take before the user learns how to continue after an interruption.
+const SILENT_WAIT: Duration = Duration::from_secs(2);
 
 /// The state of a record to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -56,6 +62,17 @@ impl Submission {
     /// Sends a signed record.
     pub async fn send(&self, api: &ApiClient, record: &Request) -> Result<Value, Failure> {
         api.send(Method::POST, &self.wait.route(None), &record.envelope()).await
+    }
+
+    /// Waits for the node's answer, and calls `tell` with advice if it is late. A user who gives up would otherwise
+    /// repeat the command, which creates a second record.
+    pub async fn wait_for<T>(&self, mut answer: impl Future<Output = T> + Unpin, tell: impl FnOnce(&str)) -> T {
+        if let Ok(answer) = timeout(SILENT_WAIT, &mut answer).await {
+            return answer;
+        }
+
+        tell(&format!("Still waiting. The record may be accepted even if you stop now. {}.", self.next_steps(None)));
+        answer.await
     }
 
     /// Returns the node's answer if the record has reached the awaited state.
@@ -180,6 +197,21 @@ mod tests {
             needs_input: false,
             key_option: String::new(),
             connection,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_late_answer_is_preceded_by_the_command_that_resumes() {
+        for (delay, is_late) in [(SILENT_WAIT / 2, false), (SILENT_WAIT * 2, true)] {
+            let answer = async {
+                tokio::time::sleep(delay).await;
+                "receipt"
+            };
+            let mut advice = String::new();
+            let answer = submission(WaitFor::Sealed).wait_for(Box::pin(answer), |text| advice.push_str(text)).await;
+
+            assert_eq!(answer, "receipt");
+            assert_eq!(advice.contains(REPEAT), is_late, "{advice}");
         }
     }
 

@@ -3,6 +3,7 @@
 //! The cluster orders each digest once. This command chooses the record's nonce and expiry, also if the node is the
 //! author. It therefore knows the digest without an answer, and `--resume` can build the same record again.
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use api::header::Header;
@@ -25,6 +26,7 @@ use crate::client::{ApiClient, SigningContext, unless_private};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::signed::{Request, SignOptions};
+use crate::text::note;
 
 /// Submit a record to a follower or validator
 ///
@@ -82,7 +84,8 @@ impl Submit {
         }
 
         let submission = self.submission(Some(record.digest()), Some(&id));
-        self.finish(&submission, submission.send(&api, &request).await)
+        let answer = submission.wait_for(Box::pin(submission.send(&api, &request)), note_in_terminal).await;
+        self.finish(&submission, answer)
     }
 
     /// Sends the body as it is, so that the node becomes its author.
@@ -104,15 +107,27 @@ impl Submit {
             digest = Some(self.build_record(&mut id, node, &signing, &body)?.digest());
         }
 
-        let mut answer = api.send_bytes(&self.wait.route(id.expires_ms()), body.clone(), &id.nonce).await;
+        let mut answer = self.send_raw(&api, digest, &id, body.clone()).await;
         // Nodes before 0.10.0 refuse the parameter, and choose the expiry themselves.
         if id.is_exact() && answer.as_ref().is_err_and(|failure| failure.has_code(Code::BadQuery)) {
             digest = None;
             id = id.without_expiry();
-            answer = api.send_bytes(&self.wait.route(None), body, &id.nonce).await;
+            answer = self.send_raw(&api, digest, &id, body).await;
         }
 
         self.finish(&self.submission(digest, Some(&id)), answer)
+    }
+
+    async fn send_raw(
+        &self,
+        api: &ApiClient,
+        digest: Option<Digest>,
+        id: &ResumeId,
+        body: Vec<u8>,
+    ) -> Result<Value, Failure> {
+        let route = self.wait.route(id.expires_ms());
+        let answer = Box::pin(api.send_bytes(&route, body, &id.nonce));
+        self.submission(digest, Some(id)).wait_for(answer, note_in_terminal).await
     }
 
     /// Builds the record of `id`, and binds a new `id` to it.
@@ -155,6 +170,13 @@ impl Submit {
         let printed = answer.as_ref().map_or(Ok(()), |answer| self.connection.output.show(answer, receipt_text));
         // A closed output ends a command with 0, so it must not hide a failure.
         submission.check(answer).and(printed)
+    }
+}
+
+/// Programs read a failure from standard error, so only a person gets the note.
+fn note_in_terminal(text: &str) {
+    if std::io::stderr().is_terminal() {
+        note(text);
     }
 }
 
