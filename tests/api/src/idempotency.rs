@@ -51,7 +51,7 @@ async fn a_request_with_a_key_names_the_complete_node() {
     let (short, body) = (format!("/v1/nodes/{}/class", &node[..8]), json!({ "class": 2 }));
     let refused = send(&rig.router, "one", ("PUT", &short), &body).await;
     assert_eq!(refused.code(), "bad_path");
-    assert!(refused.text.contains("must name the complete key"), "{}", refused.text);
+    assert!(refused.text.contains("must have all 64 digits"), "{}", refused.text);
     let complete = format!("/v1/nodes/{node}/class");
     assert_eq!(send(&rig.router, "one", ("PUT", &complete), &body).await.status, StatusCode::OK);
     assert_eq!(

@@ -36,7 +36,7 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
         if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
             return T::read(&text).map(Self).map_err(|problem| {
                 match problem.code == Code::BadPath && text.len() < 64 {
-                    true => problem.hint("a request with an Idempotency-Key must name the complete key"),
+                    true => problem.hint("with an Idempotency-Key, the path must have all 64 digits"),
                     false => problem,
                 }
             });

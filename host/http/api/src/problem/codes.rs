@@ -75,7 +75,7 @@ codes! {
         "this node is serving its maximum number of event streams", "close a stream, or use another node";
     OutcomeUnknown "outcome_unknown" 504 "the request timed out; its outcome is unknown",
         "the request was accepted, but no result arrived in time: it may have been applied or not",
-        "retrying a signed request unchanged is safe; look at the change log (`pingward changes`) before you repeat a decision";
+        "retrying a request unchanged is safe if it is signed or has an Idempotency-Key; otherwise look at the change log (`pingward changes`) before you repeat a decision";
     NoLeader "no_leader" 503 "the supers have no leader",
         "a majority of the supers does not answer, or an election is running: nothing was done",
         "retry in a second; `pingward status` names the leader";
