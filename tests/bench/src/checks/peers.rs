@@ -78,7 +78,11 @@ impl Nginx {
         let mut authority = CertificateParams::new(Vec::new())?;
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         authority.distinguished_name.push(DnType::CommonName, "bench");
-        let (authority, key) = (CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?, KeyPair::generate()?);
+
+        // The curve decides what a check costs, so it must not follow the library's default.
+        let new_key = || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256);
+        let authority = CertifiedIssuer::self_signed(authority, new_key()?)?;
+        let key = new_key()?;
         let names = [https.ip().to_string(), format!("*.{DOMAIN}")];
         let certificate = CertificateParams::new(names)?.signed_by(&key, &authority)?;
         fs::write(dir.join("authority.pem"), authority.pem())?;
