@@ -66,16 +66,20 @@ pub fn get_round(api: &str, number: u64) -> Value {
     get(api, &format!("/v1/rounds/{number}"))
 }
 
-/// Asserts that treasury, earned points and wallets sum to zero.
+/// Asserts that treasury, earned points and wallets sum to zero. Rounds may go on, but no claims or transfers.
 pub fn assert_accounts_balance(api: &str) {
-    let status = get(api, "/v1/accounts/treasury");
-    let treasury = status["balance"].as_i64().unwrap();
-    let rewards = get(api, "/v1/rewards?limit=1000");
+    let read_treasury = || get(api, "/v1/accounts/treasury")["balance"].as_i64().unwrap();
+    let (treasury, rewards) = until("a reading of the accounts that no payment interrupts", || {
+        let treasury = read_treasury();
+        let rewards = get(api, "/v1/rewards?limit=1000");
+        (read_treasury() == treasury).then_some((treasury, rewards))
+    });
+
     let mut sum = treasury;
     for line in rewards["rewards"].as_array().unwrap() {
         sum += line["earned"].as_i64().unwrap();
         let key = line["node"].as_str().unwrap();
-        sum += get(api, &format!("/v1/accounts/{key}"))["wallet"].as_i64().unwrap_or(0);
+        sum += get(api, &format!("/v1/accounts/{key}"))["wallet"].as_i64().unwrap();
     }
     assert_eq!(sum, 0, "the sum of all accounts is not zero");
 }
