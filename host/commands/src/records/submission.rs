@@ -64,14 +64,14 @@ impl Submission {
         api.send(Method::POST, &self.wait.route(None), &record.envelope()).await
     }
 
-    /// Waits for the node's answer, and calls `tell` with advice if it is late. A user who gives up would otherwise
+    /// Waits for the node's answer, and calls `notify` with advice if it is late. A user who gives up would otherwise
     /// repeat the command, which creates a second record.
-    pub async fn wait_for<T>(&self, mut answer: impl Future<Output = T> + Unpin, tell: impl FnOnce(&str)) -> T {
+    pub async fn wait_for<T>(&self, mut answer: impl Future<Output = T> + Unpin, notify: impl FnOnce(&str)) -> T {
         if let Ok(answer) = timeout(SILENT_WAIT, &mut answer).await {
             return answer;
         }
 
-        tell(&format!("Still waiting. The record may be accepted even if you stop now. {}.", self.next_steps(None)));
+        notify(&format!("Still waiting. The record may be accepted even if you stop now. {}.", self.next_steps(None)));
         answer.await
     }
 

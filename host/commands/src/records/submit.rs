@@ -52,7 +52,7 @@ pub struct Submit {
     /// The state to wait for
     #[arg(long, value_enum, value_name = "FOR", default_value = "sealed", conflicts_with = "sign_only")]
     wait: WaitFor,
-    /// Send the record of a failed run again, without a duplicate; the error of that run has the ID
+    /// Send the record of a failed run again, without a duplicate; that run printed the ID
     #[arg(long, value_name = "ID", conflicts_with = "sign_only")]
     resume: Option<ResumeId>,
     #[command(flatten)]

@@ -133,7 +133,7 @@ pub fn provider() -> Arc<CryptoProvider> {
 }
 
 /// The algorithms between nodes. rustls chooses P-384 whenever both sides have it. That multiplies the cost of a
-/// handshake, on which the pace of reconnects is based, while a node's identity still rests on the curve of X25519.
+/// handshake, on which the pace of reconnects is based. X25519 is as strong as the Ed25519 keys that identify nodes.
 fn node_provider() -> Arc<CryptoProvider> {
     let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
     Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) })
