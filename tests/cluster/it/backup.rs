@@ -1,8 +1,8 @@
 //! Backs up a cluster to a file and restores it, also on another super.
 
 use cluster::kit::{
-    Process, Site, assert_good_standing, get, last_round, run, run_err, run_ok, seal_record, start_super, stretched,
-    until, wait_for_round, wait_until_paid_again,
+    Process, Site, assert_good_standing, find_member, get, last_round, run, run_err, run_ok, seal_record, start_super,
+    stretched, until, wait_for_round, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -100,6 +100,7 @@ fn another_super_restores_a_backup() {
 }
 
 fn assert_paid_without_strikes(site: &Site, name: &str) {
+    until(&format!("{name} to join"), || find_member(&site.api, name));
     assert_good_standing(&site.api, name);
     wait_until_paid_again(&site.api, name);
     assert_good_standing(&site.api, name);

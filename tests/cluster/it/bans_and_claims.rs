@@ -2,7 +2,7 @@
 
 use cluster::kit::{
     Site, assert_good_standing, find_member, get, get_round, last_round, start_super, stretched, until,
-    wait_for_more_than, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    wait_for_more_than, wait_for_move, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -41,10 +41,10 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
     wait_for_standing(&site.api, "victim", "good");
     wait_until_paid(&site.api, "victim");
 
-    victim_process.kill();
     let died = last_round(&site.api);
-    wait_for_standing(&site.api, "victim", "warned");
-    wait_for_standing(&site.api, "victim", "suspended");
+    victim_process.kill();
+    wait_for_move(&site.api, "victim", "warned");
+    wait_for_move(&site.api, "victim", "suspended");
     let banned = wait_for_standing(&site.api, "victim", "banned");
     let until_round = banned["ban"]["until_round"].as_u64().unwrap();
     let changes = until("the ban in the log", || {
@@ -69,12 +69,13 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
     victim_process
         .wait_for_line("that it is banned, and until when", |line| line.contains("banned") && line.contains("round"));
     assert_eq!(find_member(&site.api, "victim").unwrap()["standing"], "banned");
-    let status = get(&victim.api, "/v1/status");
-    assert_eq!(status["standing"], "banned", "{status}");
+    let status = until("the ban in the follower's own status", || {
+        Some(get(&victim.api, "/v1/status")).filter(|status| status["standing"] == "banned")
+    });
     assert!(status["earliest_return"].is_number(), "{status}");
 
-    wait_for_standing(&site.api, "victim", "probation");
-    assert!(last_round(&site.api) >= until_round, "the follower returned before the end of its ban");
+    let returned = wait_for_move(&site.api, "victim", "probation");
+    assert!(returned >= until_round, "the follower returned before the end of its ban");
     wait_for_standing(&site.api, "victim", "good");
     until("the follower's own status to change", || {
         (get(&victim.api, "/v1/status")["standing"] == "good").then_some(())

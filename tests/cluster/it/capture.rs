@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::kit::ban_policy::{policy_config, set_policy};
 use cluster::kit::{
-    Site, get, get_round, last_round, repository_file, run, run_err, run_ok, until, wait_for_round, wait_for_standing,
-    wait_until_paid,
+    Site, get, get_round, repository_file, run, run_err, run_ok, until, wait_for_move, wait_for_round, wait_until_paid,
 };
 use rustix::process::Signal;
 
@@ -34,8 +33,7 @@ fn captured_round_gives_the_same_decisions() {
     wait_until_paid(&site.api, "steady");
     wait_until_paid(&site.api, "victim");
     victim.kill();
-    wait_for_standing(&site.api, "victim", "suspended");
-    let last = last_round(&site.api);
+    let last = wait_for_move(&site.api, "victim", "suspended");
     let called_round =
         (1..=last).rev().find(|number| slot_of_round(&site.api, *number, "ban")["called"] == true).unwrap();
     let number = called_round.to_string();
@@ -97,8 +95,10 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
     assert!(hint.contains("the rule fell over member 3"), "{hint}");
     let listed = run_ok(&site.folder, &["policy", "list", "--api", &site.api]);
     assert!(listed.contains(&format!("pingward policy capture --slot ban --round {number}`")), "{listed}");
-    let events = run_ok(&site.folder, &["events", "--api", &site.api, "--last", "200"]);
-    assert!(events.contains(&format!("--round {number}`")), "{events}");
+    until("the fault's event", || {
+        let events = run_ok(&site.folder, &["events", "--api", &site.api, "--last", "200"]);
+        events.contains(&format!("--round {number}`")).then_some(())
+    });
     wait_for_round(&site.api, number.parse::<u64>().unwrap() + 1);
 
     // Without `--component`, the case contains all members. With it, only the members that cause the fault.

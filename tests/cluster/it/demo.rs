@@ -141,7 +141,7 @@ fn listed_mirrors_have_a_country_and_follow_the_options_of_the_next_run() {
     };
     let (mut demo, api) = start(3);
     wait_for_german(&api, &["mirror-1", "mirror-3"]);
-    assert_eq!(get(&api, "/v1/page")["group_by"], "country");
+    until("the page to group by country", || (get(&api, "/v1/page")["group_by"] == "country").then_some(()));
     type_and_wait(&mut demo, "kill mirror-1", &["runs no node"]);
     type_and_wait(&mut demo, "break mirror-1", &["mirror-1 failed: 3 days behind", "removed mirror-1"]);
     demo.type_line("quit");

@@ -1,7 +1,7 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
 use cluster::kit::{
-    Site, find_member, free_address, free_port, get, last_round, repository, run_err, start_super, until,
+    Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_super, until,
     wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
 };
 use rustix::process::Signal;
@@ -52,6 +52,7 @@ fn owner_learns_why_the_health_command_or_the_service_fails() {
 
     std::fs::remove_file(&ok).unwrap();
     process.wait_for_line("that it is silent", |line| line.contains("answering no pings"));
+    until("`health` to fail", || (!run(&follower.folder, &["health"]).status.success()).then_some(()));
     assert!(run_err(&follower.folder, &["health"]).1.contains("the health command exited with code 1"));
     until("a miss", || find_member(&site.api, "mirror").filter(|m| m["presence"] == "down" && m["connected"] == true));
     std::fs::write(&ok, "").unwrap();

@@ -91,7 +91,6 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     let _followers = start_followers(&site, folder.path(), 8);
     let start = last_round(&site.api);
     let bad = swap_policy(&site, &process, &policy_config(&misbehave(), "{ act = \"ban\" }"));
-    let first_round = last_round(&site.api);
     // At most five of the eight members may be suspended or banned within 360 rounds (`guardrails.moves_min`). Further
     // exclusions are paused until an operator accepts them.
     until("exclusions to be paused", || {
@@ -114,16 +113,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     site.run_ok(&["policy", "rollback", "ban"]);
     until("the rollback", || (active_digest(&site.api) != bad).then_some(()));
     let digest = bad.as_str().unwrap().to_string();
-    site.run_ok(&[
-        "bans",
-        "lift",
-        "--policy",
-        &digest,
-        "--since",
-        &first_round.saturating_sub(2).to_string(),
-        "--reason",
-        "a wrong rule",
-    ]);
+    site.run_ok(&["bans", "lift", "--policy", &digest, "--since", &start.to_string(), "--reason", "a wrong rule"]);
     until("all members to have a good standing", || (excluded_count() == 0).then_some(()));
     // The operator compensates the members for the missed points.
     let last = last_round(&site.api);

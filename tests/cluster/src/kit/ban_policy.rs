@@ -39,8 +39,7 @@ pub fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
     let before = active_digest(&site.api);
     set_policy(site, policy);
     process.signal(Signal::HUP);
-    until("the new policy to be active", || Some(active_digest(&site.api)).filter(|digest| *digest != before));
-    active_digest(&site.api)
+    until("the new policy to be active", || Some(active_digest(&site.api)).filter(|digest| *digest != before))
 }
 
 /// Activates failing policies, each of which the previous policy must replace. A case has an act of [`misbehave`], the kind
@@ -53,8 +52,8 @@ pub fn check_replacements(cases: &[(&str, &str, &str)]) {
     let _followers = start_followers(&site, folder.path(), 2);
     let last_good = active_digest(&site.api);
     for (act, kind, words) in cases {
+        let from = last_round(&site.api) + 1;
         let bad = swap_policy(&site, &process, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
-        let from = last_round(&site.api);
         // After three faults in ten rounds, the previous policy becomes active automatically.
         until(&format!("the previous policy to be active after {act}"), || {
             (active_digest(&site.api) == last_good).then_some(())

@@ -33,6 +33,16 @@ pub fn wait_for_standing(api: &str, name: &str, wanted: &str) -> Value {
     })
 }
 
+/// Waits until a member's history has a change to a standing, which may have ended since. Returns the round of the
+/// latest such change.
+pub fn wait_for_move(api: &str, name: &str, wanted: &str) -> u64 {
+    until_event(api, &format!("{name} to have been {wanted}"), || {
+        let member = find_member(api, name)?;
+        let history = try_get(api, &format!("/v1/nodes/{}/moves", member["node"].as_str()?))?;
+        history["moves"].as_array()?.iter().rfind(|moved| moved["to"] == wanted)?["round"].as_u64()
+    })
+}
+
 /// Waits until a member has earned more than `points`. Returns the member.
 #[track_caller]
 pub fn wait_for_more_than(api: &str, name: &str, points: i64) -> Value {
