@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use cluster::kit::{
-    Process, Site, find_member, find_program, free_port, repository, run, start_group, until, until_event,
+    Process, Site, find_member, find_program, free_port, repository, request, run, start_group, until, until_event,
     wait_for_rounds,
 };
 use cluster::supers::FAKETIME;
@@ -49,6 +49,17 @@ fn wait_for_checks(api: &str, name: &str, outcome: &str, reason: &str) -> Value 
     })
 }
 
+/// Waits until the preview of enforced checks has this text. It counts only nodes that were up in a trusted round.
+fn wait_for_preview(site: &Site, text: &str) {
+    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let bearer = format!("Bearer {}", token.trim());
+    let headers = [("authorization", bearer.as_str()), ("content-type", "application/json")];
+    let body = br#"{"settings":{"checks.mode":"enforce"},"reason":"test"}"#;
+    until(text, || {
+        request(&site.api, "POST", "/v1/settings/preview", &headers, body).ok()?.text.contains(text).then_some(())
+    });
+}
+
 #[test]
 fn only_the_right_time_server_is_paid_and_listed() {
     let Some(chronyd) = find_program(&["chronyd"]).filter(|_| Path::new(FAKETIME).exists()) else {
@@ -85,6 +96,7 @@ fn only_the_right_time_server_is_paid_and_listed() {
             find_member(api, name)?["earned"].as_i64().filter(|n| *n > 0)
         });
     }
+    wait_for_preview(site, "2 of 3 nodes");
     let enforced = run(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
     let warning = String::from_utf8_lossy(&enforced.stderr);
     assert!(enforced.status.success() && warning.contains("2 of 3 nodes"), "{warning}");

@@ -157,9 +157,9 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
     let followers = lab.followers(3, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
 
-    let (cluster, before, balances) = group(&super_1).read(|state| {
+    let (cluster, before, term, balances) = group(&super_1).read(|state| {
         let earned: Vec<_> = state.members.iter().map(|(node, member)| (*node, member.hot.earned)).collect();
-        (state.meta.cluster.clone(), state.meta.settled, earned)
+        (state.meta.cluster.clone(), state.meta.settled, state.meta.term, earned)
     });
     super_1.kill().await;
 
@@ -180,7 +180,9 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
     })
     .await;
 
-    let reopened = context.part::<SuperPart>().unwrap().store.round(settled.next()).unwrap().unwrap();
+    // Rounds begin with the start, so `settled` may already include the interrupted one.
+    let record = |round| context.part::<SuperPart>().unwrap().store.round(RoundId(round)).unwrap().unwrap();
+    let reopened = (before.next().0..=settled.next().0).map(record).find(|record| record.term > term).unwrap();
     assert!(reopened.guard_result.is_suspect(), "the interrupted round is opened again and marked as suspect");
     all_earn(&super_1, &followers, balances.iter().map(|(_, earned)| earned.0).max().unwrap()).await;
 

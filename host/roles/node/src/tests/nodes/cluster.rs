@@ -1,6 +1,6 @@
 //! Tests several supers and their followers in one process.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use follower::FollowerPart;
 use follower::role::OBSERVERS;
@@ -58,16 +58,18 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     until(&leader, |state| all_up(state, 6)).await;
     cluster.rounds(2).await;
 
-    // Each follower is attached to two of the three supers, and each super reports.
+    // Each follower is attached to two of the three supers, and each super reports. After a late report, a super
+    // disconnects its followers, so this need not hold in every round.
     for node in &followers {
-        let view = node.context().part::<FollowerPart>().unwrap().view.clone();
-        let attached = view.borrow().supers.iter().filter(|link| link.attached).count();
-        assert_eq!(attached, OBSERVERS);
+        let mut view = node.context().part::<FollowerPart>().unwrap().view.clone();
+        let attached = view.wait_for(|view| view.supers.iter().filter(|link| link.attached).count() >= OBSERVERS);
+        let view = timeout(HANG, attached).await.unwrap().unwrap().clone();
+        assert_eq!(view.supers.iter().filter(|link| link.attached).count(), OBSERVERS);
     }
 
-    let seats =
-        leader.read(|state| state.meta.seats.iter().map(|row| (row.seat.0, row.reported)).collect::<BTreeMap<_, _>>());
-    assert_eq!(seats, BTreeMap::from([(0, true), (1, true), (2, true)]), "{SEATS} seats at most");
+    until(&leader, |state| state.meta.seats.iter().all(|row| row.reported)).await;
+    let seats = leader.read(|state| state.meta.seats.iter().map(|row| row.seat.0).collect::<BTreeSet<_>>());
+    assert_eq!(seats, BTreeSet::from([0, 1, 2]), "{SEATS} seats at most");
     assert_all_good(&leader);
 
     // After the leader has died, another super becomes the leader. It learns of all followers.

@@ -167,6 +167,8 @@ async fn statements_continue_with_a_new_leader_and_a_late_validator() {
     nodes.push(start_validator(&cluster, 2, 0).await);
     cluster.kill(leads).await;
     let survivor = cluster.supers()[0];
+    // A survivor that lags may still have to apply a statement that only the first validator has signed.
+    until(survivor, "the second validator", |state| (state.validators.set.len() == 2).then_some(())).await;
     next_statement(survivor).await;
 
     let holding = http::get(survivor, &format!("/v1/statements/{}", nodes[0].context().node)).await;
