@@ -5,16 +5,10 @@ use std::path::{Path, PathBuf};
 
 use cluster::kit::ban_policy::{policy_config, set_policy};
 use cluster::kit::{
-    Site, get, get_round, repository_file, run, run_err, run_ok, until, wait_for_move, wait_for_round, wait_until_paid,
+    Site, get, repository_file, run, run_err, run_ok, slot_of_round, until, wait_for_move, wait_for_round,
+    wait_until_paid,
 };
 use rustix::process::Signal;
-
-/// What the API returns about a slot in a round.
-fn slot_of_round(api: &str, number: u64, slot: &str) -> serde_json::Value {
-    let round = get_round(api, number);
-    let found = round["slots"].as_array().unwrap().iter().find(|part| part["slot"] == slot).cloned();
-    found.unwrap_or_default()
-}
 
 fn read(folder: &Path, name: &str) -> String {
     let path: PathBuf = folder.join(name);

@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{
-    Process, Site, assert_accounts_balance, assert_good_standing, get, get_round, last_round, repository_file,
+    Process, Site, assert_accounts_balance, assert_good_standing, get, last_round, repository_file, slot_of_round,
     start_followers, until,
 };
 
@@ -24,9 +24,7 @@ pub fn active_digest(api: &str) -> Value {
 
 /// The digest of the ban policy in a round.
 pub fn policy_of_round(api: &str, number: u64) -> Value {
-    let round = get_round(api, number);
-    let slots = round["slots"].as_array().cloned().unwrap_or_default();
-    slots.iter().find(|slot| slot["slot"] == "ban").map(|slot| slot["policy"].clone()).unwrap_or_default()
+    slot_of_round(api, number, "ban")["policy"].clone()
 }
 
 /// Path of the component of `tests/misbehave`.
@@ -58,11 +56,12 @@ pub fn check_replacements(cases: &[(&str, &str, &str)]) {
         until(&format!("the previous policy to be active after {act}"), || {
             (active_digest(&site.api) == last_good).then_some(())
         });
-        let faulty = (from..=last_round(&site.api))
-            .map(|number| get_round(&site.api, number))
-            .find(|round| round["slots"].to_string().contains(kind))
+
+        let slot = (from..=last_round(&site.api))
+            .map(|number| slot_of_round(&site.api, number, "ban"))
+            .find(|slot| slot["policy"] == bad && slot["fault"]["kind"] == *kind)
             .unwrap_or_else(|| panic!("no round names the fault {kind} of {bad}"));
-        assert!(faulty["slots"].to_string().contains(words), "{faulty}");
+        assert!(slot["fault"]["message"].as_str().unwrap().contains(words), "{slot}");
     }
     for name in ["f-1", "f-2"] {
         assert_good_standing(&site.api, name);

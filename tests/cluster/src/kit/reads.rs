@@ -76,6 +76,12 @@ pub fn get_round(api: &str, number: u64) -> Value {
     get(api, &format!("/v1/rounds/{number}"))
 }
 
+/// What the policy of a slot did in a round; null if the round lacks that slot.
+pub fn slot_of_round(api: &str, number: u64, slot: &str) -> Value {
+    let round = get_round(api, number);
+    round["slots"].as_array().unwrap().iter().find(|run| run["slot"] == slot).cloned().unwrap_or_default()
+}
+
 /// Asserts that treasury, earned points and wallets sum to zero. Rounds may go on, but no claims or transfers.
 pub fn assert_accounts_balance(api: &str) {
     let read_treasury = || get(api, "/v1/accounts/treasury")["balance"].as_i64().unwrap();
