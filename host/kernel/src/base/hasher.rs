@@ -1,11 +1,11 @@
 //! Computes a [`Digest`] from many pieces.
 //!
-//! The SHA-256 is that of `ring`. On processors without instructions for SHA-256, it is almost twice as fast as that of
-//! `sha2`, and hashing is the largest part of a settlement there.
+//! The SHA-256 is that of `aws-lc-rs`. On processors without instructions for SHA-256, it is almost twice as fast as
+//! that of `sha2`, and hashing is the largest part of a settlement there.
 
 use core::fmt;
 
-use ring::digest::{Context, SHA256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 use crate::base::id::Digest;
 

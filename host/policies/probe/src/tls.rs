@@ -10,8 +10,7 @@ use kernel::checks::exchange::Transport;
 use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::service::Endpoint;
 use rustls::client::Resumption;
-use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{self, kx_group};
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::{CertificateResult, ErrorKind};
@@ -126,7 +125,7 @@ fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
         return Err(HostReason::NoAuthorities);
     }
 
-    let mut tls = ClientConfig::builder_with_provider(provider())
+    let mut tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|_| HostReason::NoAuthorities)?
         .with_root_certificates(roots)
@@ -198,14 +197,4 @@ fn certificate_reason(problem: &CertificateError) -> HostReason {
         },
         _ => HostReason::CertificateInvalid,
     }
-}
-
-#[expect(
-    deprecated,
-    reason = "the provider with post-quantum algorithms has a large C library, which would slow the first build"
-)]
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    // rustls would begin with P-384, which multiplies the cost of a check for both sides. A service can still ask for it.
-    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
-    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
 }

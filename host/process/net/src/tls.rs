@@ -9,7 +9,7 @@ use kernel::NodeId;
 use parking_lot::Mutex;
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
@@ -24,11 +24,6 @@ const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 0x21, 0]
 /// The server name in every certificate and handshake; it is never checked.
 const NAME: &str = "pingward.node";
 const ALPN: &[u8] = b"h2";
-
-/// Installs ring as the process's crypto provider. Call it first in main; a second call does nothing.
-pub fn install_provider() {
-    let _is_first = Arc::unwrap_or_clone(provider()).install_default();
-}
 
 /// Why TLS cannot be set up for a key.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +41,7 @@ pub enum TlsError {
 pub fn server_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
     let (certificate, private) = certificate(key)?;
     let verifier = Arc::new(KeyVerifier::new(None));
-    let mut config = ServerConfig::builder_with_provider(node_provider())
+    let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(TlsError::Setup)?
         .with_client_cert_verifier(verifier)
@@ -87,7 +82,7 @@ impl ClientTls {
     pub fn new(key: &NodeKey, expected: Option<NodeId>) -> Result<Self, TlsError> {
         let (certificate, private) = certificate(key)?;
         let verifier = Arc::new(KeyVerifier::new(expected));
-        let mut config = ClientConfig::builder_with_provider(node_provider())
+        let mut config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(TlsError::Setup)?
             .dangerous()
@@ -123,20 +118,9 @@ pub fn peer(connection: &CommonState) -> Result<NodeId, Error> {
     certificates.first().map_or(Err(Error::NoCertificatesPresented), key_of)
 }
 
-/// The algorithms that rustls recommends, for the REST API and its clients.
-#[expect(
-    deprecated,
-    reason = "the provider with post-quantum algorithms has a large C library, which would slow the first build"
-)]
+/// The algorithms that rustls recommends. Do not reorder or shorten them: their order is part of that advice.
 pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
-/// The algorithms between nodes. rustls chooses P-384 whenever both sides have it. That multiplies the cost of a
-/// handshake, on which the pace of reconnects is based. X25519 is as strong as the Ed25519 keys that identify nodes.
-fn node_provider() -> Arc<CryptoProvider> {
-    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
-    Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) })
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 fn certificate(key: &NodeKey) -> Result<(CertificateDer<'static>, PrivateKeyDer<'static>), TlsError> {
@@ -311,32 +295,52 @@ mod tests {
         }
     }
 
+    /// Runs a handshake over a pipe, and returns its key exchange and whether the server asked for another hello.
+    async fn exchange(server: Arc<ServerConfig>, client: Arc<ClientConfig>) -> (NamedGroup, HandshakeKind) {
+        let (a, b) = duplex(16 << 10);
+        let accept = TlsAcceptor::from(server).accept(a);
+        let connect = TlsConnector::from(client).connect(NAME.try_into().unwrap(), b);
+        let (server, _client) = tokio::try_join!(accept, connect).unwrap();
+
+        let session = server.get_ref().1;
+        (session.negotiated_key_exchange_group().unwrap().name(), session.handshake_kind().unwrap())
+    }
+
     #[tokio::test]
-    async fn nodes_agree_on_x25519_even_if_the_client_prefers_p384() {
+    async fn nodes_agree_on_the_hybrid_key_exchange_at_the_first_hello() {
         let key = NodeKey::from_seed(&[1; 32]);
-        let ours = ClientTls::new(&key, None).unwrap();
+        for server in [server_config(&key).unwrap(), super_config(&key).unwrap()] {
+            let client = ClientTls::new(&key, None).unwrap().config;
+            assert_eq!(exchange(server, client).await, (NamedGroup::X25519MLKEM768, HandshakeKind::Full));
+        }
+    }
 
-        // Release 0.10.0 begins with P-384.
-        let kx_groups = vec![ring::kx_group::SECP384R1, ring::kx_group::X25519, ring::kx_group::SECP256R1];
-        let algorithms = CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) };
-        let earlier = ClientConfig::builder_with_provider(Arc::new(algorithms))
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .unwrap()
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(KeyVerifier::new(None)))
-            .with_client_cert_resolver(Arc::clone(&ours.config.client_auth_cert_resolver));
+    #[tokio::test]
+    async fn nodes_of_earlier_releases_connect_in_both_directions() {
+        use aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519};
 
-        let clients =
-            [(ours.config, HandshakeKind::Full), (Arc::new(earlier), HandshakeKind::FullWithHelloRetryRequest)];
-        for (config, kind) in clients {
-            let (a, b) = duplex(16 << 10);
-            let accept = TlsAcceptor::from(server_config(&key).unwrap()).accept(a);
-            let connect = TlsConnector::from(config).connect(ours.name.clone(), b);
-            let (server, _client) = tokio::try_join!(accept, connect).unwrap();
+        let key = NodeKey::from_seed(&[1; 32]);
+        let our_server = server_config(&key).unwrap();
+        let our_client = ClientTls::new(&key, None).unwrap().config;
 
-            let session = server.get_ref().1;
-            assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), NamedGroup::X25519);
-            assert_eq!(session.handshake_kind(), Some(kind));
+        let releases = [("0.10.0", vec![SECP384R1, X25519, SECP256R1]), ("0.11.0", vec![X25519, SECP256R1])];
+        for (release, kx_groups) in releases {
+            let best = kx_groups[0].name();
+            let algorithms = Arc::new(CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() });
+            let their_client = ClientConfig::builder_with_provider(Arc::clone(&algorithms))
+                .with_protocol_versions(&[&rustls::version::TLS13])
+                .unwrap()
+                .dangerous()
+                .with_custom_certificate_verifier(Arc::new(KeyVerifier::new(None)))
+                .with_client_cert_resolver(Arc::clone(&our_client.client_auth_cert_resolver));
+            let their_server = ServerConfig::builder_with_provider(algorithms)
+                .with_protocol_versions(&[&rustls::version::TLS13])
+                .unwrap()
+                .with_client_cert_verifier(Arc::new(KeyVerifier::new(None)))
+                .with_cert_resolver(Arc::clone(&our_server.cert_resolver));
+
+            assert_eq!(exchange(Arc::clone(&our_server), Arc::new(their_client)).await.0, best, "from {release}");
+            assert_eq!(exchange(Arc::new(their_server), Arc::clone(&our_client)).await.0, best, "to {release}");
         }
     }
 
@@ -378,7 +382,7 @@ mod tests {
         }
 
         let stolen = certificate(&victim).unwrap().0;
-        let signer = ring::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(thief.pkcs8().to_vec())).unwrap();
+        let signer = aws_lc_rs::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(thief.pkcs8().to_vec())).unwrap();
         let resolver = Stolen(Arc::new(rustls::sign::CertifiedKey::new(vec![stolen], signer)));
 
         let mut client_tls = ClientTls::new(&thief, None).unwrap();

@@ -78,7 +78,6 @@ pub struct Base {
 impl Base {
     /// Creates the data folder and the key, and binds the REST listener.
     pub async fn open(config: Config, options: Options) -> anyhow::Result<(Self, TcpListener)> {
-        net::tls::install_provider();
         let started = Instant::now();
 
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;

@@ -1,7 +1,7 @@
 //! Verifies records by following `protocol.md#verify-a-record`, as a program in another language would.
 //!
 //! The verifier sees only the page and the API's JSON. It takes the order of fields and the types from the page, and
-//! has its own CBOR, Merkle path and DSSE. Signatures are checked by ring, which nodes do not use for records.
+//! has its own CBOR, Merkle path and DSSE. Signatures are checked by aws-lc, which nodes do not use for records.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -109,8 +109,6 @@ impl SetupClient {
         to: &PeerAddress,
         from: LocalEndpoint,
     ) -> Result<Self, SetupError> {
-        tls::install_provider();
-
         // Only the node's usual connections store keys. This one may run in another process, or as another user.
         let to = PeerAddress { key: to.key.or_else(|| known.key(&host_port(to))), ..to.clone() };
         let dialed = dial(key, &KnownPeers::in_memory(), &NetworkFaults::default(), &to, from, CONNECT_TIMEOUT).await;
@@ -245,7 +243,6 @@ async fn await_answer<T>(
 /// Answers the calls back of supers in place of a node that does not run. It proves the key and serves nothing.
 pub fn answer_calls_back(listener: TcpListener, key: NodeKey) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        tls::install_provider();
         let Ok(acceptor) = tls::server_config(&key).map(TlsAcceptor::from) else { return };
         while let Ok((socket, _)) = listener.accept().await {
             tokio::spawn(timeout(CONNECT_TIMEOUT, acceptor.accept(socket)));
