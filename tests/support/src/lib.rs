@@ -1,5 +1,6 @@
 //! What the tests of several crates share: [`skip`] for tests that need a program, [`seeds`] for tests with many cases,
-//! [`openapi`] for responses, [`files`] for sources and fixtures, and [`assert_snapshot`] for generated files.
+//! [`openapi`] for responses, [`strikes`] for history, [`files`] for sources and fixtures, and [`assert_snapshot`] for
+//! generated files.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test that fails may panic")]
 #![forbid(unsafe_code)]
 
@@ -7,6 +8,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 pub mod openapi;
+pub mod strikes;
 
 /// Reports that a check cannot run on this machine. `reason` says what was not checked, and what to install.
 ///

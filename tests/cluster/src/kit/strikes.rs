@@ -1,10 +1,45 @@
-//! Helpers for faults of supers, for which no follower may get a strike.
+//! Reads strikes from a super's history.
+
+use std::ops::RangeBounds;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use serde_json::Value;
+use test_support::strikes;
 
 use super::{find_member, get};
 
 /// A ban policy that warns after the first missed ping, so that every wrong strike is detected.
 pub const STRICT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
                       config = { warn = 1, suspend = 2, ban = 3, ban_rounds = 10 }\n";
+
+/// Asserts that the member with this name had no strike in these rounds; `..` is the whole history.
+pub fn assert_no_strike(api: &str, name: &str, rounds: impl RangeBounds<u64>) {
+    block_on(strikes::assert_no_strike(reader(api), &key_of(api, name), rounds));
+}
+
+/// The first of these rounds in which the member with this name had a strike.
+pub fn first_strike(api: &str, name: &str, rounds: impl RangeBounds<u64>) -> Option<u64> {
+    block_on(strikes::first_strike(reader(api), &key_of(api, name), rounds))
+}
+
+fn key_of(api: &str, name: &str) -> String {
+    let nodes = get(api, "/v1/nodes?limit=1000");
+    let member = nodes["nodes"].as_array().unwrap().iter().find(|node| node["name"] == name);
+    member.unwrap_or_else(|| panic!("no member is named {name}"))["node"].as_str().unwrap().into()
+}
+
+fn reader(api: &str) -> impl AsyncFn(&str) -> Value {
+    async move |path: &str| get(api, path)
+}
+
+/// The kit's requests block, so a future that awaits only them is ready at its first poll.
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(output) => output,
+        Poll::Pending => panic!("the future awaits something other than a request"),
+    }
+}
 
 /// Names of followers with strikes or without a good standing.
 pub fn followers_with_strikes(api: &str) -> Vec<String> {
