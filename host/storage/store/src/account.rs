@@ -115,7 +115,7 @@ impl RewardQuery<'_> {
         let days = reader.open_table(DAYS).map_err(disk_error)?;
 
         let (day_rows, round_rows, has_others) = match seek {
-            None => (days.range::<u64>(..), rounds.range::<u64>(..), false),
+            None => (days.range(..), rounds.range(..), false),
             Some(Seek::After(after)) => {
                 let first = first_round(&rounds, |record| reward_key(record) > after)?;
                 let day = day_at(&days, after.index)?.map(|day| day.first.index.0);
@@ -332,11 +332,11 @@ fn day_at(days: &impl ReadableTable<u64, &'static [u8]>, index: LogIndex) -> Res
     row.map(|(key, row)| day::decode_row(key.value(), row.value())).transpose()
 }
 
-fn has_rows(range: Result<RoundRange, StorageError>) -> Result<bool, StoreError> {
+fn has_rows(range: Result<RoundRange<'_>, StorageError>) -> Result<bool, StoreError> {
     Ok(range.map_err(disk_error)?.next().is_some())
 }
 
-type RoundRange = Range<'static, u64, &'static [u8]>;
+type RoundRange<'a> = Range<'a, u64, &'static [u8]>;
 
 /// The key of the lines with a round's rewards. They follow all other lines of the same log entry.
 pub(crate) const fn reward_key(record: &RoundRecord) -> LineKey {

@@ -72,7 +72,7 @@ impl Store {
         max_bytes: usize,
     ) -> Result<Option<PackedRound>, StoreError> {
         let reader = self.reader()?;
-        let get = |table, key: u64| reader.open_table(table).map_err(disk_error)?.get(key).map_err(disk_error);
+        let get = |table, key: u64| reader.open_table(table).map_err(disk_error)?.get_owned(key).map_err(disk_error);
         let reaches_back = get(ENTRIES, after.0)?.is_some()
             || get(KEYFRAMES, after.0)?.is_some()
             || after == LogIndex(0) && begins_with_creation(&reader)?;
@@ -185,7 +185,7 @@ impl<T: 'static> Cursor<T> {
         decode: impl Fn(&[u8], &[u8]) -> Result<T, StoreError> + 'static,
         index_of: fn(&T) -> LogIndex,
     ) -> Result<Self, StoreError> {
-        let range = reader.open_table(table).map_err(disk_error)?.range::<&[u8]>(..).map_err(disk_error)?;
+        let range = reader.open_table(table).map_err(disk_error)?.range_owned(..).map_err(disk_error)?;
         let rows: Rows<T> = Box::new(
             range.map(move |row| row.map_err(disk_error).and_then(|(key, row)| decode(key.value(), row.value()))),
         );

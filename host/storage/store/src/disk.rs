@@ -240,7 +240,7 @@ impl Disk {
             Medium::File(path) => {
                 let file = open_or_create(path).map_err(|error| failed(path, error))?;
                 match file.try_lock() {
-                    Ok(()) => Ok(Box::new(FileBackend::new(file).map_err(disk_error)?)),
+                    Ok(()) => Ok(Box::new(FileBackend::new(file))),
                     Err(TryLockError::WouldBlock) => Err(StoreError::InUse { path: path.clone() }),
                     Err(TryLockError::Error(error)) => Err(failed(path, error)),
                 }

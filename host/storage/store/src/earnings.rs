@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use kernel::points::ledger::Account;
 use kernel::{LineKind, MemberNumber, Meta, NodeId, RoundId};
-use redb::ReadTransaction;
+use redb::{ReadTransaction, ReadableTable as _};
 
 use crate::account::{line_keys_between, signed_points};
 use crate::error::{StoreError, disk_error};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use folder::Files;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 const SECTOR: usize = 512;
 /// The unit in which a file takes space, in bytes.
@@ -252,7 +252,7 @@ fn put(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
 }
 
 impl Mount {
-    fn change<T>(&self, operation: impl FnOnce(&mut Inner, Option<Failure>) -> T) -> io::Result<T> {
+    fn change<T>(&self, operation: impl FnOnce(&mut Inner, Option<Failure>) -> T) -> Result<T, BackendError> {
         self.lossy.power.wait_for_thaw();
         let mut inner = self.lossy.inner();
         let failure = self.lossy.power.count_operation(self.start)?;
@@ -261,11 +261,11 @@ impl Mount {
 }
 
 impl StorageBackend for Mount {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.lossy.inner().current.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let inner = self.lossy.inner();
         let offset = offset as usize;
         let from = inner.current.get(offset..offset + out.len());
@@ -273,7 +273,7 @@ impl StorageBackend for Mount {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.change(|inner, _| {
             set_len(&mut inner.current, len as usize);
             inner.pending.push(Pending::Len(len));
@@ -281,7 +281,7 @@ impl StorageBackend for Mount {
         })
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.change(|inner, failure| {
             // With this fault, syncs succeed but store nothing. After the power cut, the disk has only the data that
             // was synced before `Power::fail_at` was called.
@@ -297,7 +297,7 @@ impl StorageBackend for Mount {
         })
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.change(|inner, _| {
             let mut end = offset + data.len() as u64;
             for block in offset / BLOCK..end.div_ceil(BLOCK) {
@@ -311,7 +311,7 @@ impl StorageBackend for Mount {
             let fitting = data.get(..(end - offset) as usize).unwrap_or_default();
             put(&mut inner.current, offset as usize, fitting);
             inner.pending.push(Pending::Bytes(offset, fitting.to_vec()));
-            if fitting.len() < data.len() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+            if fitting.len() < data.len() { Err(BackendError::Io(io::ErrorKind::StorageFull.into())) } else { Ok(()) }
         })?
     }
 }

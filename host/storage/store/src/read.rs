@@ -8,7 +8,7 @@ use kernel::points::ledger::Account;
 use kernel::{
     ChangeLogEntry, Command, LedgerLine, LogIndex, MemberNumber, Move, NodeId, RoundId, RoundRecord, Settle, Standing,
 };
-use redb::{AccessGuard, Range, ReadOnlyTable, ReadableDatabase as _, ReadableTable, StorageError};
+use redb::{AccessGuard, OwnedRange, ReadOnlyTable, ReadableDatabase as _, ReadableTable, StorageError};
 
 use crate::Store;
 use crate::account::{AccountLine, RewardQuery};
@@ -67,7 +67,7 @@ impl Store {
         let limit = limit.clamp(1, PAGE);
         let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
         let (range, others) = match seek {
-            None => (table.range::<u64>(..), None),
+            None => (table.range(..), None),
             Some(Seek::After(round)) => (table.range(round.next().0..), Some(table.range(..=round.0))),
             Some(Seek::Before(round)) => (table.range(..round.0), Some(table.range(round.0..))),
         };
@@ -97,7 +97,7 @@ impl Store {
     /// The command that settled a round, with all observations and decisions; `None` if it is not stored.
     pub fn settlement(&self, round: RoundId) -> Result<Option<Settle>, StoreError> {
         let reader = self.reader()?;
-        let Some(row) = reader.open_table(ROUNDS).map_err(disk_error)?.get(round.0).map_err(disk_error)? else {
+        let Some(row) = reader.open_table(ROUNDS).map_err(disk_error)?.get_owned(round.0).map_err(disk_error)? else {
             return Ok(None);
         };
 
@@ -249,7 +249,7 @@ pub(crate) fn direction_of<K>(seek: Option<&Seek<K>>) -> Direction {
 
 /// A row of `ROUNDS` as the engine returns it.
 pub(crate) type RoundRow<'a> = Result<(AccessGuard<'a, u64>, AccessGuard<'a, &'static [u8]>), StorageError>;
-type BytesRange = Range<'static, &'static [u8], &'static [u8]>;
+type BytesRange = OwnedRange<&'static [u8], &'static [u8]>;
 type BytesReader = ReadOnlyTable<&'static [u8], &'static [u8]>;
 type Row = (Vec<u8>, Vec<u8>);
 
@@ -275,10 +275,10 @@ fn open_range<K: AsRef<[u8]>>(
     };
 
     let has_others = match others {
-        Some(others) => table.range::<&[u8]>(others).map_err(disk_error)?.next().is_some(),
+        Some(others) => table.range(others).map_err(disk_error)?.next().is_some(),
         None => false,
     };
-    Ok((table.range::<&[u8]>(range).map_err(disk_error)?, has_others))
+    Ok((table.range_owned(range).map_err(disk_error)?, has_others))
 }
 
 /// Rows of a list, in its order. There is one row more than the limit if the list continues in the direction of

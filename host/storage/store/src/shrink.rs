@@ -4,7 +4,7 @@
 //! Moving pages needs exclusive access, so a node does it at its start, when its limits can have changed too. The
 //! decision depends only on the file: a start that was interrupted is continued by the next one.
 
-use redb::Database;
+use redb::{CompactionMode, Database};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::pack::Packer;
@@ -67,6 +67,6 @@ fn compact_if_sparse(database: &mut Database, disk: &Disk) -> Result<u64, StoreE
     }
 
     let before = disk.occupied_bytes();
-    database.compact().map_err(disk_error)?;
+    database.compact(CompactionMode::Balanced).map_err(disk_error)?;
     Ok(before.saturating_sub(disk.occupied_bytes()))
 }

@@ -68,7 +68,7 @@ impl Folder for Directory {
         }
         let mut options = OpenOptions::new();
         options.read(true).write(access != Access::Read).create(is_new).truncate(is_new).mode(0o600);
-        Ok(Box::new(FileBackend::new(options.open(self.path(number))?).map_err(io::Error::other)?))
+        Ok(Box::new(FileBackend::new(options.open(self.path(number))?)))
     }
 
     fn remove(&self, number: u64) -> io::Result<()> {

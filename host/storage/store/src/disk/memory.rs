@@ -5,8 +5,8 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::folder::{Access, Folder};
 
@@ -51,10 +51,13 @@ pub(super) struct MemoryMount {
 }
 
 impl MemoryMount {
-    fn run_if_current<T>(&self, operation: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
+    fn run_if_current<T, E: From<io::Error>>(
+        &self,
+        operation: impl FnOnce(&mut State) -> Result<T, E>,
+    ) -> Result<T, E> {
         let mut state = self.memory.state();
         if state.generation != self.generation {
-            return Err(io::Error::other("another store was opened on this memory"));
+            return Err(io::Error::other("another store was opened on this memory").into());
         }
         operation(&mut state)
     }
@@ -70,7 +73,7 @@ impl Folder for MemoryMount {
             if access == Access::Create {
                 state.folder.insert(number, Arc::default());
             }
-            state.folder.get(&number).cloned().ok_or_else(|| io::ErrorKind::NotFound.into())
+            state.folder.get(&number).cloned().ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
         })?;
         Ok(Box::new(MemoryFile { mount: self.clone(), bytes }))
     }
@@ -93,23 +96,23 @@ pub(super) struct MemoryFile {
 }
 
 impl StorageBackend for MemoryFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.mount.run_if_current(|_| self.bytes.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.mount.run_if_current(|_| self.bytes.read(offset, out))
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.mount.run_if_current(|_| self.bytes.set_len(len))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.mount.run_if_current(|_| self.bytes.sync_data())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.mount.run_if_current(|_| {
             let end = offset + data.len() as u64;
             if self.bytes.len()? < end {

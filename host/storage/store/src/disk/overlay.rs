@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::checksums::PAGE_BYTES;
 
@@ -50,15 +50,15 @@ const fn page_start(offset: u64) -> u64 {
 }
 
 impl StorageBackend for Overlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let layers = self.0.lock();
         let end = offset.saturating_add(out.len() as u64);
         if end > layers.len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
 
         read_or_zeros(&layers.file, layers.file_len, offset, out)?;
@@ -68,18 +68,18 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut layers = self.0.lock();
         (layers.len, layers.file_len) = (len, layers.file_len.min(len));
         layers.changed.retain(|start, _| *start < len);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let Layers { file, file_len, changed, .. } = &mut *self.0.lock();
         for start in (page_start(offset)..offset + data.len() as u64).step_by(PAGE_BYTES) {
             let page = match changed.entry(start) {

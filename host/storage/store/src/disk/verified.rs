@@ -78,19 +78,19 @@ impl Verified {
         Ok(Self { disk, checksums: RwLock::new(checksums), last_commit, status })
     }
 
-    fn damaged(&self, what: String) -> io::Error {
-        io::Error::other(self.status.report(what))
+    fn damaged(&self, what: String) -> BackendError {
+        BackendError::Io(io::Error::other(self.status.report(what)))
     }
 }
 
 impl StorageBackend for Verified {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.disk.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         match self.disk.read(offset, out) {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            Err(BackendError::Io(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 return Err(self.damaged("the end of the file is missing".into()));
             }
             read => read?,
@@ -107,13 +107,13 @@ impl StorageBackend for Verified {
         }
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.disk.set_len(len)?;
         self.checksums.write().resize(len);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.disk.sync_data()?;
 
         // During recovery, the header can name a commit that a crash has left incomplete.
@@ -126,7 +126,7 @@ impl StorageBackend for Verified {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         if offset == 0 {
             if !self.last_commit.accepts(data) {
                 return Err(self.damaged("its last commit cannot be read".into()));
@@ -139,7 +139,7 @@ impl StorageBackend for Verified {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.status.closed.get_or_init(|| ());
         self.disk.close()
     }

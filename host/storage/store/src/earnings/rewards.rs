@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use kernel::{MemberNumber, RoundId, RoundRecord};
-use redb::ReadOnlyTable;
+use redb::{ReadOnlyTable, ReadableTable as _};
 
 use super::{Caveat, Tally};
 use crate::account::first_round;

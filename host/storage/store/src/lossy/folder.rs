@@ -61,6 +61,7 @@ impl Folder for Mount {
             if failure != Some(Failure::LyingSync) {
                 inner.files.synced = inner.files.current.clone();
             }
-        })
+        })?;
+        Ok(())
     }
 }

@@ -10,7 +10,7 @@ use std::{fmt, io};
 
 use kernel::{Genesis, LogIndex};
 use parking_lot::{Mutex, MutexGuard, RwLock};
-use redb::{Database, ReadableDatabase as _, TableHandle as _};
+use redb::{CompactionMode, Database, ReadableDatabase as _, TableHandle as _};
 
 use super::change::RecordsTransaction;
 use super::frame::RowChange;
@@ -224,7 +224,7 @@ impl OpenFiles {
         self.checkpoint(&mut *self.writer()?, false)?;
         let Self { view, mut database, indexes, segments, writer, tuning } = self;
         drop(view);
-        database.compact().map_err(disk_error)?;
+        database.compact(CompactionMode::Balanced).map_err(disk_error)?;
         Ok(Self { view: RwLock::new(Arc::new(View::load(&database)?)), database, indexes, segments, writer, tuning })
     }
 }

@@ -12,7 +12,7 @@ use std::io;
 
 use kernel::Genesis;
 use parking_lot::{RwLock, RwLockReadGuard};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::frame::{self, RowChange};
 use super::rows::{End, Location};
@@ -221,7 +221,7 @@ impl Segments {
         let mut bytes = vec![0; len as usize];
         match file.read(offset, &mut bytes) {
             Ok(()) => Ok(bytes),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            Err(BackendError::Io(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(self.damaged(number, "the end of the file is missing".into()))
             }
             Err(error) => Err(disk_error(error)),
@@ -248,7 +248,7 @@ impl ActiveSegment {
         Ok(())
     }
 
-    fn write_note(&self) -> io::Result<()> {
+    fn write_note(&self) -> Result<(), BackendError> {
         self.file.write(0, encode_note(self.end.len).as_flattened())
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kernel::LogIndex;
 use minicbor::{Decode, Encode};
-use redb::{Database, ReadOnlyTable, ReadableDatabase as _, WriteTransaction};
+use redb::{Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _, WriteTransaction};
 
 use super::index::{IndexEntry, IndexKind, PerIndex};
 use super::rows::{self, End, Head, Tally};
@@ -244,7 +244,7 @@ impl View {
 
         let first = first.signed_bytes();
         let last = last.signed_bytes();
-        let stored = self.checkpoint.signed.range::<&[u8]>(first.as_slice()..=last.as_slice()).map_err(disk_error)?;
+        let stored = self.checkpoint.signed.range(first.as_slice()..=last.as_slice()).map_err(disk_error)?;
         Ok(Box::new(stored.map(move |row| {
             let (key, row) = row.map_err(disk_error)?;
             let wrong = || StoreError::damaged(table.name(), hex(key.value()), "its key has the wrong length");

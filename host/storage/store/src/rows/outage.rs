@@ -85,7 +85,7 @@ impl Store {
             Direction::Backward => (Bound::Unbounded, position),
         };
 
-        let mut rows = table.range::<&[u8]>(range).map_err(disk_error)?;
+        let mut rows = table.range(range).map_err(disk_error)?;
         while let Some(row) = if direction == Direction::Forward { rows.next() } else { rows.next_back() } {
             let (key, row) = row.map_err(disk_error)?;
             if visit(decode_row(key.value(), row.value())?).is_break() {

@@ -73,7 +73,7 @@ impl Store {
             return decode(TABLE, digest, row.value()).map(Some);
         }
 
-        let row = reader.open_table(PAST_POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)?;
+        let row = reader.open_table(PAST_POLICIES).map_err(disk_error)?.get_owned(key).map_err(disk_error)?;
         row.map(|row| decode(TABLE, digest, row.value()).map(|(_, row): (LogIndex, PolicyRow)| row)).transpose()
     }
 

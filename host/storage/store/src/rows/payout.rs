@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use kernel::points::payout::{Payout, PayoutRow};
 use kernel::{Digest, NodeId, RowWrite};
-use redb::{ReadTransaction, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};

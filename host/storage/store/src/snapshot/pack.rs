@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use kernel::base::hasher::Hasher;
-use redb::{Range, ReadTransaction};
+use redb::{OwnedRange, ReadTransaction};
 
 use super::{END, Head, MAGIC, TABLE, TABLES, Table, WITHOUT_LEVELS};
 use crate::error::{StoreError, disk_error};
@@ -51,9 +51,9 @@ impl SnapshotView {
 enum Part {
     Head,
     Table(u8),
-    NumberedRows(u8, Range<'static, u64, &'static [u8]>),
+    NumberedRows(u8, OwnedRange<u64, &'static [u8]>),
     /// With the [`updated_rows`] of the table.
-    NamedRows(u8, Range<'static, &'static [u8], &'static [u8]>, BTreeMap<Vec<u8>, Vec<u8>>),
+    NamedRows(u8, OwnedRange<&'static [u8], &'static [u8]>, BTreeMap<Vec<u8>, Vec<u8>>),
     Digest,
     Done,
 }
@@ -143,11 +143,11 @@ impl SnapshotPacker {
 fn open_rows(reader: &ReadTransaction, number: u8, table: Table) -> Result<Part, StoreError> {
     match table {
         Table::Numbered(table) => {
-            let rows = reader.open_table(table).map_err(disk_error)?.range(0_u64..).map_err(disk_error)?;
+            let rows = reader.open_table(table).map_err(disk_error)?.range_owned(..).map_err(disk_error)?;
             Ok(Part::NumberedRows(number, rows))
         }
         Table::Named(table) => {
-            let rows = reader.open_table(table).map_err(disk_error)?.range(b"".as_slice()..).map_err(disk_error)?;
+            let rows = reader.open_table(table).map_err(disk_error)?.range_owned(..).map_err(disk_error)?;
             Ok(Part::NamedRows(number, rows, updated_rows(reader, table)?))
         }
     }
