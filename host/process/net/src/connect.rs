@@ -8,6 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use kernel::base::limits::SEGMENT_BYTES;
+use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 use wire::stagger::dial;
@@ -132,6 +134,8 @@ fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, Connect
     if from.port != 0 && !cfg!(target_os = "linux") {
         socket.set_reuseport(true).map_err(ConnectError::Unreachable)?;
     }
+    // macOS refuses this before a connection exists. Most paths work without it.
+    let _best_effort = SockRef::from(&socket).set_tcp_mss(SEGMENT_BYTES);
 
     let local = SocketAddr::new(from.address.unwrap_or(any), from.port);
     let bind_error = |error: io::Error| match from.address {
