@@ -28,34 +28,10 @@ impl Verdict {
     /// The verdict with a reason that all supers of a feature level know. They would take a newer one for the
     /// component's, and merge differently.
     pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
-        use HostReason::*;
-        if self.reason == NoAddress.code() && !level.has(Feature::NoAddressReason) {
-            return Unresolved.into();
+        match HostReason::from_code(self.reason).and_then(HostReason::substitute) {
+            Some((feature, earlier)) if !level.has(feature) => Self::from(earlier).at_level(level),
+            Some(_) | None => self,
         }
-        if self.reason == NoSecret.code() && !level.has(Feature::CheckSecrets) {
-            return NotPrepared.into();
-        }
-        if level.has(Feature::DetailedCheckReasons) {
-            return self;
-        }
-
-        let Some(reason) = HostReason::from_code(self.reason) else { return self };
-        let earlier: [(&[HostReason], HostReason); 4] = [
-            (&[HeadersTooLong], NotHttp),
-            (&[NoSuchName], Unresolved),
-            (&[TlsUnsupported], Tls),
-            (
-                &[
-                    CertificateAlgorithm,
-                    CertificatePurpose,
-                    CertificateNoNames,
-                    CertificateInvalid,
-                    CertificateSignature,
-                ],
-                CertificateUntrusted,
-            ),
-        ];
-        earlier.into_iter().find(|(newer, _)| newer.contains(&reason)).map_or(self, |(_, known)| known.into())
     }
 }
 
@@ -131,18 +107,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_secret_is_reported_from_level_8_on() {
-        let verdict = Verdict::from(HostReason::NoSecret);
-        assert_eq!(verdict.at_level(FeatureLevel::EIGHT), verdict);
-        assert_eq!(verdict.at_level(FeatureLevel::SEVEN), HostReason::NotPrepared.into());
-    }
+    fn each_reason_keeps_its_level_and_its_substitute() {
+        for reason in HostReason::ALL {
+            let (first_level, substitute) = match reason.code() {
+                code @ (2001..=2012 | 2101..=2109 | 2120 | 2121) => (5, code),
+                2013 => (6, 2012),
+                2014 => (6, 2103),
+                2015 => (6, 2008),
+                2016..=2020 => (6, 2011),
+                2021 => (8, 2103),
+                2122 => (8, 2106),
+                code => panic!("add the reason {code} here, with a level that no release has"),
+            };
+            assert_eq!(HostReason::from_code(reason.code()), Some(*reason), "two reasons have the same code");
 
-    #[test]
-    fn reasons_of_level_6_are_not_reported_below_it() {
-        for code in 2013..=2020 {
-            let verdict = Verdict::from(HostReason::from_code(code).unwrap());
-            assert_eq!(verdict.at_level(FeatureLevel::SIX), verdict);
-            assert!(matches!(verdict.at_level(FeatureLevel::FIVE).reason, 2001..=2012 | 2103), "{code}");
+            for level in 5..=FeatureLevel::NEWEST.0 {
+                let expected = if level < first_level { substitute } else { reason.code() };
+                assert_eq!(
+                    Verdict::from(*reason).at_level(FeatureLevel(level)).reason,
+                    expected,
+                    "{reason:?} at {level}"
+                );
+            }
         }
     }
 }

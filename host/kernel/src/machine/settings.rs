@@ -1,8 +1,7 @@
 //! Cluster settings. `State` contains one set for the whole cluster, with a version. The config file of the first super
 //! sets the initial values, and commands change them. See `protocol.md#settings`.
 //!
-//! Each key is one line of the table below: its name in the config file and in `cluster set`, bounds, default and
-//! meaning with the unit. Only `accept_versions` is not in the table, because its value is a text.
+//! Each key is one row of the table below. Only `accept_versions` is not in the table, because its value is a text.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -10,13 +9,13 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::VersionRange;
 use crate::base::limits::{OPEN_BATCHES, REASON_BYTES};
 use crate::checks::CheckMode;
 use crate::checks::exchange::CLIENT_TIMEOUT_MS;
 use crate::members::admission::ADMISSION_NAMES;
 use crate::points::address::ADDRESS_FORMS;
-use crate::policies::decide::LimitSettings;
+use crate::policies::decide::{FaultKind, LimitSettings};
+use crate::{Feature, VersionRange};
 
 mod encoding;
 mod periods;
@@ -28,6 +27,8 @@ pub struct SettingKey {
     pub name: &'static str,
     /// Position in the stored form.
     position: u64,
+    feature: Feature,
+    purpose: Option<Purpose>,
     /// Smallest value; booleans are 0 and 1. If the default is 0, the value 0 is valid as well.
     pub min: u64,
     /// Largest value.
@@ -42,7 +43,25 @@ pub struct SettingKey {
     pub doc: &'static str,
 }
 
+/// A purpose that several keys share, and for which the kernel treats them alike.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// A number of rounds that stands for a time. Its default shrinks when rounds are long.
+    Period,
+    /// A time to answer, which may be at most half the interval.
+    Timeout,
+    /// Keeps data private. A restore applies its later value again, because that cannot wait for an admin.
+    Privacy,
+    /// Limits a policy, which has this fault if it exceeds the limit.
+    Limit(FaultKind),
+}
+
 impl SettingKey {
+    /// The feature that introduced the key. Supers of earlier releases refuse to change it.
+    pub const fn feature(&self) -> Feature {
+        self.feature
+    }
+
     /// A value as people write it.
     pub fn text(&self, value: u64) -> String {
         match usize::try_from(value).ok().and_then(|at| self.words.get(at)) {
@@ -68,7 +87,10 @@ impl SettingKey {
 }
 
 macro_rules! settings {
-    ($($n:literal $field:ident: $name:literal, $kind:ident, $min:expr, $max:expr, $default:expr, $doc:literal;)*) => {
+    ($(
+        $n:literal $field:ident: $name:literal, $feature:ident, $kind:ident $(as $purpose:ident $(($fault:ident))?)?,
+        $min:expr, $max:expr, $default:expr, $doc:literal;
+    )*) => {
         /// All settings. Numbers are stored as u64 whatever their unit; `section.name` and bounds are in
         /// [`Settings::KEYS`].
         #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +103,18 @@ macro_rules! settings {
         impl Settings {
             /// Every numeric and boolean key.
             pub const KEYS: &'static [SettingKey] = &[
-                $(SettingKey { name: $name, position: $n, min: $min, max: $max, default: $default, is_bool: settings!(@bool $kind), words: settings!(@words $kind), doc: $doc },)*
+                $(SettingKey {
+                    name: $name,
+                    position: $n,
+                    feature: Feature::$feature,
+                    purpose: settings!(@purpose $(Purpose::$purpose $((FaultKind::$fault))?)?),
+                    min: $min,
+                    max: $max,
+                    default: $default,
+                    is_bool: settings!(@bool $kind),
+                    words: settings!(@words $kind),
+                    doc: $doc,
+                },)*
             ];
 
             /// The value of a key; `None` if the key is unknown.
@@ -109,6 +142,8 @@ macro_rules! settings {
             }
         }
     };
+    (@purpose) => { None };
+    (@purpose $purpose:expr) => { Some($purpose) };
     (@bool switch) => { true };
     (@bool $other:ident) => { false };
     (@words check_mode) => { &CheckMode::NAMES };
@@ -117,67 +152,69 @@ macro_rules! settings {
     (@words $other:ident) => { &[] };
 }
 
+// A row has the position in the stored form, the field, the name, the feature, the kind with an optional `Purpose`, the
+// minimum, the maximum, the default, and the meaning with its unit. A new key needs a feature that no release has.
 settings! {
-    0 interval_ms: "round.interval_ms", number, 500, 3_600_000, 10_000, "length of a round, ms";
-    1 ping_timeout_ms: "round.ping_timeout_ms", number, 50, 1_800_000, 0, "time a follower has to answer, ms; 0 = a quarter of the interval, at most 2,000; at most half the interval";
-    2 second_ping_bp: "round.second_ping_bp", number, 0, 10_000, 1_000, "share of members that get a second ping in a round, basis points";
-    3 grace_rounds: "round.grace_rounds", number, 1, 60, 3, "rounds after a start or failure of a super in which absence does not count";
-    4 observers: "round.observers", number, 1, 8, 2, "supers that a follower connects to";
-    5 require_declared_port: "round.require_declared_port", switch, 0, 1, 1, "a follower must connect from the port that it declares";
-    6 suspect_share_bp: "round.suspect_share_bp", number, 500, 10_000, 3_000, "a round is suspect if this share of the members that were up is missing, basis points";
-    7 suspect_min: "round.suspect_min", number, 1, 1_000_000, 5, "`suspect_share_bp` applies only if at least this many members are missing; a loss of more than two thirds of several members always counts";
-    8 disagree_share_bp: "guard.disagree_share_bp", number, 500, 10_000, 2_000, "a round is suspect if supers disagree about this share of the members that two of them pinged, basis points";
-    9 disagree_min: "guard.disagree_min", number, 1, 1_000_000, 5, "`disagree_share_bp` applies only if supers disagree about at least this many members";
-    10 suspect_rounds: "guard.suspect_rounds", number, 1, 1_000, 3, "suspect rounds in a row before an event asks the operator to confirm the loss";
-    11 members: "guardrails.members", number, 1, 1_000_000, 20_000, "most members in the queue";
-    12 rows_factor: "guardrails.rows_factor", number, 1, 100, 10, "most known members, as a multiple of `members` and `group_members`";
-    13 joins_round: "guardrails.joins_round", number, 1, 1_000_000, 500, "new members per round";
-    14 joins_group_round: "guardrails.joins_group_round", number, 1, 1_000_000, 10, "new members per round from one network (/24, /64 or /48)";
-    15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48), without departed ones";
-    16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban; the default lasts at most 6 hours";
-    17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
-    18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet, unless they wait for a payout";
-    19 bans_round_bp: "guardrails.bans_round_bp", number, 0, 10_000, 500, "new bans per round, basis points of the queue";
-    20 bans_round_min: "guardrails.bans_round_min", number, 0, 1_000_000, 3, "new bans per round that are always allowed";
-    21 moves_bp: "guardrails.moves_bp", number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";
-    22 moves_min: "guardrails.moves_min", number, 1, 1_000_000, 5, "members that may always be suspended or banned within `moves_rounds`";
-    23 moves_rounds: "guardrails.moves_rounds", number, 1, 1_000_000, 360, "period for `moves_bp` and `moves_min`, rounds; the default lasts at most 6 hours";
-    24 points_member: "guardrails.points_member", number, 0, 1_000_000_000, 1_000, "most points issued per round, per member, including absent ones";
-    25 wallet_fee: "guardrails.wallet_fee", number, 0, 1_000, 1, "fee for the first credit to a new wallet, points";
-    26 tariff_max: "guardrails.tariff_max", number, 0, 1_000, 1_000, "upper limit for the minimum penalty and for record fees, points";
-    27 fuel_base: "policy_limits.fuel_base", number, 1_000_000, 1_000_000_000_000, 200_000_000, "fuel of one evaluation";
-    28 fuel_member: "policy_limits.fuel_member", number, 0, 10_000_000, 20_000, "additional fuel per member";
-    29 memory_base_bytes: "policy_limits.memory_base_bytes", number, 1_048_576, 4_294_967_296, 67_108_864, "guest memory of one evaluation, bytes";
-    30 memory_member_bytes: "policy_limits.memory_member_bytes", number, 0, 1_048_576, 512, "additional guest memory per member (plus three times its memory-bytes)";
-    31 output_base_bytes: "policy_limits.output_base_bytes", number, 65_536, 1_073_741_824, 1_048_576, "output of a component beyond the size of its columns, bytes";
-    32 deadline_ms: "policy_limits.deadline_ms", number, 1, 1_800_000, 1_000, "time limit of one evaluation, ms; at most half the interval";
-    33 log_bytes: "policy_limits.log_bytes", number, 0, 1_048_576, 65_536, "text that a policy may log per round, bytes";
-    34 state_bytes: "policy_limits.state_bytes", number, 0, 4_096, 256, "largest memory-bytes of a policy";
-    35 delta_base_bytes: "policy_limits.delta_base_bytes", number, 65_536, 16_777_216, 262_144, "encoded change of memory per round, bytes";
-    36 delta_member_bytes: "policy_limits.delta_member_bytes", number, 0, 4_096, 32, "additional encoded change of memory per member, bytes";
-    37 return_faults: "policy_limits.return_faults", number, 1, 10, 3, "deterministic faults within 10 rounds that bring the previous policy back";
-    38 notice_rounds: "guardrails.notice_rounds", number, 0, 1_000_000, 0, "rounds of notice before a policy becomes active or fewer versions are accepted; at least 2";
-    39 notice_always: "guardrails.notice_always", switch, 0, 1, 0, "emergency activations need the notice too";
-    40 batch_bytes: "records.batch_bytes", number, 131_072, 8_388_608, 1_048_576, "bytes of records in a batch";
-    41 batch_records: "records.batch_records", number, 1, 512, 512, "records in a batch";
-    42 batch_ms: "records.batch_ms", number, 0, 1_000, 5, "time that a batch waits for more records while others are in flight, ms";
-    43 pending_bytes: "records.pending_bytes", number, 1_048_576, 4_294_967_296, 67_108_864, "most bytes of records that are ordered and not sealed";
-    44 pending_batches: "records.pending_batches", number, 1, 65_536, 1_024, "most batches that are ordered and not sealed";
-    45 handed_out: "records.handed_out", number, 1, OPEN_BATCHES as u64, 8, "batches that validators work on at a time";
-    46 digests: "records.digests", number, 1, 100_000_000, 4_000_000, "most digests of unexpired records";
-    47 certificates: "records.certificates", number, 1, 1_000_000, 256, "latest batches whose certificates supers store after the records have expired";
-    48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
-    49 stuck_turns: "records.stuck_turns", number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
-    50 quorum: "records.quorum", number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";
-    51 statement_rounds: "statements.rounds", number, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none; the default lasts at most 6 hours";
-    52 prior_failures_milli: "forecast.prior_failures_milli", number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
-    53 prior_hours_milli: "forecast.prior_hours_milli", number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
-    54 maintenance_minutes: "guardrails.maintenance_minutes", number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
-    55 checks_mode: "checks.mode", check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
-    56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 10,000; at most half the interval";
-    57 admission: "cluster.admission", admission, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
-    58 payout_addresses: "payouts.addresses", address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
-    59 hide_payout_addresses: "payouts.hide_addresses", switch, 0, 1, 0, "show a payout address only to operators, and to the key of its node or owner";
+    0 interval_ms: "round.interval_ms", Original, number, 500, 3_600_000, 10_000, "length of a round, ms";
+    1 ping_timeout_ms: "round.ping_timeout_ms", Original, number as Timeout, 50, 1_800_000, 0, "time a follower has to answer, ms; 0 = a quarter of the interval, at most 2,000; at most half the interval";
+    2 second_ping_bp: "round.second_ping_bp", Original, number, 0, 10_000, 1_000, "share of members that get a second ping in a round, basis points";
+    3 grace_rounds: "round.grace_rounds", Original, number, 1, 60, 3, "rounds after a start or failure of a super in which absence does not count";
+    4 observers: "round.observers", Original, number, 1, 8, 2, "supers that a follower connects to";
+    5 require_declared_port: "round.require_declared_port", Original, switch, 0, 1, 1, "a follower must connect from the port that it declares";
+    6 suspect_share_bp: "round.suspect_share_bp", Original, number, 500, 10_000, 3_000, "a round is suspect if this share of the members that were up is missing, basis points";
+    7 suspect_min: "round.suspect_min", Original, number, 1, 1_000_000, 5, "`suspect_share_bp` applies only if at least this many members are missing; a loss of more than two thirds of several members always counts";
+    8 disagree_share_bp: "guard.disagree_share_bp", Original, number, 500, 10_000, 2_000, "a round is suspect if supers disagree about this share of the members that two of them pinged, basis points";
+    9 disagree_min: "guard.disagree_min", Original, number, 1, 1_000_000, 5, "`disagree_share_bp` applies only if supers disagree about at least this many members";
+    10 suspect_rounds: "guard.suspect_rounds", Original, number, 1, 1_000, 3, "suspect rounds in a row before an event asks the operator to confirm the loss";
+    11 members: "guardrails.members", Original, number, 1, 1_000_000, 20_000, "most members in the queue";
+    12 rows_factor: "guardrails.rows_factor", Original, number, 1, 100, 10, "most known members, as a multiple of `members` and `group_members`";
+    13 joins_round: "guardrails.joins_round", Original, number, 1, 1_000_000, 500, "new members per round";
+    14 joins_group_round: "guardrails.joins_group_round", Original, number, 1, 1_000_000, 10, "new members per round from one network (/24, /64 or /48)";
+    15 group_members: "guardrails.group_members", Original, number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48), without departed ones";
+    16 probation_rounds: "guardrails.probation_rounds", Original, number as Period, 0, 10_000, 10, "trusted rounds of probation after a ban; the default lasts at most 6 hours";
+    17 ban_rounds_max: "guardrails.ban_rounds_max", Original, number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
+    18 forget_days: "guardrails.forget_days", Original, number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet, unless they wait for a payout";
+    19 bans_round_bp: "guardrails.bans_round_bp", Original, number, 0, 10_000, 500, "new bans per round, basis points of the queue";
+    20 bans_round_min: "guardrails.bans_round_min", Original, number, 0, 1_000_000, 3, "new bans per round that are always allowed";
+    21 moves_bp: "guardrails.moves_bp", Original, number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";
+    22 moves_min: "guardrails.moves_min", Original, number, 1, 1_000_000, 5, "members that may always be suspended or banned within `moves_rounds`";
+    23 moves_rounds: "guardrails.moves_rounds", Original, number as Period, 1, 1_000_000, 360, "period for `moves_bp` and `moves_min`, rounds; the default lasts at most 6 hours";
+    24 points_member: "guardrails.points_member", Original, number as Limit(Points), 0, 1_000_000_000, 1_000, "most points issued per round, per member, including absent ones";
+    25 wallet_fee: "guardrails.wallet_fee", Original, number, 0, 1_000, 1, "fee for the first credit to a new wallet, points";
+    26 tariff_max: "guardrails.tariff_max", Original, number, 0, 1_000, 1_000, "upper limit for the minimum penalty and for record fees, points";
+    27 fuel_base: "policy_limits.fuel_base", Original, number as Limit(Fuel), 1_000_000, 1_000_000_000_000, 200_000_000, "fuel of one evaluation";
+    28 fuel_member: "policy_limits.fuel_member", Original, number as Limit(Fuel), 0, 10_000_000, 20_000, "additional fuel per member";
+    29 memory_base_bytes: "policy_limits.memory_base_bytes", Original, number as Limit(Memory), 1_048_576, 4_294_967_296, 67_108_864, "guest memory of one evaluation, bytes";
+    30 memory_member_bytes: "policy_limits.memory_member_bytes", Original, number as Limit(Memory), 0, 1_048_576, 512, "additional guest memory per member (plus three times its memory-bytes)";
+    31 output_base_bytes: "policy_limits.output_base_bytes", Original, number as Limit(Output), 65_536, 1_073_741_824, 1_048_576, "output of a component beyond the size of its columns, bytes";
+    32 deadline_ms: "policy_limits.deadline_ms", Original, number as Limit(Deadline), 1, 1_800_000, 1_000, "time limit of one evaluation, ms; at most half the interval";
+    33 log_bytes: "policy_limits.log_bytes", Original, number as Limit(Log), 0, 1_048_576, 65_536, "text that a policy may log per round, bytes";
+    34 state_bytes: "policy_limits.state_bytes", Original, number, 0, 4_096, 256, "largest memory-bytes of a policy";
+    35 delta_base_bytes: "policy_limits.delta_base_bytes", Original, number as Limit(Delta), 65_536, 16_777_216, 262_144, "encoded change of memory per round, bytes";
+    36 delta_member_bytes: "policy_limits.delta_member_bytes", Original, number as Limit(Delta), 0, 4_096, 32, "additional encoded change of memory per member, bytes";
+    37 return_faults: "policy_limits.return_faults", Original, number, 1, 10, 3, "deterministic faults within 10 rounds that bring the previous policy back";
+    38 notice_rounds: "guardrails.notice_rounds", Original, number, 0, 1_000_000, 0, "rounds of notice before a policy becomes active or fewer versions are accepted; at least 2";
+    39 notice_always: "guardrails.notice_always", Original, switch, 0, 1, 0, "emergency activations need the notice too";
+    40 batch_bytes: "records.batch_bytes", Original, number, 131_072, 8_388_608, 1_048_576, "bytes of records in a batch";
+    41 batch_records: "records.batch_records", Original, number, 1, 512, 512, "records in a batch";
+    42 batch_ms: "records.batch_ms", Original, number, 0, 1_000, 5, "time that a batch waits for more records while others are in flight, ms";
+    43 pending_bytes: "records.pending_bytes", Original, number, 1_048_576, 4_294_967_296, 67_108_864, "most bytes of records that are ordered and not sealed";
+    44 pending_batches: "records.pending_batches", Original, number, 1, 65_536, 1_024, "most batches that are ordered and not sealed";
+    45 handed_out: "records.handed_out", Original, number, 1, OPEN_BATCHES as u64, 8, "batches that validators work on at a time";
+    46 digests: "records.digests", Original, number, 1, 100_000_000, 4_000_000, "most digests of unexpired records";
+    47 certificates: "records.certificates", Original, number, 1, 1_000_000, 256, "latest batches whose certificates supers store after the records have expired";
+    48 turn_ms: "records.turn_ms", Original, number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
+    49 stuck_turns: "records.stuck_turns", Original, number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
+    50 quorum: "records.quorum", Original, number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";
+    51 statement_rounds: "statements.rounds", Statements, number as Period, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none; the default lasts at most 6 hours";
+    52 prior_failures_milli: "forecast.prior_failures_milli", Reliability, number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
+    53 prior_hours_milli: "forecast.prior_hours_milli", Reliability, number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
+    54 maintenance_minutes: "guardrails.maintenance_minutes", OwnerRequests, number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
+    55 checks_mode: "checks.mode", Checks, check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
+    56 checks_timeout_ms: "checks.timeout_ms", Checks, number as Timeout, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 10,000; at most half the interval";
+    57 admission: "cluster.admission", Admission, admission as Privacy, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
+    58 payout_addresses: "payouts.addresses", PayoutAddressSettings, address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
+    59 hide_payout_addresses: "payouts.hide_addresses", PayoutAddressSettings, switch as Privacy, 0, 1, 0, "show a payout address only to operators, and to the key of its node or owner";
 }
 
 fn default_versions() -> VersionRange {
@@ -238,6 +275,18 @@ impl core::error::Error for SettingError {}
 impl Settings {
     /// Name of the only key whose value is a text.
     pub const ACCEPT_VERSIONS: &'static str = "cluster.accept_versions";
+
+    pub(crate) fn keys_for(purpose: Purpose) -> impl Iterator<Item = &'static SettingKey> {
+        Self::KEYS.iter().filter(move |key| key.purpose == Some(purpose))
+    }
+
+    /// The keys that limit a policy, each with the fault of a policy that exceeds it.
+    pub(crate) fn limit_keys() -> impl Iterator<Item = (FaultKind, &'static str)> {
+        Self::KEYS.iter().filter_map(|key| match key.purpose? {
+            Purpose::Limit(fault) => Some((fault, key.name)),
+            Purpose::Period | Purpose::Timeout | Purpose::Privacy => None,
+        })
+    }
 
     /// Every key with its value as text, in the order of the table.
     pub fn entries(&self) -> Vec<(&'static str, String)> {
@@ -303,12 +352,10 @@ impl Settings {
 
     /// Checks that the settings do not contradict each other.
     pub fn check(&self) -> Result<(), SettingError> {
-        for (name, ms) in
-            [("round.ping_timeout_ms", self.ping_timeout_ms), ("checks.timeout_ms", self.checks_timeout_ms)]
-        {
+        for SettingKey { name, .. } in Self::keys_for(Purpose::Timeout) {
             let interval_ms = self.interval_ms;
             let half_ms = self.interval_ms / 2;
-            if ms > half_ms {
+            if let Some(ms) = self.number(name).filter(|ms| *ms > half_ms) {
                 let text = alloc::format!(
                     "{name} {ms} is more than half of round.interval_ms {interval_ms}; use at most {half_ms} or leave it out"
                 );
@@ -374,42 +421,4 @@ impl Settings {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn defaults_are_within_their_own_bounds_and_fit_together() {
-        let settings = Settings::default();
-        settings.check().unwrap();
-        for key in Settings::KEYS {
-            assert!(key.default == 0 || (key.min..=key.max).contains(&key.default), "{}", key.name);
-            assert_eq!(settings.number(key.name), Some(key.default));
-        }
-        assert_eq!(settings.timeout_ms(), 2_000);
-        assert_eq!(settings.longest_ban_rounds(), 259_200);
-    }
-
-    #[test]
-    fn an_invalid_value_changes_nothing() {
-        let mut settings = Settings::default();
-        for (name, value, error) in [
-            ("round.intervall_ms", "1000", SettingError::Unknown { near: Some("round.interval_ms".into()) }),
-            ("zzz", "1", SettingError::Unknown { near: None }),
-            ("round.interval_ms", "fast", SettingError::Type { expected: "a whole number".into() }),
-            ("round.ping_timeout_ms", "49", SettingError::Range { min: 50, max: 1_800_000 }),
-            ("round.interval_ms", "1", SettingError::Range { min: 500, max: 3_600_000 }),
-            ("round.require_declared_port", "1", SettingError::Type { expected: "true or false".into() }),
-        ] {
-            assert_eq!(settings.set(name, value), Err(error), "{name}");
-        }
-        assert!(matches!(settings.set("round.ping_timeout_ms", "5001"), Err(SettingError::Conflict { .. })));
-        assert_eq!(settings, Settings::default());
-
-        settings.set("round.interval_ms", "60_000").unwrap();
-        settings.set("round.ping_timeout_ms", "50").unwrap();
-        settings.set("round.ping_timeout_ms", "0").unwrap();
-        settings.set("round.require_declared_port", "false").unwrap();
-        settings.set("accept_versions", ">=0.1, <0.3").unwrap();
-        assert_eq!((settings.interval_ms, settings.requires_declared_port()), (60_000, false));
-    }
-}
+mod tests;

@@ -271,11 +271,16 @@ impl State {
         history.read_first(node, entry, is_edited && !cluster.agrees_with(entry));
     }
 
-    /// A super of a later release may report settings that not all supers know.
+    /// A super of a later release may report settings or slots that not all supers know.
     fn has_file_key(&self, key: &FileKey) -> bool {
-        let FileKey::Setting(name) = key else { return true };
-        name == Settings::ACCEPT_VERSIONS
-            || Settings::KEYS.iter().any(|known| known.name == name && self.has(known.feature()))
+        match key {
+            FileKey::Setting(name) => {
+                name == Settings::ACCEPT_VERSIONS
+                    || Settings::KEYS.iter().any(|known| known.name == name && self.has(known.feature()))
+            }
+            // Every super that reads reports knows the slots that are older than reports.
+            FileKey::Policy(slot) => slot.feature() < Feature::ConfigFileReports || self.has(slot.feature()),
+        }
     }
 
     /// Whether the config file of any super names a setting.

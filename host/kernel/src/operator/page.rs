@@ -56,7 +56,9 @@ pub struct PageChange {
 impl PageChange {
     /// The newest feature that this change needs. Supers of earlier releases would ignore a link.
     pub const fn feature(&self) -> Feature {
-        if self.link.is_some() { Feature::PageLink } else { Feature::PageTexts }
+        // A new field must not compile without a decision about its feature.
+        let Self { title: _, text: _, notice: _, group_by: _, link } = self;
+        if link.is_some() { Feature::PageLink } else { Feature::PageTexts }
     }
 }
 

@@ -338,8 +338,7 @@ impl Preview<'_> {
             }
         }
 
-        for (_, name) in
-            guardrails::LIMITS.iter().filter(|(kind, _)| !matches!(kind, FaultKind::Points | FaultKind::Fuel))
+        for (_, name) in Settings::limit_keys().filter(|(kind, _)| !matches!(kind, FaultKind::Points | FaultKind::Fuel))
         {
             if self.is_lower(name) && self.next.number(name) < Some(guardrails::highest_limit(name, None)) {
                 let text = "A policy that exceeds this limit decides nothing: its nodes are neither paid nor judged. The default is known to suffice for the built-in policies.";

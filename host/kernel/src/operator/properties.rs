@@ -192,7 +192,9 @@ impl Operation {
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
                 (Admin, None, Assumed(Feature::Permits), Allowed, Undone, AdmitsSuper)
             }
-            Self::IssuePermit { .. } => (Admin, None, Assumed(Feature::Permits), Allowed, Undone, Nobody),
+            Self::IssuePermit { role: TrustedRole::Validator | TrustedRole::Follower, .. } => {
+                (Admin, None, Assumed(Feature::Permits), Allowed, Undone, Nobody)
+            }
             Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(Feature::Permits), Allowed, Kept, Nobody),
             Self::UsePermit { .. } => (Admin, None, Assumed(Feature::Permits), Allowed, Kept, Nobody),
             Self::AddOperator { .. } => (Admin, None, Enforced(Feature::NamedOperators), Allowed, Undone, Nobody),

@@ -43,6 +43,15 @@ crate::named_enum! {
     }
 }
 
+impl Scope {
+    /// The feature that introduced it.
+    const fn feature(self) -> Feature {
+        match self {
+            Self::Compensations | Self::Payouts | Self::Settings => Feature::ChangeApprovals,
+        }
+    }
+}
+
 /// The keys that approve policies.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Approvers {
@@ -94,7 +103,9 @@ pub struct Approval {
 impl Approval {
     /// The feature that introduced it.
     pub const fn feature(&self) -> Feature {
-        if self.slot.is_some() { Feature::PolicyApprovals } else { Feature::ChangeApprovals }
+        // A new field must not compile without a decision about its feature.
+        let Self { slot, subject: _, expires_ms: _, now_ms: _, proof: _, via: _ } = self;
+        if slot.is_some() { Feature::PolicyApprovals } else { Feature::ChangeApprovals }
     }
 }
 
@@ -309,8 +320,11 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        // Earlier releases cannot read a list with scopes.
-        let is_known = |(new, _): &(Approvers, u64)| new.scopes.is_none() || self.has(Feature::ChangeApprovals);
+        // Earlier releases cannot read a list with scopes, or with a later scope.
+        let feature =
+            |scopes: &[Scope]| scopes.iter().map(|scope| scope.feature()).fold(Feature::ChangeApprovals, Ord::max);
+        let is_known =
+            |(new, _): &(Approvers, u64)| new.scopes.as_deref().is_none_or(|scopes| self.has(feature(scopes)));
         let Some((new, expires_ms)) = proof.approvers(&self.meta.cluster).ok().filter(is_known) else {
             return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
         };

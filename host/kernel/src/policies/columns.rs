@@ -23,11 +23,13 @@ use crate::{
 mod extra;
 mod inputs;
 mod labels;
+mod table;
 
 use extra::extra_column;
-pub use extra::{EXTRA, Extra, Observed, is_extra};
+pub use extra::{Extra, Observed, is_extra};
 pub use inputs::Inputs;
 pub use labels::{Groups, LabelColumn, NO_NUMBER};
+pub use table::EXTRA;
 
 /// The inputs that only the policy of one slot gets: copies of its config, description, memory and extra columns.
 #[derive(Clone, Debug)]

@@ -110,9 +110,21 @@ pub struct Description {
 impl Description {
     /// The newest feature that nodes need to provide the policy's inputs.
     pub fn feature(&self) -> Feature {
-        let authors = if self.reads_authors { Feature::AuthorFacts } else { Feature::Original };
-        let wasi = if self.answers_wasi { Feature::WasiAnswers } else { Feature::Original };
-        self.columns().map(|column| column.feature()).fold(authors.max(wasi), Ord::max)
+        // A new field must not compile without a decision about its feature.
+        let Self {
+            name: _,
+            version: _,
+            memory_bytes: _,
+            memory_schema: _,
+            reasons: _,
+            extra: _,
+            transport: _,
+            reads_authors,
+            answers_wasi,
+        } = self;
+        let authors = if *reads_authors { Feature::AuthorFacts } else { Feature::Original };
+        let wasi = if *answers_wasi { Feature::WasiAnswers } else { Feature::Original };
+        self.column_features().fold(authors.max(wasi), Ord::max)
     }
 }
 

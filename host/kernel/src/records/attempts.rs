@@ -95,7 +95,9 @@ pub struct RenewAttempt {
 
 impl RenewAttempt {
     pub(crate) const fn feature(&self) -> Feature {
-        if self.disputed.is_some() { Feature::DisputedRecords } else { Feature::AttemptRenewal }
+        // A new field must not compile without a decision about its feature.
+        let Self { batch: _, attempt: _, disputed } = self;
+        if disputed.is_some() { Feature::DisputedRecords } else { Feature::AttemptRenewal }
     }
 }
 

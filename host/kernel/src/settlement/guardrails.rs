@@ -15,6 +15,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::machine::settings::Purpose;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
 use crate::policies::{decide, deflate_delta, inflate_delta, xor};
 use crate::{BanColumns, BasisPoints, Effects, Feature, Mode, RewardColumns, RoundId, RowWrite, Settings, State};
@@ -70,24 +71,10 @@ pub(crate) fn plain_delta(
     Ok(xor)
 }
 
-/// The settings that limit a policy, each with the fault of a policy that exceeds it.
-pub(crate) const LIMITS: [(FaultKind, &str); 10] = [
-    (FaultKind::Points, "guardrails.points_member"),
-    (FaultKind::Fuel, "policy_limits.fuel_base"),
-    (FaultKind::Fuel, "policy_limits.fuel_member"),
-    (FaultKind::Memory, "policy_limits.memory_base_bytes"),
-    (FaultKind::Memory, "policy_limits.memory_member_bytes"),
-    (FaultKind::Output, "policy_limits.output_base_bytes"),
-    (FaultKind::Deadline, "policy_limits.deadline_ms"),
-    (FaultKind::Log, "policy_limits.log_bytes"),
-    (FaultKind::Delta, "policy_limits.delta_base_bytes"),
-    (FaultKind::Delta, "policy_limits.delta_member_bytes"),
-];
-
 impl FaultKind {
     /// The settings that a policy with this fault has exceeded; none if the fault is an error in the policy.
     pub fn limits(self) -> impl Iterator<Item = &'static str> {
-        LIMITS.into_iter().filter(move |(kind, _)| *kind == self).map(|(_, name)| name)
+        Settings::keys_for(Purpose::Limit(self)).map(|key| key.name)
     }
 }
 
@@ -95,7 +82,7 @@ impl FaultKind {
 /// their defaults; `None` if there are none. `before`: the values so far.
 pub(crate) fn raised_limits(before: Option<&[(String, u64)]>, settings: &Settings) -> Option<Vec<(String, u64)>> {
     let mut raised = Vec::new();
-    for (_, name) in LIMITS {
+    for (_, name) in Settings::limit_keys() {
         let Some(now) = settings.number(name) else { continue };
         let highest = now.max(highest_limit(name, before));
         if highest > highest_limit(name, None) {
@@ -173,7 +160,7 @@ impl State {
         let raised = self.slot(slot).row.raised_limits.as_deref();
         let is_stricter =
             |name: &str| self.meta.settings.number(name).is_some_and(|now| now < highest_limit(name, raised));
-        let (_, name) = LIMITS.iter().find(|(kind, name)| *kind == fault && is_stricter(name))?;
+        let name = fault.limits().find(|name| is_stricter(name))?;
 
         // The requested points are known, so a policy that also exceeds the earlier limit is still to blame.
         if fault == FaultKind::Points
@@ -183,7 +170,7 @@ impl State {
         {
             return None;
         }
-        Some(*name)
+        Some(name)
     }
 }
 

@@ -12,19 +12,6 @@ use crate::Feature;
 const VERSIONS_POSITION: u64 = 100;
 
 impl SettingKey {
-    /// The feature that introduced the key.
-    pub const fn feature(&self) -> Feature {
-        match self.position {
-            0..=50 => Feature::Original,
-            51 => Feature::Statements,
-            52..=53 => Feature::Reliability,
-            54 => Feature::OwnerRequests,
-            55..=56 => Feature::Checks,
-            57 => Feature::Admission,
-            _ => Feature::PayoutAddressSettings,
-        }
-    }
-
     fn at(position: u64) -> Option<&'static Self> {
         Settings::KEYS.iter().find(|key| key.position == position)
     }
@@ -62,10 +49,23 @@ impl<'b, C> Decode<'b, C> for Settings {
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::BTreeSet;
+
     use super::*;
 
     #[test]
-    fn every_key_has_a_position_of_its_own() {
+    fn positions_and_names_are_unique() {
+        let mut positions = BTreeSet::new();
+        let mut names = BTreeSet::from([Settings::ACCEPT_VERSIONS]);
+        for key in Settings::KEYS {
+            assert!(key.position < VERSIONS_POSITION, "{} would not be stored", key.name);
+            assert!(positions.insert(key.position), "{} has the position of another key", key.name);
+            assert!(names.insert(key.name), "{} has two rows", key.name);
+        }
+    }
+
+    #[test]
+    fn every_key_survives_the_stored_form() {
         for key in Settings::KEYS {
             for value in [key.min, key.max, key.default] {
                 let mut settings = Settings::default();

@@ -1,11 +1,10 @@
 //! Defaults that are counted in rounds and stand for a time. They shrink when rounds are long. Those that count
 //! observations, such as misses in a row, do not. See `protocol.md#long-rounds`.
 
-use super::Settings;
+use super::{Purpose, Settings};
 
 /// The longest default period, ms. Rounds of up to a minute shorten none, and the longest rounds leave six of each.
 const MAX_PERIOD_MS: u64 = 6 * 3_600_000;
-const PERIOD_KEYS: [&str; 3] = ["guardrails.probation_rounds", "guardrails.moves_rounds", "statements.rounds"];
 
 impl Settings {
     /// The defaults for rounds of this length.
@@ -24,7 +23,7 @@ impl Settings {
     /// Gives each period that had its default `before` the default for the present interval. `is_named`: whether an
     /// operator has written a value for the key, which then stays.
     pub fn fit_periods(&mut self, before: &Self, is_named: impl Fn(&str) -> bool) {
-        for key in Self::KEYS.iter().filter(|key| PERIOD_KEYS.contains(&key.name) && !is_named(key.name)) {
+        for key in Self::keys_for(Purpose::Period).filter(|key| !is_named(key.name)) {
             let rounds = self.period_rounds(key.default);
             if let Some(value) = self.number_mut(key.name)
                 && *value == before.period_rounds(key.default)
@@ -45,7 +44,7 @@ mod tests {
     const HOURLY: (&str, &str) = ("round.interval_ms", "3600000");
 
     fn periods(settings: &Settings) -> [u64; 3] {
-        PERIOD_KEYS.map(|key| settings.number(key).unwrap())
+        [settings.probation_rounds, settings.moves_rounds, settings.statement_rounds]
     }
 
     fn set(world: &mut World, changes: &[(&str, &str)]) -> [u64; 3] {

@@ -3,31 +3,12 @@
 use alloc::vec::Vec;
 
 use super::labels::{Groups, LabelColumn};
+use super::table;
 use crate::checks::result::{CheckOutcome, CheckResult};
 use crate::members::Member;
 use crate::policies::decide::{Description, presence};
 use crate::round::{Presence, Report, rtt_us};
 use crate::{Feature, Seat, State};
-
-/// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
-/// other column is rejected at admission.
-pub const EXTRA: [(&str, &str); 15] = [
-    ("observer.N.presence", "presence that the super on seat N observed: 0 down, 1 up, 2 unknown"),
-    ("observer.N.rtt-us", "lowest round trip that the super on seat N measured, µs; 0 = none"),
-    ("check.result", "merged result of the checks: 0 failed, 1 passed, 2 unknown"),
-    ("check.reason", "reason code of that result; codes above 1000 are the host's; 0 = none"),
-    ("check.value", "median value of the checks with that result; 0 = none"),
-    ("check.us", "duration of the check with that value, µs; 0 = none"),
-    ("observer.N.check-result", "result of the check by the super on seat N: 0 failed, 1 passed, 2 unknown"),
-    ("observer.N.check-value", "value of the check by the super on seat N; 0 = none"),
-    ("member.listed", "1 for a listed member, which has no follower and so neither a round trip nor data; else 0"),
-    ("member.response-us", "round trip of a follower, or duration of a listed member's passed check, µs; 0 = none"),
-    ("member.owner", "the same number for members with the same owner key; 0 = none"),
-    ("member.away-ms", "time for which the member was switched off since it first joined, ms"),
-    ("label.KEY", "the same number for members with the same value of that label; 0 = none"),
-    ("label.KEY=VALUES", "1 if the label has one of the values; each further list after a `;` gets the next bit"),
-    ("number.KEY", "that label as a whole number; the lowest 64-bit number if it is missing or unreadable"),
-];
 
 /// An extra column.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,23 +40,7 @@ pub enum CheckField {
 
 impl Extra {
     pub fn parse(name: &str) -> Option<Self> {
-        match name {
-            "member.listed" => Some(Self::Listed),
-            "member.owner" => Some(Self::Owner),
-            "member.away-ms" => Some(Self::AwayMs),
-            _ => Observed::parse(name).map(Self::Observed).or_else(|| LabelColumn::parse(name).map(Self::Label)),
-        }
-    }
-
-    /// The feature without which no policy may request the column, because some supers could not fill it.
-    pub(crate) const fn feature(&self) -> Feature {
-        match self {
-            Self::Label(column) if column.is_number() => Feature::Quantities,
-            Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => {
-                Feature::MemberColumns
-            }
-            Self::Observed(_) | Self::Listed => Feature::Original,
-        }
+        table::find(name).map(|(column, _)| column)
     }
 
     fn values(&self, state: &State, report: &Report) -> Vec<i64> {
@@ -99,39 +64,14 @@ impl Description {
     pub fn columns(&self) -> impl Iterator<Item = Extra> {
         self.extra.iter().filter_map(|name| Extra::parse(name))
     }
+
+    /// The features of those columns.
+    pub(crate) fn column_features(&self) -> impl Iterator<Item = Feature> {
+        self.extra.iter().filter_map(|name| table::find(name)).map(|(_, feature)| feature)
+    }
 }
 
 impl Observed {
-    fn parse(name: &str) -> Option<Self> {
-        if name == "member.response-us" {
-            return Some(Self::ResponseUs);
-        }
-
-        if let Some(part) = name.strip_prefix("check.") {
-            let part = match part {
-                "result" => CheckField::Outcome,
-                "reason" => CheckField::Reason,
-                "value" => CheckField::Value,
-                "us" => CheckField::DurationUs,
-                _ => return None,
-            };
-            return Some(Self::Check(None, part));
-        }
-
-        let (seat, kind) = name.strip_prefix("observer.")?.split_once('.')?;
-        let seat = match seat.as_bytes() {
-            [digit @ b'0'..=b'7'] => Seat(digit - b'0'),
-            _ => return None,
-        };
-        match kind {
-            "presence" => Some(Self::Presence(seat)),
-            "rtt-us" => Some(Self::RttUs(seat)),
-            "check-result" => Some(Self::Check(Some(seat), CheckField::Outcome)),
-            "check-value" => Some(Self::Check(Some(seat), CheckField::Value)),
-            _ => None,
-        }
-    }
-
     /// The value for the member at a position; `None` if there is no observation.
     fn value(self, report: &Report, at: usize) -> Option<i64> {
         match self {

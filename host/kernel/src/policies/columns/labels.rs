@@ -4,11 +4,11 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::Extra;
 use crate::members::labels::{LabelFilter, check_key, items, normal_item, parse_number};
 
 /// The bit operations of JavaScript reach this far.
 const FILTERS: usize = 32;
-const NAME_BYTES: usize = 4_096;
 
 /// The value in the column `number.KEY` if the label is missing, or is no whole number.
 pub const NO_NUMBER: i64 = i64::MIN;
@@ -31,18 +31,24 @@ enum Content {
 
 impl LabelColumn {
     pub fn parse(name: &str) -> Option<Self> {
-        if name.len() > NAME_BYTES || name.chars().any(char::is_control) {
-            return None;
-        }
+        if let Extra::Label(column) = Extra::parse(name)? { Some(column) } else { None }
+    }
 
-        let (key, content) = match name.split_once('.')? {
-            ("number", key) => (key, Content::Number),
-            ("label", request) => match request.split_once('=') {
-                Some((key, lists)) => (key, Content::Matches(filters(key, lists)?)),
-                None => (request, Content::Group),
-            },
-            _ => return None,
-        };
+    pub(super) fn number(key: &str) -> Option<Self> {
+        Self::new(key, Content::Number)
+    }
+
+    pub(super) fn group(key: &str) -> Option<Self> {
+        Self::new(key, Content::Group)
+    }
+
+    /// `request` is `KEY=VALUES;VALUES;…`.
+    pub(super) fn matches(request: &str) -> Option<Self> {
+        let (key, lists) = request.split_once('=')?;
+        Self::new(key, Content::Matches(filters(key, lists)?))
+    }
+
+    fn new(key: &str, content: Content) -> Option<Self> {
         check_key(key).ok()?;
         Some(Self { key: key.into(), content })
     }
@@ -127,7 +133,7 @@ mod tests {
     #[test]
     fn a_malformed_name_is_no_column() {
         let with_filters = |count| format!("label.a={}", vec!["x"; count].join(";"));
-        let too_long = format!("label.a={}", "x".repeat(NAME_BYTES));
+        let too_long = format!("label.a={}", "x".repeat(4_096));
         for name in ["label.", "label.A", "label.a=", "label.a=x;,", "label.a=\n1", &with_filters(33), &too_long] {
             assert_eq!(LabelColumn::parse(name), None, "{name}");
         }

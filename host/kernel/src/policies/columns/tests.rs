@@ -354,7 +354,6 @@ fn extra_columns_are_known_by_name() {
     ] {
         assert_eq!(is_extra(name), known, "{name}");
     }
-    assert!(EXTRA.iter().all(|(name, _)| is_extra(&name.replace('N', "3").replace("KEY", "key"))));
 }
 
 #[test]

@@ -18,6 +18,7 @@ use super::recovery::{ClaimAgain, Recovery};
 use super::report::{Difference, PREVIOUS_FOLDER, Subject};
 use super::{balances, seals};
 use crate::base::limits::{LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
+use crate::machine::settings::Purpose;
 use crate::members::Member;
 use crate::members::list::rows::ListRow;
 use crate::members::list::sync::ListChange;
@@ -28,8 +29,6 @@ use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
 use crate::{Feature, Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
 
-/// The settings that are applied again. They keep data private, which cannot wait for an admin.
-const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
 /// Lost changes in one step.
 const LOSSES_STEP: usize = 1_000;
 
@@ -358,7 +357,8 @@ fn missing_owners(now: &State, later: &State) -> Vec<Recovery> {
 
 fn changed_rules(now: &State, later: &State) -> Vec<Recovery> {
     let approvers = later.meta.approvers.clone().filter(|list| now.meta.approvers.as_ref() != Some(list));
-    let settings = now.settings_changed_in(later).filter(|change| PRIVACY.contains(&change.key.as_str()));
+    let is_private = |change: &SettingChange| Settings::keys_for(Purpose::Privacy).any(|key| key.name == change.key);
+    let settings = now.settings_changed_in(later).filter(is_private);
     approvers.map(Recovery::Approvers).into_iter().chain(settings.map(Recovery::Setting)).collect()
 }
 
