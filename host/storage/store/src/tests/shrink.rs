@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::{Chunk, Command, LogIndex};
+use kernel::base::limits::CHUNK_BYTES;
+use kernel::{Chunk, Command, Digest, LogIndex};
 use test_support::seeds;
 
 use super::draw::Draw;
@@ -22,6 +23,17 @@ fn fill_records(disk: &Disk) {
     }
 }
 
+fn fill_history(store: &Store, player: &mut Player, history_bytes: u64) {
+    // Random bytes fill history much faster than rounds do.
+    let bytes = (0..1_000).flat_map(|_| player.draw.digest().0).collect();
+    let filler = Command::Chunk(Chunk { component: player.draw.digest(), size: 0, offset: 0, bytes });
+    while store.history_bytes().unwrap() < history_bytes {
+        let mut steps = vec![player.apply(filler.clone())];
+        steps.extend((0..seeds(1, 50, 50)).map(|_| player.settle()));
+        commit(store, &steps).unwrap();
+    }
+}
+
 #[test]
 fn a_lowered_limit_of_history_returns_the_disk_space() {
     let folder = tempfile::tempdir().unwrap();
@@ -29,15 +41,7 @@ fn a_lowered_limit_of_history_returns_the_disk_space() {
     let mut store = Store::open(&disk, PLENTY).unwrap();
     let (mut player, steps) = Player::with_members(1, 300);
     commit(&store, &steps).unwrap();
-
-    // Random bytes fill history much faster than rounds do.
-    let bytes = (0..1_000).flat_map(|_| player.draw.digest().0).collect();
-    let filler = Command::Chunk(Chunk { component: player.draw.digest(), size: 0, offset: 0, bytes });
-    while store.history_bytes().unwrap() < 5 << 20 {
-        let mut steps = vec![player.apply(filler.clone())];
-        steps.extend((0..seeds(1, 50, 50)).map(|_| player.settle()));
-        commit(&store, &steps).unwrap();
-    }
+    fill_history(&store, &mut player, 5 << 20);
 
     let oldest = store.oldest_round().unwrap();
     store.shrink().unwrap();
@@ -53,6 +57,38 @@ fn a_lowered_limit_of_history_returns_the_disk_space() {
     commit(&store, &[player.settle()]).unwrap();
     drop(store);
     assert_eq!(Store::open(&disk, LIMIT).unwrap().load().unwrap(), player.state);
+}
+
+/// A component needs one aligned block. The small rows that outlive the history must first make way for it.
+#[test]
+fn a_component_at_the_end_of_the_file_does_not_prevent_compaction() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = Disk::file(folder.path().join("super.redb"));
+    let store = Store::open(&disk, PLENTY).unwrap();
+    let (mut player, steps) = Player::with_members(1, 30);
+    commit(&store, &steps).unwrap();
+    for part in 1..=24 {
+        fill_history(&store, &mut player, part << 19);
+        let steps: Vec<_> = (0..40).map(|_| player.step()).collect();
+        commit(&store, &steps).unwrap();
+    }
+
+    let whole = vec![7; 3 << 19];
+    let component = Digest::of(&whole);
+    for (number, bytes) in whole.chunks(CHUNK_BYTES).enumerate() {
+        let offset = (number * CHUNK_BYTES) as u32;
+        let chunk = Chunk { component, size: whole.len() as u32, offset, bytes: bytes.to_vec() };
+        commit(&store, &[player.apply(Command::Chunk(chunk))]).unwrap();
+    }
+    assert!(player.state.components.contains_key(&component));
+    drop(store);
+    let before = disk.occupied_bytes();
+
+    let mut store = Store::open(&disk, LIMIT).unwrap();
+    store.shrink().unwrap();
+    let after = disk.occupied_bytes();
+    assert!(after < before / 2, "{after} of {before}");
+    assert_eq!(store.load().unwrap(), player.state);
 }
 
 #[test]
