@@ -15,6 +15,8 @@ IPV6, SECOND_IPV6 = "2001:db8::10", "2001:db8::20"
 # These sort first, so a client that uses the lowest address meets them.
 REFUSING, SILENT = "198.51.100.1", "198.51.100.2"
 REFUSING_IPV6, SILENT_IPV6 = "2001:db8::1", "2001:db8::2"
+# The path to the first has an MTU of 576 bytes. That to the second drops packets above 1,280 bytes, and sends no error.
+SMALL_MTU, BLACK_HOLE = "198.51.100.40", "198.51.100.41"
 # The server for replies that nginx cannot send.
 RAW = "198.51.100.30"
 ALLOWED_NETWORKS = ["198.51.100.0/24", "2001:db8::/64"]
@@ -190,6 +192,10 @@ TLS = [
     *(certified(kind, Curl.CERTIFICATE) for kind in ("expired", "not-yet-valid", "other-name")),
     *(certified(kind, Curl.CERTIFICATE) for kind in ("self-signed", "other-authority", "incomplete-chain")),
     Mirror("tls-1-2", url="https://{name}:8443/linux/"),
+    Mirror("p384-exchange", url="https://{name}:8444/linux/"),
+    Mirror("p384-exchange-tls-1-2", url="https://{name}:8445/linux/"),
+    Mirror("small-mtu", url=HTTPS, addresses=(SMALL_MTU,)),
+    Mirror("mtu-black-hole", url=HTTPS, addresses=(BLACK_HOLE,)),
     Mirror("cbc-only", url="https://{name}:9443/linux/"),
     Mirror("tls-at-plain-port", Curl.HANDSHAKE, url="https://{name}:80/linux/"),
     Mirror("plain-at-tls-port", Curl.ERROR_STATUS, url="http://{name}:443/linux/"),

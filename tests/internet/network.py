@@ -23,6 +23,7 @@ from mirrors import Mirror
 HOSTS = {mirror.name: mirror for listed in mirrors.LISTS for mirror in listed.mirrors}
 HOSTS |= {mirror.name: mirror for mirror in mirrors.OTHER_HOSTS}
 NGINX_ADDRESSES = [mirrors.MAIN, mirrors.SECOND, mirrors.PRIVATE, mirrors.IPV6, mirrors.SECOND_IPV6]
+NGINX_ADDRESSES += [mirrors.SMALL_MTU, mirrors.BLACK_HOLE]
 RECENT = int(time.time()) - 600
 START_SECONDS = 300
 
@@ -85,12 +86,17 @@ def start_server(
 def add_addresses() -> None:
     dead = [mirrors.REFUSING, mirrors.REFUSING_IPV6, mirrors.SILENT, mirrors.SILENT_IPV6]
     commands = ["link set lo up", *(f"address add {ip} dev lo" for ip in [*NGINX_ADDRESSES, mirrors.RAW, *dead])]
+    # With offloading, the filter would see several segments as one packet.
+    commands.append("link set lo gso_max_segs 1")
+    for ip, mtu in {mirrors.SMALL_MTU: 576, mirrors.BLACK_HOLE: 1500}.items():
+        commands.append(f"route replace local {ip} dev lo table local mtu {mtu}")
     subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
     rules = f"""table inet internet {{
         chain silence {{
             type filter hook input priority 0
             ip daddr {mirrors.SILENT} drop
             ip6 daddr {mirrors.SILENT_IPV6} drop
+            ip daddr {mirrors.BLACK_HOLE} tcp dport 443 meta length > 1280 drop
         }}
     }}"""
     subprocess.run(["nft", rules], check=True)
@@ -136,11 +142,14 @@ def start_nginx(folder: Path) -> None:
     logged = Request("$host", "$server_addr", "$server_port", "$scheme", "$request_uri", "$http_user_agent", headers)
     temporary = " ".join(f"{kind}_temp_path .;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     old_tls = "ssl_protocols TLSv1.2;"
+    p384 = "ssl_ecdh_curve secp384r1;"
     servers = [
         server_block(Mirror("default")),
-        # nginx chooses the version of TLS before it knows the name, so these servers need their own ports.
+        # nginx chooses the version and the curve before it knows the name, so these servers need their own ports.
         server_block(Mirror("default", nginx=old_tls), ("8443 ssl",)),
         server_block(Mirror("default", nginx=old_tls + "ssl_ciphers ECDHE-ECDSA-AES128-SHA256;"), ("9443 ssl",)),
+        server_block(Mirror("default", nginx=p384), ("8444 ssl",)),
+        server_block(Mirror("default", nginx=old_tls + p384, certificate="p384"), ("8445 ssl",)),
         *map(server_block, HOSTS.values()),
     ]
     (folder / "nginx.conf").write_text(f"""

@@ -35,6 +35,8 @@ def download(listed: MirrorList, mirror: Mirror, path: str, address: str | None 
     command = ["curl", "--disable", "--silent", "--fail", "--globoff", "--noproxy", "*"]
     command += ["--max-time", str(LIMIT_SECONDS), "--header", f"Authorization: Bearer {SECRET}"]
     command += ["--write-out", "%{stderr}%{http_code} %{num_connects}"]
+    # With these, every version of curl sends a short hello, and so reaches the most mirrors.
+    command += ["--curves", "X25519:P-256:P-384:P-521"]
     if not listed.statuses:
         command.append("--location")
     if address:

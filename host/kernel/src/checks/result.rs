@@ -199,8 +199,8 @@ host_reasons! {
     2012 NotHttp Failed "not_http" [Checks] "the reply is not valid HTTP/1.1";
     2013 HeadersTooLong Failed "headers_too_long" [DetailedCheckReasons else NotHttp] "the reply has more than 256 headers or 16 KiB of them; send fewer or shorter ones";
     2014 NoSuchName Failed "no_such_name" [DetailedCheckReasons else Unresolved] "the name does not exist in the DNS; restore its record";
-    2015 TlsUnsupported Failed "tls_unsupported" [DetailedCheckReasons else Tls] "the server accepts none of the offered TLS settings; enable TLS 1.3, or 1.2 with ECDHE and AES-GCM, with a curve and a key other than P-521";
-    2016 CertificateAlgorithm Failed "certificate_algorithm" [DetailedCheckReasons else CertificateUntrusted] "the certificate or its chain is signed with an unsupported algorithm, such as SHA-1, P-521, or ECDSA with SHA-512; use RSA, P-256 or P-384 with SHA-256";
+    2015 TlsUnsupported Failed "tls_unsupported" [DetailedCheckReasons else Tls] "the server accepts none of the offered TLS settings; enable TLS 1.3, or 1.2 with ECDHE and AES-GCM, with X25519, P-256 or P-384 for the key exchange";
+    2016 CertificateAlgorithm Failed "certificate_algorithm" [DetailedCheckReasons else CertificateUntrusted] "the certificate or its chain is signed with an unsupported algorithm, such as SHA-1; use RSA or ECDSA with SHA-256";
     2017 CertificatePurpose Failed "certificate_purpose" [DetailedCheckReasons else CertificateUntrusted] "the certificate is not for a server; issue one with CA:FALSE and the usage serverAuth";
     2018 CertificateNoNames Failed "certificate_no_names" [DetailedCheckReasons else CertificateUntrusted] "the certificate has no subjectAltName, and a common name does not count; issue one that has it";
     2019 CertificateInvalid Failed "certificate_invalid" [DetailedCheckReasons else CertificateUntrusted] "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";

@@ -197,6 +197,18 @@ mod tests {
         assert_eq!(error.to_string(), "no answer within 0.05 s");
     }
 
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn both_ends_send_segments_that_fit_the_smallest_mtu() {
+        let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ours = connect_to_first(&[open.local_addr().unwrap()], LocalEndpoint::ANY, HOUR).await.unwrap();
+        let (theirs, _) = open.accept().await.unwrap();
+
+        for end in [ours, theirs] {
+            assert!(SockRef::from(&end).tcp_mss().unwrap() <= SEGMENT_BYTES);
+        }
+    }
+
     #[tokio::test]
     async fn a_source_address_chooses_the_family_and_must_be_of_this_machine() {
         let open = TcpListener::bind("127.0.0.1:0").await.unwrap();

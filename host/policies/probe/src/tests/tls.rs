@@ -4,6 +4,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, date_time_ymd,
 };
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -47,7 +48,7 @@ async fn serve_tls(
     let chain = vec![certificate.signed_by(&key, issuer).unwrap().der().clone()];
     let signer = any_supported_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into()).unwrap();
 
-    let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[version])
         .unwrap()
         .with_no_client_auth()
@@ -62,7 +63,9 @@ async fn serve_tls(
             read_head(&mut stream).await?;
             let session = stream.get_ref().1;
             let protocol = String::from_utf8_lossy(session.alpn_protocol().unwrap_or(b"-"));
-            let facts = format!("{} {protocol} {:?}", session.server_name().unwrap_or("-"), session.handshake_kind());
+            let name = session.server_name().unwrap_or("-");
+            let group = session.negotiated_key_exchange_group().unwrap().name();
+            let facts = format!("{name} {protocol} {:?} {group:?}", session.handshake_kind().unwrap());
             stream.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{facts}").as_bytes()).await?;
             stream.flush().await
         }
@@ -74,14 +77,17 @@ async fn serve_tls(
 async fn every_exchange_has_a_full_handshake_with_the_name_of_the_endpoint() {
     let authority = authority("ours");
     let prober = trusting(&authority);
-    for version in [&TLS12, &TLS13] {
+    for (version, group) in [(&TLS12, "secp384r1"), (&TLS13, "X25519MLKEM768")] {
         let mut endpoint = serve_tls(&valid_for("a.example"), &authority, version).await;
         endpoint.service.name = "a.example".into();
         for _ in 0..2 {
             let reply = ask_with(&prober, Transport::Https, &endpoint, &get(100)).await.unwrap();
-            assert_eq!(String::from_utf8(reply.body).unwrap(), "a.example http/1.1 Some(Full)");
+            assert_eq!(String::from_utf8(reply.body).unwrap(), format!("a.example http/1.1 Full {group}"));
             let reply = ask_with(&prober, Transport::Tls, &endpoint, &send("\r\n\r\n", 100, "")).await.unwrap();
-            assert_eq!(String::from_utf8(reply.body).unwrap(), "HTTP/1.0 200 OK\r\n\r\na.example - Some(Full)");
+            assert_eq!(
+                String::from_utf8(reply.body).unwrap(),
+                format!("HTTP/1.0 200 OK\r\n\r\na.example - Full {group}")
+            );
         }
     }
 }
@@ -91,7 +97,7 @@ async fn without_a_name_the_certificate_must_be_for_the_address() {
     let authority = authority("ours");
     let endpoint = serve_tls(&valid_for("127.0.0.1"), &authority, &TLS13).await;
     let reply = ask_with(&trusting(&authority), Transport::Https, &endpoint, &get(100)).await.unwrap();
-    assert_eq!(reply.body, b"- http/1.1 Some(Full)");
+    assert_eq!(reply.body, b"- http/1.1 Full X25519MLKEM768");
 }
 
 #[tokio::test]
