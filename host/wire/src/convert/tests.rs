@@ -242,6 +242,21 @@ fn any_super_message() -> impl Strategy<Value = ToFollower> {
     ]
 }
 
+/// Messages in whose encoding a few bytes were replaced. Only those that are still protobuf reach the conversion, and
+/// random bytes almost never are.
+fn damaged<M: prost::Message + Default + PartialEq + std::fmt::Debug>(
+    valid: impl Strategy<Value = M>,
+) -> impl Strategy<Value = M> {
+    let replacements = prop::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4);
+    (valid, replacements).prop_filter_map("not protobuf, empty or unchanged", |(message, replacements)| {
+        let mut bytes = message.encode_to_vec();
+        for (at, byte) in replacements {
+            *at.get_mut(&mut bytes) = byte;
+        }
+        M::decode(&*bytes).ok().filter(|damaged| *damaged != message && *damaged != M::default())
+    })
+}
+
 proptest! {
     #[test]
     fn messages_of_followers_round_trip(message in any_follower_message()) {
@@ -258,20 +273,10 @@ proptest! {
     }
 
     #[test]
-    fn a_modified_message_is_malformed_or_within_its_limits(
-        message in any_follower_message(),
-        at in any::<prop::sample::Index>(),
-        byte in any::<u8>(),
-        cut in any::<bool>(),
+    fn a_damaged_message_of_a_follower_is_malformed_or_within_its_limits(
+        message in damaged(any_follower_message().prop_map(|message| write_follower_message(message).unwrap())),
     ) {
-        let mut bytes = write_follower_message(message).unwrap().encode_to_vec();
-        let at = at.index(bytes.len());
-        bytes[at] = byte;
-        if cut {
-            bytes.truncate(at);
-        }
-
-        let read = read_follower_message(pb::FromFollower::decode(&*bytes).unwrap_or_default());
+        let read = read_follower_message(message);
         if let FromFollower::Pong(pong) = &read {
             prop_assert!(is_printable(&pong.address, PONG_ADDRESS_CHARS));
         }
@@ -281,9 +286,13 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_the_reader_panic(bytes in prop::collection::vec(any::<u8>(), 0..256)) {
-        let _read = read_follower_message(pb::FromFollower::decode(&*bytes).unwrap_or_default());
-        let _read = read_super_message(pb::ToFollower::decode(&*bytes).unwrap_or_default(), key());
+    fn a_damaged_message_of_a_super_is_malformed_or_within_its_limits(
+        message in damaged(any_super_message().prop_map(write_super_message)),
+    ) {
+        // The writer makes each text fit its limit, so a text beyond it would change.
+        if let Ok(read) = read_super_message(message, key()) {
+            prop_assert_eq!(read_super_message(write_super_message(read.clone()), key()), Ok(read));
+        }
     }
 
     #[test]
