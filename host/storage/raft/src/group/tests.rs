@@ -23,5 +23,6 @@ mod one;
 mod quorum_loss;
 mod repeat;
 pub(crate) mod rig;
+mod shared_commits;
 mod snapshots;
 mod tcp;
