@@ -10,7 +10,7 @@ use follower::FollowerPart;
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::policies::decide::Slot;
 use kernel::testing::PolicyUpload;
-use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Reply, RoundId, Settings, Standing, State};
+use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Reply, RoundId, Settings, State};
 use net::addresses::is_own_address;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
@@ -22,6 +22,7 @@ use supernode::SuperPart;
 use supernode::group::{Disks, Group};
 use supernode::policy_manager::{PolicyError, ProposalResult, ReloadResult, Scheduled};
 use tempfile::TempDir;
+use test_support::strikes::assert_no_strike;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -110,11 +111,13 @@ async fn all_earn(super_1: &Node, followers: &[Node], more_than: i64) {
     .await;
 }
 
-fn assert_no_strikes(state: &State) {
-    for (node, member) in state.members.iter() {
-        assert_eq!((member.hot.standing, member.hot.strikes), (Standing::Good, 0), "{node:?}");
+/// Checks that the history of a super has no strike of any follower, and that the sum of all points is zero.
+async fn assert_no_strikes(supernode: &Node, followers: &[Node]) {
+    for follower in followers {
+        let key = follower.context().node.to_string();
+        assert_no_strike(async |path: &str| http::get(supernode, path).await, &key, ..).await;
     }
-    assert_eq!(state.sum(), 0, "the sum of all points is zero");
+    assert_eq!(group(supernode).read(State::sum), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,8 +131,8 @@ async fn followers_attach_and_are_paid_by_policies_from_the_first_round_on() {
     let part = context.part::<SuperPart>().unwrap();
     let first = part.store.round(RoundId(1)).unwrap().unwrap();
     assert!(first.slots.iter().all(|slot| slot.policy.is_some()), "the first round has a policy in each slot");
-    group(&super_1).read(assert_no_strikes);
-    assert_eq!(part.streams.count(), 3);
+    assert_no_strikes(&super_1, &followers).await;
+    until(&super_1, "three streams", |_| (part.streams.count() == 3).then_some(())).await;
 
     let settled = group(&super_1).read(|state| state.meta.settled);
     let mut order = part.order.clone();
@@ -174,17 +177,14 @@ async fn a_killed_super_restarts_with_all_balances_and_without_strikes() {
 
     let settled = group(&super_1).read(|state| state.meta.settled);
     let context = super_1.context();
-    until(&super_1, "four rounds after the start", |state| {
-        assert_no_strikes(state);
-        (state.meta.settled >= settled.plus(4)).then_some(())
-    })
-    .await;
+    until(&super_1, "four rounds after the start", |state| (state.meta.settled >= settled.plus(4)).then_some(())).await;
 
     // Rounds begin with the start, so `settled` may already include the interrupted one.
     let record = |round| context.part::<SuperPart>().unwrap().store.round(RoundId(round)).unwrap().unwrap();
     let reopened = (before.next().0..=settled.next().0).map(record).find(|record| record.term > term).unwrap();
     assert!(reopened.guard_result.is_suspect(), "the interrupted round is opened again and marked as suspect");
     all_earn(&super_1, &followers, balances.iter().map(|(_, earned)| earned.0).max().unwrap()).await;
+    assert_no_strikes(&super_1, &followers).await;
 
     end(followers).await;
     super_1.stop().await.unwrap();
@@ -240,14 +240,13 @@ async fn a_kill_during_a_burst_of_claims_loses_no_answered_claim() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_policy_change_applies_from_a_round_boundary_and_no_stream_drops() {
+async fn a_policy_change_applies_from_a_round_boundary() {
     let lab = Lab::new();
     let super_1 = lab.start().await;
     let followers = lab.followers(3, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
     let context = super_1.context();
     let part = context.part::<SuperPart>().unwrap();
-    let since: Vec<u64> = part.streams.read(|all| all.values().map(|stream| stream.since_ms).collect());
     let before = group(&super_1).read(|state| state.active(Slot::Reward).unwrap().0);
 
     let mut config = lab.config();
@@ -268,8 +267,7 @@ async fn a_policy_change_applies_from_a_round_boundary_and_no_stream_drops() {
         record.slots.iter().find(|slot| slot.slot == Slot::Reward).unwrap().policy.unwrap()
     };
     assert_eq!((decided(RoundId(first_round.0 - 1)), decided(*first_round)), (before, *policy));
-    assert_eq!(part.streams.read(|all| all.values().map(|s| s.since_ms).collect::<Vec<_>>()), since);
-    group(&super_1).read(assert_no_strikes);
+    assert_no_strikes(&super_1, &followers).await;
 
     // Reloading the same file changes nothing. If the cluster has chosen another policy since, the cluster's choice
     // applies.
@@ -289,6 +287,35 @@ async fn a_policy_change_applies_from_a_round_boundary_and_no_stream_drops() {
         matches!(outcome, ProposalResult::OverriddenByCluster { active: Some(active), .. } if *active == before),
         "{outcome:?}"
     );
+
+    end(followers).await;
+    super_1.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_policy_change_drops_no_stream() {
+    let lab = Lab::new();
+    let super_1 = lab.start().await;
+    let followers = lab.followers(3, &super_1).await;
+    let context = super_1.context();
+    let streams = &context.part::<SuperPart>().unwrap().streams;
+    let opened_ms = || streams.read(|all| all.values().map(|stream| stream.since_ms).collect::<Vec<_>>());
+
+    // Followers also reconnect after a pause of this process, so one change without a new stream is enough.
+    let change_until_undisturbed = async {
+        for number in 1.. {
+            let before = until(&super_1, "three streams", |_| Some(opened_ms()).filter(|all| all.len() == 3)).await;
+            let outcome =
+                swap(&super_1, Slot::Reward, &super::kit::config_file::source(Slot::Reward, number)).await.unwrap();
+            let ProposalResult::Scheduled(Scheduled { first_round, .. }) = outcome else { panic!("{outcome:?}") };
+            until(&super_1, "the round after the boundary", |state| (state.meta.settled > first_round).then_some(()))
+                .await;
+            if opened_ms() == before {
+                break;
+            }
+        }
+    };
+    timeout(HANG, change_until_undisturbed).await.expect("every change has dropped a stream");
 
     end(followers).await;
     super_1.stop().await.unwrap();
@@ -328,7 +355,7 @@ async fn a_policy_that_fails_three_times_is_replaced_automatically() {
 
     let earned_before = group(&super_1).read(|state| earned(state, followers[0].context().node));
     all_earn(&super_1, &followers, earned_before).await;
-    group(&super_1).read(assert_no_strikes);
+    assert_no_strikes(&super_1, &followers).await;
 
     end(followers).await;
     super_1.stop().await.unwrap();
@@ -349,11 +376,9 @@ async fn a_pause_of_the_whole_process_causes_no_strikes() {
         pause.await.unwrap();
     }
 
-    until(&super_1, "rounds after the pause", |state| {
-        assert_no_strikes(state);
-        (state.meta.settled >= before.plus(5)).then_some(())
-    })
-    .await;
+    until(&super_1, "rounds after the pause", |state| (state.meta.settled >= before.plus(5)).then_some(())).await;
+    assert_no_strikes(&super_1, &followers).await;
+
     end(followers).await;
     super_1.stop().await.unwrap();
 }

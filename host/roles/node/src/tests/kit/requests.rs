@@ -4,9 +4,10 @@
 use std::fmt::Debug;
 
 use api::header::random_nonce;
-use api::problem::Code;
+use api::problem::{Code, Problem};
 use kernel::operator::idempotency::request_digest;
 use kernel::{Command, Digest, OperateOnce, Operation, Rejection, Reply, testing};
+use net::joining::client::SetupError;
 use raft::{ChangeError, GroupError, RefusalCode};
 use serde_json::Value;
 use supernode::group::Group;
@@ -46,17 +47,39 @@ impl RequestError for PolicyError {
 
 impl RequestError for RecordRejection {
     fn is_temporary(&self) -> bool {
-        matches!(self.code, RejectionCode::OutcomeUnknown)
+        use RejectionCode::{NoLeader, NoSuper, OutcomeUnknown};
+        matches!(self.code, NoLeader | NoSuper | OutcomeUnknown)
+    }
+}
+
+impl RequestError for SetupError {
+    fn is_temporary(&self) -> bool {
+        matches!(self, Self::Failed(_))
+    }
+}
+
+/// A node closes a connection whose request is late.
+impl RequestError for hyper::Error {
+    fn is_temporary(&self) -> bool {
+        !self.is_parse() && !self.is_user()
+    }
+}
+
+impl RequestError for Problem {
+    fn is_temporary(&self) -> bool {
+        is_temporary(self.code)
     }
 }
 
 /// The problem with which a route has answered.
 impl RequestError for Value {
     fn is_temporary(&self) -> bool {
-        use Code::{NoLeader, NotCaughtUp, OutcomeUnknown, Quorum, Unreachable};
-        let code = self["code"].as_str().and_then(Code::parse);
-        matches!(code, Some(NoLeader | NotCaughtUp | OutcomeUnknown | Quorum | Unreachable))
+        self["code"].as_str().and_then(Code::parse).is_some_and(is_temporary)
     }
+}
+
+fn is_temporary(code: Code) -> bool {
+    matches!(code, Code::NoLeader | Code::NotCaughtUp | Code::OutcomeUnknown | Code::Quorum | Code::Unreachable)
 }
 
 /// Repeats a request while its error is temporary. A repetition must have no second effect.

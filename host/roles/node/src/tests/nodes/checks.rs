@@ -245,7 +245,8 @@ async fn a_cluster_without_checks_takes_them_from_its_file_and_members_can_ask_f
         let key = key(number);
         let known = KnownPeers::in_memory();
         let to = address(super_1);
-        SetupClient::connect(&key, &known, &to, 0).await?.check_service(Some(service)).await
+        let mut client = repeat(async || SetupClient::connect(&key, &known, &to, 0).await).await?;
+        client.check_service(Some(service)).await
     };
     assert_eq!(ask(&super_1, 0, &mirror.service).await.unwrap().result, None);
     member.kill().await;

@@ -41,15 +41,6 @@ fn all_up(state: &State, count: usize) -> bool {
     up == count && state.queue.len() == count
 }
 
-/// Checks that all members have a good standing and no strikes.
-fn assert_all_good(group: &Group) {
-    group.read(|state| {
-        for (node, member) in state.members.iter() {
-            assert_eq!((member.hot.standing, member.hot.strikes), (Standing::Good, 0), "{node}");
-        }
-    });
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     let mut cluster = TestCluster::of(3, 1_000).await;
@@ -70,7 +61,6 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     until(&leader, |state| state.meta.seats.iter().all(|row| row.reported)).await;
     let seats = leader.read(|state| state.meta.seats.iter().map(|row| row.seat.0).collect::<BTreeSet<_>>());
     assert_eq!(seats, BTreeSet::from([0, 1, 2]), "{SEATS} seats at most");
-    assert_all_good(&leader);
 
     // After the leader has died, another super becomes the leader. It learns of all followers.
     let (dead, old_leader) = cluster.leading().await;
@@ -79,14 +69,13 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     let leader = cluster.leader().await;
     until(&leader, |state| state.meta.settled.0 >= settled.0 + 3 && all_up(state, 6)).await;
     cluster.rounds(8).await;
-    assert_all_good(&leader);
 
     // The dead super restarts with its disk and reports again.
     cluster.start(dead).await;
     let restarted = cluster.supers[dead].key.id();
     until(&leader, |state| state.meta.seats.iter().any(|row| row.holder.node == restarted && row.reported)).await;
     cluster.rounds(3).await;
-    assert_all_good(&cluster.leader().await);
+    assert_no_strikes(cluster.supers()[0], &followers).await;
     let states: Vec<_> =
         cluster.supers.iter().map(|supernode| group(supernode.node()).read(|state| state.members.len())).collect();
     assert_eq!(states, [6, 6, 6]);

@@ -9,17 +9,26 @@ use tokio::net::TcpStream;
 
 use server::Node;
 
+use crate::tests::kit::requests::{RequestError as _, repeat};
+
 /// Sends a GET request and returns the response before its body has arrived.
 pub async fn open(node: &Node, route: &str) -> Response<Incoming> {
-    let stream = TcpStream::connect(node.rest_address()).await.unwrap();
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.unwrap();
-    tokio::spawn(connection);
-    let request = Request::get(route).header("host", "localhost").body(Empty::<Bytes>::new()).unwrap();
-    sender.send_request(request).await.unwrap()
+    let send = async || {
+        let stream = TcpStream::connect(node.rest_address()).await.unwrap();
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        let request = Request::get(route).header("host", "localhost").body(Empty::<Bytes>::new()).unwrap();
+        sender.send_request(request).await
+    };
+    repeat(send).await.unwrap()
 }
 
-/// Sends a GET request and returns the whole response as JSON.
+/// Sends a GET request and returns the whole response as JSON. That can be a problem, unless it is a temporary one.
 pub async fn get(node: &Node, route: &str) -> Value {
-    let body = open(node, route).await.into_body().collect().await.unwrap().to_bytes();
-    serde_json::from_slice(&body).unwrap()
+    let read = async || {
+        let body = open(node, route).await.into_body().collect().await.unwrap().to_bytes();
+        let answer: Value = serde_json::from_slice(&body).unwrap();
+        if answer.is_temporary() { Err(answer) } else { Ok(answer) }
+    };
+    repeat(read).await.unwrap()
 }

@@ -27,7 +27,7 @@ async fn a_replaced_key_is_disconnected_and_the_new_key_earns_as_the_same_member
             &[&owner, &new],
         ),
     ] {
-        group.propose(request).await.unwrap().unwrap();
+        propose(&group, request).await.unwrap();
     }
 
     let context = super_1.context();
@@ -35,7 +35,8 @@ async fn a_replaced_key_is_disconnected_and_the_new_key_earns_as_the_same_member
     let before = until(&super_1, "the new key", |state| Some(state.members.get(&new.id())?.hot.earned.0)).await;
     followers.push(lab.follower(2, &super_1).await);
     all_earn(&super_1, &followers[2..], before).await;
-    assert!(!part.streams.is_connected(&old.id()) && part.streams.is_connected(&new.id()));
+    until(&super_1, "the new key's stream", |_| part.streams.is_connected(&new.id()).then_some(())).await;
+    assert!(!part.streams.is_connected(&old.id()));
     group.read(|state| assert_eq!((state.members[&new.id()].profile.number, state.members.len()), (number, 2)));
 
     let lines = part.store.lines(new.id(), Some(number), None, 1_000).unwrap().items;

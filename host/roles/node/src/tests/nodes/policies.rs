@@ -82,10 +82,12 @@ async fn a_follower_learns_of_a_scheduled_a_cancelled_and_an_active_policy() {
     assert_eq!(reward().await["scheduled"], Value::Null);
 
     let round = activate(&super_1, policy, 6).await;
-    let event = next(&mut events).await;
-    assert_eq!((&event["what"], &event["round"]), (&"scheduled".into(), &round.into()));
-
-    let event = next(&mut events).await;
+    let mut event = next(&mut events).await;
+    // A follower that reconnects during this short notice learns only of the activation.
+    if event["what"] == "scheduled" {
+        assert_eq!(event["round"], round);
+        event = next(&mut events).await;
+    }
     assert_eq!(
         (&event["what"], &event["policy"], &event["round"]),
         (&"active".into(), &digest.clone().into(), &round.into())

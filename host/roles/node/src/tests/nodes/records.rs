@@ -245,7 +245,7 @@ async fn a_new_follower_joins_through_a_bootstrap_node_and_then_works_without_it
 
     bootstrap.kill().await;
     wait_until_stored(&newcomer, submit(&newcomer, "hello").await.0).await;
-    assert!(newcomer.context().part::<FollowerPart>().unwrap().view.borrow().is_attached());
+    timeout(HANG, view.wait_for(|view| view.is_attached())).await.unwrap().unwrap();
 
     // A node with another cluster name gets no directory.
     let mut config = Config::in_memory(Role::Validator, "stranger", &cluster.folder("stranger"));

@@ -29,25 +29,30 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
     };
     let without_proof = Transfer { proof: None, ..transfer(5, &owner) };
     for forged in [without_proof, transfer(5, &planted.key), transfer(1, &owner)] {
-        assert_eq!(planted_group.propose(Command::Transfer(forged)).await, Ok(Err(Rejection::Forged)));
+        assert_eq!(propose(&planted_group, Command::Transfer(forged)).await, Err(Rejection::Forged));
     }
+
+    // A proposal with an unknown outcome was repeated, so the log can have more than three.
+    repeat(async || planted_group.linearizable().await).await.unwrap();
+    let count: u64 = planted_group.read(|state| state.open_forgeries().map(|forgery| forgery.count).sum());
+    assert!(count >= 3, "{count}");
 
     for node in cluster.supers().into_iter().filter(|node| node.context().node != thief) {
         let group = group(node);
-        until(&group, |state| state.open_forgeries().any(|forgery| forgery.count == 3)).await;
+        until(&group, |state| state.open_forgeries().any(|forgery| forgery.count == count)).await;
         group.read(|state| {
             assert_eq!((state.wallets[&owner.id()].balance.0, state.wallets.get(&thief)), (5, None));
         });
 
         // Alerts are evaluated at intervals, so the first one may count fewer requests.
-        let start = format!("the super {} has proposed 3 requests without", planted.config.name);
+        let start = format!("the super {} has proposed {count} requests without", planted.config.name);
         let alert = alerts::wait_for_alert(node, |alert| alert.summary.starts_with(&start)).await;
         assert!(alert.code == "forged_command" && alert.hint.contains(&format!("remove {thief}")), "{alert:?}");
 
         let metrics = http::open(node, "/metrics").await.into_body().collect().await.unwrap().to_bytes();
         let series =
             |of: &Super| format!("pingward_forged_commands{{node=\"{}\",name=\"{}\"}}", of.key.id(), of.config.name);
-        for line in [format!("{} 3", series(planted)), format!("{} 0", series(honest))] {
+        for line in [format!("{} {count}", series(planted)), format!("{} 0", series(honest))] {
             assert!(String::from_utf8_lossy(&metrics).contains(&line), "{line}");
         }
     }
@@ -57,7 +62,7 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
     assert_eq!(http::get(honest.node(), &format!("/v1/statements/{}", owner.id())).await["wallet"], 5);
     let audit = Auditing::new().backup(&backup(honest.node())).unwrap();
     assert_eq!(audit.difference, None);
-    assert_eq!((audit.totals.signed_requests, audit.totals.forgeries, audit.totals.claims), (1, 3, 0));
+    assert_eq!((audit.totals.signed_requests, audit.totals.forgeries, audit.totals.claims), (1, count, 0));
     end(nodes).await;
     cluster.stop().await;
 }

@@ -89,7 +89,7 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
             assert_eq!(record.policy, Some(expected), "round {number}");
         }
     }
-    assert_all_good(&leader);
+    assert_no_strikes(cluster.supers()[0], &followers).await;
 
     // All supers have the same shadow, including the one that was dead for most of the time.
     let shadows = timeout(HANG, async {
@@ -203,7 +203,7 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
         let failure = group(supernode.node()).read(|state| state.recent_failure(Slot::Ban).cloned()).unwrap();
         assert_eq!((failure.policy, failure.kind, failure.caused_rollback), (bad, Some(FaultKind::Trap), true));
     }
-    assert_all_good(&leader);
+    assert_no_strikes(cluster.supers()[0], &followers).await;
 
     for node in followers {
         node.kill().await;
@@ -226,12 +226,27 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     context.part::<SuperPart>().unwrap().policies.set_deadline_ms(1);
 
     // After the third fault in a row, an event notifies the operator.
-    let event = timeout(HANG, async {
+    let third_fault = async {
         loop {
             let Some(Update::Event(event)) = events.next().await else { panic!("events are missing") };
-            if event.data().contains("3 times in a row") {
+            // On a busy machine, the reward policy misses the limit too.
+            if event.data().contains("3 times in a row") && event.data().contains(&slow.to_string()) {
                 return event.data().to_owned();
             }
+        }
+    };
+    // Until then, the slow super must lead, whatever elections a delay causes.
+    let keep_leader = async {
+        loop {
+            cluster.transfer_leadership(at).await;
+            cluster.rounds(1).await;
+        }
+    };
+    let event = timeout(HANG, async {
+        tokio::select! {
+            biased;
+            event = third_fault => event,
+            never = keep_leader => never,
         }
     });
     let event = event.await.unwrap();
@@ -252,10 +267,12 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
 
     let (now, decided, leader) = decides_there.await.unwrap();
     assert_eq!(decided, Some(slow));
-    leader.read(|state| {
+    context.part::<SuperPart>().unwrap().policies.set_deadline_ms(60_000);
+    until(&leader, |state| {
         let row = &state.slot(Slot::Ban).row;
-        assert_eq!((row.active, row.faults.len(), row.scheduled), (Some(slow), 0, None));
-    });
+        (row.active, row.faults.len(), row.scheduled) == (Some(slow), 0, None)
+    })
+    .await;
 
     // A suspect round does not call the policy.
     let last = leader.read(|state| state.meta.settled.0);
@@ -263,7 +280,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let slow_ones = records.iter().filter(|record| kind(record) == Some(FaultKind::Deadline)).count();
     assert!(slow_ones >= 3 && records.iter().all(|record| record.policy == Some(slow)), "{records:?}");
     assert!(records.iter().all(|record| matches!(kind(record), Some(FaultKind::Deadline) | None)), "{records:?}");
-    assert_all_good(&leader);
+    assert_no_strikes(cluster.supers()[0], &followers).await;
 
     for node in followers {
         node.kill().await;

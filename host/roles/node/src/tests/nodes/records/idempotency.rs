@@ -17,13 +17,13 @@ async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart()
     let keys = RecordKeys::default();
     let key = IdempotencyKey("order-7".into());
     let now_ms = records.ingress.now_ms();
-    let first = submit_once((&records, &keys), author, &key, b"hello", now_ms).await.unwrap();
+    let first = repeat(async || submit_once((&records, &keys), author, &key, b"hello", now_ms).await).await.unwrap();
 
     // In the next hour, and without the keys in memory.
     let next_hour_ms = now_ms + STEP_MS;
     let fresh = RecordKeys::default();
     for keys in [&keys, &fresh] {
-        let again = submit_once((&records, keys), author, &key, b"hello", next_hour_ms).await;
+        let again = repeat(async || submit_once((&records, keys), author, &key, b"hello", next_hour_ms).await).await;
         assert_eq!(again.as_ref(), Ok(&first));
     }
 

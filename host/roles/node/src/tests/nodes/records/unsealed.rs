@@ -18,7 +18,10 @@ async fn a_record_without_a_quorum_shows_which_signatures_are_missing() {
     let record = timeout(HANG, async {
         loop {
             let record = http::get(leader, &route).await;
-            if record["unsealed_reason"].is_string() {
+            // The reason is another one while a validator reconnects.
+            let reason = record["unsealed_reason"].as_str();
+            if reason.is_some_and(|text| text.starts_with("1 of 3 signatures; ") && text.contains("no answer in time"))
+            {
                 return record;
             }
         }
@@ -26,8 +29,6 @@ async fn a_record_without_a_quorum_shows_which_signatures_are_missing() {
 
     let record = record.await.unwrap();
     assert_eq!((&record["state"], &record["sequence"]), (&"ordered".into(), &sequence.into()));
-    let reason = record["unsealed_reason"].as_str().unwrap();
-    assert!(reason.starts_with("1 of 3 signatures; ") && reason.contains("no answer in time"), "{reason}");
 
     let answer = http::get(leader, "/v1/validators").await;
     let unsealed = answer["unsealed"].as_array().unwrap();
