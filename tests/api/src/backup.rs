@@ -159,6 +159,7 @@ async fn a_backup_has_an_age_from_its_report_until_a_restore() {
 
 #[tokio::test]
 async fn only_one_backup_runs_at_a_time() {
+    steady_time::start();
     let rig = Rig::new().await.with_followers(1).await;
     let permit = rig.app.capacity.backups.clone().acquire_owned().await.unwrap();
     let router = rig.app.router();

@@ -136,6 +136,7 @@ impl TestSuper {
 
 /// Starts a super with a cluster, and an empty one that waits to be added.
 pub async fn pair() -> [TestSuper; 2] {
+    steady_time::start();
     let supers = ReachableSupers::default();
     [TestSuper::start(0, &supers).await, TestSuper::start(1, &supers).await]
 }

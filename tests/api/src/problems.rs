@@ -187,11 +187,13 @@ async fn requests_over_capacity_are_rejected_as_busy() {
 
 /// The app of a rig with its own capacity and a timeout that suits slow machines.
 fn app_with_timeout(rig: &Rig) -> App {
+    steady_time::start();
     App { response_timeout: Duration::from_secs(2), capacity: Arc::default(), ..rig.app.clone() }
 }
 
 #[tokio::test]
 async fn incomplete_bodies_use_no_capacity() {
+    steady_time::start();
     let rig = Rig::new().await;
     let endless = || Body::from_stream(tokio_stream::pending::<Result<Bytes, Infallible>>());
     let mut slow = tokio::task::JoinSet::new();

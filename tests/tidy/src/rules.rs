@@ -232,6 +232,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/cookbook/owner-cap", &["pingward-sdk"]),
     ("plugins/cookbook/work-share", &["pingward-sdk"]),
     ("tests/support", &[]),
+    ("tests/steady-time", &[]),
     ("tests/fuzz", &[ANY_HOST_CRATE, "pingward-sdk", "check-http", "check-ntp", "check-dns"]),
     ("tests/tidy", &[]),
     ("tests/misbehave", &["pingward-sdk"]),
@@ -260,7 +261,7 @@ fn crates_import_only_lower_layers() {
                 workspace["workspace"]["dependencies"][used]["path"].as_str().unwrap().starts_with("host/");
             let is_allowed = allowed.contains(&used.as_str())
                 || is_of_host && allowed.contains(&ANY_HOST_CRATE)
-                || ["test-support", "fuzz", "test-cluster"].contains(&used.as_str());
+                || ["test-support", "steady-time", "fuzz", "test-cluster"].contains(&used.as_str());
             assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }

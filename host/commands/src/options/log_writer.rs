@@ -149,6 +149,13 @@ mod tests {
         }
     }
 
+    /// Like [`LogWriter::finish`], but without a time limit.
+    fn flush(writer: &LogWriter) {
+        let (written, flushed) = sync_channel(1);
+        writer.entries.send(Entry::Flush(written)).unwrap();
+        flushed.recv().unwrap();
+    }
+
     #[test]
     fn a_blocked_log_does_not_block_the_node_and_reports_dropped_lines() {
         let (allow_line, permits) = std::sync::mpsc::channel();
@@ -168,9 +175,7 @@ mod tests {
         assert_eq!(lines.recv().unwrap(), b"line\n");
 
         drop(allow_line);
-        let (written, flushed) = sync_channel(1);
-        writer.entries.send(Entry::Flush(written)).unwrap();
-        flushed.recv().unwrap();
+        flush(&writer);
         assert_eq!(writer.dropped.load(Ordering::Relaxed), 0, "the number of dropped lines was logged");
     }
 
@@ -210,7 +215,7 @@ mod tests {
         for _ in 0..3 {
             writer.write_all(b"line\n").unwrap();
         }
-        writer.finish();
+        flush(&writer);
         assert_eq!(*tries.lock().unwrap(), 3);
     }
 

@@ -44,6 +44,7 @@ async fn ask_with(
 }
 
 async fn assert_timeout(prober: &Prober, transport: Transport, endpoint: &Endpoint, request: &Request) {
+    steady_time::start();
     let exchange = prober.exchange(transport, endpoint, None, SEED, request, IMPATIENT).await;
     assert_eq!(exchange.reply, Err(HostReason::Timeout.with(2_000_000)), "{transport:?}");
     assert!(exchange.duration_us > 0);

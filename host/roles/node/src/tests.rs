@@ -6,4 +6,5 @@ mod kit;
 mod metrics;
 mod nodes;
 mod notify;
+mod steady_platform;
 mod stub_super;

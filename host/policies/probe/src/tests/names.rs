@@ -161,8 +161,10 @@ async fn every_address_is_asked_once_in_any_order_of_the_name_service() {
 
 #[tokio::test]
 async fn a_lookup_keeps_the_final_dot_and_does_not_use_the_time_of_the_service() {
-    let prober = resolving(|name| {
-        std::thread::sleep(IMPATIENT);
+    steady_time::start();
+    let runtime = tokio::runtime::Handle::current();
+    let prober = resolving(move |name| {
+        runtime.block_on(async { tokio::time::sleep(IMPATIENT).await });
         if name == "a.example." { Ok(vec![loopback(1)]) } else { Err(HostReason::NoSuchName) }
     });
     assert_eq!(statuses(&prober, &working_name().await, Timing::on_request(IMPATIENT)).await, [Ok(204)]);

@@ -85,6 +85,7 @@ async fn a_datagram_is_answered_only_from_its_address_and_between_its_times() {
 
 #[tokio::test]
 async fn a_datagram_is_sent_again_and_the_reply_has_the_times_of_its_own_request() {
+    steady_time::start();
     let exchanges = [0, 1].map(|answered| async move {
         let service = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let endpoint = endpoint(&service.local_addr().unwrap().to_string());

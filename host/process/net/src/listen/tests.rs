@@ -32,6 +32,7 @@ async fn serve(limits: Limits, router: Router) -> Server {
 
 /// A server that trusts these proxies, and has other routes for gRPC.
 async fn serve_behind(proxies: TrustedProxies, limits: Limits, router: Router, grpc: Router) -> Server {
+    steady_time::start();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let rejected = Counter::default();
@@ -77,9 +78,7 @@ async fn connections_that_never_finish_a_request_are_closed() {
 
     // Skips the time that a connection gets for closing. If the server is late, the test only takes longer.
     sleep(3 * SHORT.first_bytes_timeout).await;
-    tokio::time::pause();
     tokio::time::advance(CLOSE_WITHIN).await;
-    tokio::time::resume();
 
     for (request_start, mut socket) in sockets {
         let response = read_rest(&mut socket).await;

@@ -186,6 +186,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(60);
 
     fn shell(script: &str, folder: &Path, time_limit: Duration) -> HealthRunner {
+        steady_time::start();
         HealthRunner::new(CommandLine::new(&["sh", "-c", script].map(String::from), folder).unwrap(), time_limit)
     }
 

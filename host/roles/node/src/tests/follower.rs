@@ -31,6 +31,7 @@ use wire::message::{
 };
 use wire::version;
 
+use crate::tests::steady_platform::SteadyPlatform;
 use crate::tests::stub_super::{CLUSTER_TIME_MS, StubSuper, in_time, ping, welcome};
 
 struct RunningFollower {
@@ -57,7 +58,7 @@ fn settings(seed: u8, to: PeerAddress) -> FollowerSettings {
         health: None,
         stop_at_first_failure: false,
         network_faults: NetworkFaults::default(),
-        platform: net::platform::system(),
+        platform: Arc::new(SteadyPlatform::new()),
         events: Events::new(1),
         metrics: FollowerMetrics::default(),
         faults: Arc::default(),
@@ -219,13 +220,13 @@ async fn a_follower_connects_once_it_is_healthy_and_then_stays_connected() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_has_never_been_healthy_dials_nobody_and_can_stop() {
-    let stub = start_stub().await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let to = PeerAddress { key: None, host: "127.0.0.1".into(), port: silent.local_addr().unwrap().port() };
     let (_health, receiver) = watch::channel(Health::Failing(HealthFailure::TimedOut { limit_ms: 1 }));
-    let settings =
-        FollowerSettings { health: Some(receiver), stop_at_first_failure: true, ..settings(2, stub.peer(None)) };
+    let settings = FollowerSettings { health: Some(receiver), stop_at_first_failure: true, ..settings(2, to) };
     let follower = start(settings);
 
-    // The stub welcomes nobody, so an attempt would have failed and ended the follower in this time.
+    // The listener welcomes nobody, so an attempt would have failed and ended the follower in this time.
     tokio::time::sleep(std::time::Duration::from_secs(3_600)).await;
     follower.stop.cancel();
     follower.task.await.unwrap().unwrap();
@@ -536,6 +537,7 @@ async fn a_lost_stream_is_reopened_and_names_the_cluster_incarnation() {
 
 #[tokio::test]
 async fn a_super_that_is_not_running_yet_is_dialled_until_it_is() {
+    steady_time::start();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);

@@ -59,6 +59,9 @@ impl StubSuper {
         limits: Limits,
         tls_config: fn(&NodeKey) -> Result<Arc<rustls::ServerConfig>, tls::TlsError>,
     ) -> Self {
+        // The tests expect exact sequences of events, which an expired timeout on either side would change.
+        steady_time::start();
+
         let address = listener.local_addr().unwrap();
         let key = NodeKey::from_seed(&[seed; 32]);
         let rejected = Counter::default();

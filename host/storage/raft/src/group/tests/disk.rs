@@ -6,9 +6,10 @@ use store::lossy::{LossyDisk, Power};
 use super::*;
 use crate::BlockingMode;
 
-/// Runs in real time and on several threads, because a write that waits for the disk blocks its thread.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+/// Writes run on threads of their own, because a write that waits for the disk blocks its thread.
+#[tokio::test]
 async fn a_leader_whose_disk_does_not_answer_steps_down() {
+    steady_time::start();
     let network = Arc::new(TestNetwork::default());
     let power = Arc::new(Power::default());
     let setup = SuperSetup {
@@ -46,8 +47,9 @@ async fn a_leader_whose_disk_does_not_answer_steps_down() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[tokio::test]
 async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk() {
+    steady_time::start();
     let network = Arc::new(TestNetwork::default());
     let power = Arc::new(Power::default());
     let setup = SuperSetup { state: Disk::lossy(&LossyDisk::new(&power)), ..SuperSetup::new(0) };

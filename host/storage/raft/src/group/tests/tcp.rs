@@ -1,4 +1,4 @@
-//! Groups over TCP sockets, with threads and files, in real time.
+//! Groups over TCP sockets, with threads and files.
 
 use std::io;
 use std::path::Path;
@@ -52,6 +52,7 @@ async fn wait_until_closed(state: &Disk) {
 }
 
 async fn start(folder: &Path, n: u8, may_create_cluster: bool, listener: TcpListener) -> RunningSuper {
+    steady_time::start();
     let address = listener.local_addr().unwrap().to_string();
     let log = Disk::file(folder.join("log.redb"));
     let state = Disk::file(folder.join("state.redb"));
@@ -120,7 +121,7 @@ async fn listen() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
     let folders: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let mut supers = Vec::new();
@@ -192,14 +193,12 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_group_of_one_on_files_answers_many_commands_at_once() {
     let folder = tempfile::tempdir().unwrap();
     let node = start(folder.path(), 0, true, listen().await).await;
-    let began = std::time::Instant::now();
     let answers = in_time(node.group.propose_many((0..400).map(join).collect())).await;
     assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok(_)))));
     wait_for_members(&node.group, 400).await;
-    eprintln!("400 commands in {:?}", began.elapsed());
     node.kill().await;
 }
