@@ -51,6 +51,7 @@ mod socket;
 mod stage;
 mod states;
 mod status_page;
+mod strikes;
 mod tags;
 mod time;
 mod tls;
