@@ -23,7 +23,7 @@ use raft::LogRetention;
 use rest::bus::Events;
 use serde_json::{Value, json};
 use test_cluster::followers::follower_settings;
-use test_cluster::kit::{Process, Site, WebServer, request, send_request};
+use test_cluster::kit::{Process, Site, Website, request, send_request};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -71,7 +71,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let validators = validators.collect::<Result<Vec<_>>>()?;
     let cluster = text(&first.json("/v1/status")?, "cluster")?;
     // The service of each follower is at its own address.
-    let port = WebServer::start(Ipv4Addr::UNSPECIFIED, "200 OK").address.port();
+    let (service, _) = Website::fixed("200 OK", "").start_thread(Ipv4Addr::UNSPECIFIED);
+    let port = service.port();
     let (runtime, events) = (tokio::runtime::Runtime::new()?, Events::new(0));
     let _entered = runtime.enter();
     let followers = (0..options.count).map(|number| start_follower(number, &supers, port, &events));

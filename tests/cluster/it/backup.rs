@@ -1,8 +1,9 @@
 //! Backs up a cluster to a file and restores it, also on another super.
 
+use cluster::kit::strikes::{LENIENT, assert_no_strike};
 use cluster::kit::{
-    Process, Site, assert_good_standing, find_member, get, last_round, run, run_err, run_ok, seal_record, start_super,
-    stretched, until, wait_for_round, wait_until_paid_again,
+    Process, Site, get, last_round, run, run_err, run_ok, seal_record, start_super, stretched, until, wait_for_round,
+    wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -99,13 +100,6 @@ fn another_super_restores_a_backup() {
     drop(super_2);
 }
 
-fn assert_paid_without_strikes(site: &Site, name: &str) {
-    until(&format!("{name} to join"), || find_member(&site.api, name));
-    assert_good_standing(&site.api, name);
-    wait_until_paid_again(&site.api, name);
-    assert_good_standing(&site.api, name);
-}
-
 #[test]
 fn nodes_return_automatically_after_a_restore_without_strikes() {
     let folder = tempfile::tempdir().unwrap();
@@ -123,7 +117,10 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
         stored["records"].as_array()?.iter().any(|record| record["digest"] == old_record.as_str()).then_some(())
     });
     let old_cluster = get(&site.api, "/v1/status")["cluster"].as_str().unwrap().to_owned();
-    followers.iter().for_each(|follower| assert_paid_without_strikes(&site, &follower.name));
+    for follower in &followers {
+        wait_until_paid(&site.api, &follower.name);
+    }
+    let before = last_round(&site.api);
     site.run_ok(&["cluster", "backup", "lab.backup"]);
 
     // Follow the procedure in `host/docs/operations.md`. One follower is down during the restore.
@@ -135,12 +132,16 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     let restored = last_round(&site.api);
     running[0].wait_for_line("that it restarts", |line| line.contains("restored from a backup; restarting to join it"));
     running[0].wait_for_line("that it is attached", |line| line.contains("attached") && !line.contains(&old_cluster));
-    followers[..2].iter().for_each(|follower| assert_paid_without_strikes(&site, &follower.name));
+    for follower in &followers[..2] {
+        wait_until_paid_again(&site.api, &follower.name);
+    }
     // If absence counted, the third follower would be banned after these rounds.
     wait_for_round(&site.api, restored + 10);
-    followers.iter().for_each(|follower| drop(assert_good_standing(&site.api, &follower.name)));
     let _third = followers[2].start();
-    assert_paid_without_strikes(&site, "follower-3");
+    wait_until_paid_again(&site.api, "follower-3");
+    for follower in &followers {
+        assert_no_strike(&site.api, &follower.name, before..);
+    }
 
     // Records sealed before the restore are still available with valid proofs.
     let write_keys = |name: &str| {
@@ -161,13 +162,12 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     }
     let listed = run_ok(&site.folder, &["record", "list", "--cluster", &old_cluster, "--api", &followers[0].api]);
     assert!(listed.contains(&old_record) && !listed.contains(&new_record), "{listed}");
-    followers.iter().for_each(|follower| drop(assert_good_standing(&site.api, &follower.name)));
 }
 
 #[test]
 fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, process) = start_super(folder.path(), "");
+    let (site, process) = start_super(folder.path(), LENIENT);
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
     let node = follower.start();
     wait_until_paid_again(&site.api, "follower-1");

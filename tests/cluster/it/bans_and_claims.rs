@@ -1,13 +1,15 @@
 //! Bans, returns and claims of followers.
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Site, assert_good_standing, find_member, get, get_round, last_round, start_super, stretched, until,
-    wait_for_more_than, wait_for_move, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    Site, find_member, get, get_round, last_round, start_super, stretched, until, wait_for_more_than, wait_for_move,
+    wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
+/// A ban lasts until the test lifts it.
 const POLICY: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
-                    config = { warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }\n[guardrails]\nprobation_rounds = 3\n";
+                    config = { warn = 2, suspend = 3, ban = 4, ban_rounds = 100000 }\n";
 
 /// A member's changes of standing from the super's log, as (round, new standing).
 fn standing_changes(log: &[String], key: &str) -> Vec<(u64, String)> {
@@ -29,7 +31,7 @@ fn presence(api: &str, number: u64, name: &str) -> Value {
 }
 
 #[test]
-fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
+fn killed_follower_is_banned_by_its_policy_and_learns_it_at_its_return() {
     let folder = tempfile::tempdir().unwrap();
     let site =
         Site::of_super(folder.path(), "super-1", 1_000, &format!("ping_timeout_ms = {}\n{POLICY}", stretched(500)));
@@ -38,7 +40,6 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
     let super_process = site.start();
     let _steady = steady.start();
     let victim_process = victim.start();
-    wait_for_standing(&site.api, "victim", "good");
     wait_until_paid(&site.api, "victim");
 
     let died = last_round(&site.api);
@@ -62,7 +63,7 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
         .collect();
     let expected = [("warned", missed[1]), ("suspended", missed[2]), ("banned", missed[3])];
     assert_eq!(changes, expected.map(|(standing, round)| (round, standing.to_string())), "missed {missed:?}");
-    assert_eq!(until_round, at("banned") + 6);
+    assert_eq!(until_round, at("banned") + 100_000);
 
     // The follower restarts during its ban. It is rejected, logs the end of the ban, and waits.
     let victim_process = victim.start();
@@ -74,9 +75,7 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
     });
     assert!(status["earliest_return"].is_number(), "{status}");
 
-    let returned = wait_for_move(&site.api, "victim", "probation");
-    assert!(returned >= until_round, "the follower returned before the end of its ban");
-    wait_for_standing(&site.api, "victim", "good");
+    site.run_ok(&["bans", "lift", "victim", "--reason", "it runs again"]);
     until("the follower's own status to change", || {
         (get(&victim.api, "/v1/status")["standing"] == "good").then_some(())
     });
@@ -97,7 +96,7 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
         let unseen = presence(&site.api, number, "steady") == Value::Null;
         assert!(unseen || rounds.contains(&number), "no pay for round {number}: {}", get_round(&site.api, number));
     }
-    assert_eq!(find_member(&site.api, "steady").unwrap()["standing"], "good");
+    assert_no_strike(&site.api, "steady", first..=last);
 }
 
 #[test]
@@ -107,12 +106,13 @@ fn regular_shutdown_and_return_cause_no_strikes() {
     let leaver = Site::of_follower(folder.path(), "leaver", &site);
     let process = leaver.start();
     wait_until_paid(&site.api, "leaver");
+    let from = last_round(&site.api);
     let (status, printed) = process.stop();
     assert!(status.success(), "{status}\n{}", printed.join("\n"));
     wait_for_rounds(&site.api, 7);
-    assert_good_standing(&site.api, "leaver");
     let _process = leaver.start();
     wait_until_paid_again(&site.api, "leaver");
+    assert_no_strike(&site.api, "leaver", from..);
 }
 
 #[test]

@@ -15,6 +15,12 @@ fn read(folder: &Path, name: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
+/// The round in the first `policy capture` command of a text.
+fn round_in_hint(text: &str) -> u64 {
+    let (_, rest) = text.split_once("pingward policy capture --slot ban --round ").unwrap_or_else(|| panic!("{text}"));
+    rest.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap()
+}
+
 #[test]
 fn captured_round_gives_the_same_decisions() {
     let folder = tempfile::tempdir().unwrap();
@@ -84,11 +90,11 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
 
     let hint = process
         .wait_for_line("the fault with its hint", |line| line.contains("pingward policy capture --slot ban --round "));
-    let number =
-        hint.split("--round ").nth(1).unwrap().split(|c: char| !c.is_ascii_digit()).next().unwrap().to_string();
+    let number = round_in_hint(&hint).to_string();
     assert!(hint.contains("the rule fell over member 3"), "{hint}");
     let listed = run_ok(&site.folder, &["policy", "list", "--api", &site.api]);
-    assert!(listed.contains(&format!("pingward policy capture --slot ban --round {number}`")), "{listed}");
+    // The list may have only the latest faults.
+    assert_eq!(slot_of_round(&site.api, round_in_hint(&listed), "ban")["fault"]["kind"], "trap", "{listed}");
     until("the fault's event", || {
         let events = run_ok(&site.folder, &["events", "--api", &site.api, "--last", "200"]);
         events.contains(&format!("--round {number}`")).then_some(())

@@ -1,10 +1,10 @@
 //! A check carries a credential that only the super's file and the service have.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 
-use cluster::kit::{assert_good_standing, get, request, run, run_err, run_ok, start_super, until, wait_for_round};
+use cluster::kit::strikes::assert_no_strike;
+use cluster::kit::{Website, get, request, run, run_err, run_ok, start_super, until, wait_for_round, wait_for_rounds};
 use rustix::process::Signal;
 
 const SECRET: &str = "example-credential";
@@ -12,18 +12,9 @@ const CONFIG: &str = r#"{"contains":"hello","headers":{"authorization":"Bearer {
 
 /// Starts a service that requires the secret and repeats it, until the tests end. Returns its URL.
 fn serve() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-            let token = head.iter().find_map(|line| line.strip_prefix("authorization: Bearer ")).unwrap_or_default();
-            let status = if token == SECRET { 200 } else { 401 };
-            let _client_may_be_gone = write!(stream, "HTTP/1.1 {status} -\r\nx-token: {token}\r\n\r\nhello {token}");
-        }
-    });
-    url
+    let website = Website::fixed(&format!("200 OK\r\nx-token: {SECRET}"), &format!("hello {SECRET}"));
+    let server = website.requiring(&format!("authorization: Bearer {SECRET}")).start(Ipv4Addr::LOCALHOST);
+    format!("http://{}", server.address)
 }
 
 #[test]
@@ -58,7 +49,6 @@ fn a_super_blames_nobody_without_its_secret_and_never_reveals_it() {
 
     let has_alert = || get(&site.api, "/v1/status").to_string().contains("checks.secret_file");
     until("the alert", || has_alert().then_some(()));
-    assert_eq!(assert_good_standing(&site.api, "rpc")["strikes"], 0);
     assert!(site.doctor().contains("cannot read the check's secret"));
 
     fs::write(site.folder.join("token"), format!("{SECRET}\n")).unwrap();
@@ -73,6 +63,10 @@ fn a_super_blames_nobody_without_its_secret_and_never_reveals_it() {
     fs::remove_file(site.folder.join("token")).unwrap();
     process.signal(Signal::HUP);
     until("the alert to return", || has_alert().then_some(()));
+    // The member has passed, so only its first two failed checks would have an excuse.
+    wait_for_rounds(&site.api, 3);
+    assert_no_strike(&site.api, "rpc", ..);
+
     texts.push(process.stop().1.concat().into());
     texts.extend(["backup", "data/super.redb", "data/raft.redb"].map(|file| fs::read(site.folder.join(file)).unwrap()));
     assert_eq!(texts.iter().position(|text| String::from_utf8_lossy(text).contains(SECRET)), None);

@@ -1,17 +1,14 @@
 //! The command line as scripts use it: exit codes, standard output and standard error.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 
 use cluster::kit::{
-    Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super, stretched,
-    until,
+    Content, Process, Site, Website, free_address, last_round, program, run, run_err, run_ok, start_followers,
+    start_super, stretched, until,
 };
-use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::Value;
 
 #[test]
@@ -82,27 +79,13 @@ fn commands_without_a_node_print_json() {
 #[test]
 fn api_behind_a_tls_proxy_with_a_private_certificate_works() {
     let folder = tempfile::tempdir().unwrap();
-    let certified = rcgen::generate_simple_self_signed(vec!["localhost".into()]).unwrap();
+    let routes = folder.path().join("pingward/v1");
+    std::fs::create_dir_all(&routes).unwrap();
+    std::fs::write(routes.join("status"), r#"{"round": 12}"#).unwrap();
     let file = folder.path().join("proxy.pem");
-    std::fs::write(&file, certified.cert.pem()).unwrap();
-    let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
-    let config = rustls::ServerConfig::builder_with_provider(net::tls::provider())
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(vec![certified.cert.der().clone()], key.into())
-        .unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("https://localhost:{}/pingward", listener.local_addr().unwrap().port());
-    let proxy = std::thread::spawn(move || {
-        let (stream, _) = listener.accept().unwrap();
-        let connection = rustls::ServerConnection::new(Arc::new(config)).unwrap();
-        let mut stream = rustls::StreamOwned::new(connection, stream);
-        let mut request = vec![0; 4_096];
-        let length = stream.read(&mut request).unwrap();
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 13\r\n\r\n{\"round\": 12}").unwrap();
-        String::from_utf8_lossy(&request[..length]).into_owned()
-    });
+    let proxy = Website::new(Content::Files(folder.path().into())).with_tls("localhost", &file);
+    let url = format!("https://localhost:{}/pingward", proxy.start(Ipv4Addr::LOCALHOST).address.port());
+
     let output = Command::new(program())
         .args(["status", "--output", "json", "--api", &url])
         .env("SSL_CERT_FILE", &file)
@@ -111,7 +94,6 @@ fn api_behind_a_tls_proxy_with_a_private_certificate_works() {
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["round"], 12);
-    assert!(proxy.join().unwrap().starts_with("GET /pingward/v1/status HTTP/1.1\r\n"));
 }
 
 #[test]

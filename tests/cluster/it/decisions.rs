@@ -56,7 +56,8 @@ fn short_names_need_a_token_in_a_private_network() {
 fn the_terminal_names_a_mirror_that_is_down_and_its_ban() {
     let folder = tempfile::tempdir().unwrap();
     let checks = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
-                  [policy.check]\ncomponent = \"builtin:check-http\"\n";
+                  [policy.check]\ncomponent = \"builtin:check-http\"\n\
+                  [policy.ban]\nconfig = { ban_rounds = 100000 }\n";
     let (site, _supernode) = start_super(folder.path(), checks);
     let api = site.api.as_str();
     let [good, broken] = ["200 OK", "404 Not Found"].map(|head| WebServer::start(Ipv4Addr::LOCALHOST, head));
@@ -75,8 +76,10 @@ fn the_terminal_names_a_mirror_that_is_down_and_its_ban() {
     for words in
         [&["nodes", "--state", "down"][..], &["nodes", "--state", "banned"], &["status"], &["outages"], &["bans"]]
     {
-        let text = site.run_ok(words);
-        assert!(text.contains("failing") && !text.contains("working"), "{text}");
+        // A round in which the super is late has no result.
+        let text =
+            until(&format!("{words:?} to name it"), || Some(site.run_ok(words)).filter(|it| it.contains("failing")));
+        assert!(!text.contains("working"), "{text}");
     }
     let buckets = get(api, "/v1/policies/ban/decisions?step=1000&limit=1")["buckets"].to_string();
     assert!(buckets.contains("\"outcome\":\"banned\""), "{buckets}");

@@ -1,6 +1,7 @@
 //! The command `demo`.
 
-use cluster::kit::{Process, get, run, run_err, run_ok, start_demo, try_get, until, wait_for_round};
+use cluster::kit::strikes::assert_no_strike;
+use cluster::kit::{Process, get, run, run_err, run_ok, start_demo, try_get, until, wait_for_move, wait_for_round};
 
 #[test]
 fn demo_shows_ban_return_and_penalty() {
@@ -43,12 +44,7 @@ fn console_commands_work() {
     demo.type_and_expect("kill follower-9", &["follower-9"]);
     demo.type_and_expect("overclaim follower-2", &["shows the penalty"]);
     demo.type_and_expect("kill follower-1", &["follower-1"]);
-    until("follower-1 to be suspended or banned", || {
-        let nodes = get(&api, "/v1/nodes?limit=100");
-        let node =
-            nodes["nodes"].as_array().unwrap().iter().find(|node| node["name"] == "follower-1").cloned().unwrap();
-        (node["standing"] == "banned" || node["standing"] == "suspended").then_some(())
-    });
+    wait_for_move(&api, "follower-1", "suspended");
     demo.type_and_expect("restart follower-1", &["follower-1"]);
     let before = get(&api, "/v1/policies")["slots"]["ban"]["active"]["digest"].clone();
     demo.type_and_expect("swap ban nothing.wasm", &["nothing.wasm"]);
@@ -64,14 +60,8 @@ fn console_commands_work() {
     demo.type_and_expect("kill super-1", &["super-1"]);
     demo.type_and_expect("restart super-1", &["super-1"]);
     wait_for_round(&api, round + 4);
-    let nodes = get(&api, "/v1/nodes?limit=100");
-    for node in nodes["nodes"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter(|node| node["role"] == "follower" && node["name"] != "follower-1")
-    {
-        assert_eq!(node["standing"], "good", "{node}");
+    for name in ["follower-2", "follower-3", "follower-4"] {
+        assert_no_strike(&api, name, round..);
     }
     demo.type_line("quit");
     assert!(demo.wait_for_exit().success());

@@ -7,7 +7,7 @@ use serde_json::Value;
 #[test]
 fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 1_000, "");
+    let site = Site::of_super(folder.path(), "super-1", 1_000, "[policy.ban]\nconfig = { ban_rounds = 100000 }\n");
     let running = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
     let victim = Site::of_follower(folder.path(), "victim", &site).start();
@@ -22,14 +22,15 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
 
     // The stopped process reads its statuses when it continues.
     victim.signal(Signal::STOP);
-    until("the warning", || get(&site.api, &route)["warning"].as_str().map(drop));
+    until("the warning", || {
+        let events = run_ok(folder.path(), &["events", "--kinds", "warning", "--api", &site.api]);
+        events.lines().any(|line| line.contains("victim") && line.contains("if it stays away it is")).then_some(())
+    });
     victim.signal(Signal::CONT);
     victim.wait_for_line("the warning in the follower's log", |line| line.contains("if it stays away it is"));
     until("the end of the warning", || get(&site.api, &route)["warning"].is_null().then_some(()));
     victim.kill();
     wait_for_standing(&site.api, "victim", "banned");
-    let events = run_ok(folder.path(), &["events", "--kinds", "warning", "--api", &site.api]);
-    assert!(events.contains("victim") && events.contains("if it stays away it is"), "{events}");
     let text = explain(&["victim"]);
     for words in ["victim is banned", "The node was down.", "super-1", "ban-strikes", "banned, with 5 strikes"] {
         assert!(text.contains(words), "{words}: {text}");
@@ -40,7 +41,7 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     run_ok(folder.path(), &["explain", "victim", "--reproduce", "ban.json", "--config", "super-1/node.toml"]);
     drop(running);
     let replayed = run_ok(folder.path(), &["explain", "--replay", "ban.json"]);
-    assert!(replayed.contains("banned for 60 rounds, 5 strikes") && replayed.contains("0 points"), "{replayed}");
+    assert!(replayed.contains("banned for 100000 rounds, 5 strikes") && replayed.contains("0 points"), "{replayed}");
     let file: Value = serde_json::from_slice(&std::fs::read(folder.path().join("ban.json")).unwrap()).unwrap();
     for (field, words) in [("strikes", "input digest mismatch"), ("answer/strikes", "but the policy decides")] {
         let mut forged = file.clone();

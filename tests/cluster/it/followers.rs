@@ -1,5 +1,6 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
+use cluster::kit::strikes::{LENIENT, assert_no_strike};
 use cluster::kit::{
     Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_super, until,
     wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
@@ -28,10 +29,9 @@ fn follower_returns_automatically_after_a_lifted_ban() {
 #[test]
 fn owner_learns_why_the_health_command_or_the_service_fails() {
     let folder = tempfile::tempdir().unwrap();
-    let config = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
-                  [policy.check]\ncomponent = \"builtin:check-tcp\"\n\
-                  [policy.ban]\nconfig = { warn = 200, suspend = 220, ban = 240, ban_rounds = 1 }\n";
-    let (site, _super) = start_super(folder.path(), config);
+    let checks = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
+                  [policy.check]\ncomponent = \"builtin:check-tcp\"\n";
+    let (site, _super) = start_super(folder.path(), &format!("{checks}{LENIENT}"));
     let (follower, port) = (Site::of_follower(folder.path(), "mirror", &site), free_port());
     let service =
         format!("[service]\nport = {port}\n[follower]\nhealth_command = [\"cat\", \"ok\"]\nhealth_interval_ms = 100\n");
@@ -82,8 +82,8 @@ fn duplicate_key_is_reported_and_one_machine_stays_connected() {
     let earned = || find_member(&site.api, "first").unwrap()["earned"].as_i64().unwrap();
     let (before, from) = (earned(), last_round(&site.api));
     wait_for_round(&site.api, from + 4);
-    let shown = find_member(&site.api, "first").unwrap();
-    assert!(earned() > before && shown["strikes"] == 0, "{shown}");
+    assert!(earned() > before);
+    assert_no_strike(&site.api, "first", from + 1..=from + 4);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn node_without_its_key_refuses_to_start() {
 #[test]
 fn paused_follower_logs_the_pause_and_recovers() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 2_000, "");
+    let site = Site::of_super(folder.path(), "super-1", 2_000, LENIENT);
     let _super = site.start();
     let follower = Site::of_follower(folder.path(), "sleeper", &site);
     let process = follower.start();

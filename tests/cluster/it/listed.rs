@@ -1,20 +1,17 @@
 //! An operator tries a list, and makes it a pool without any follower. An owner claims a member, gets paid, and later
 //! takes it over with a follower.
 
-use std::io::{BufRead as _, BufReader, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, WebServer, find_member, get, program, run, try_get, until, wait_for_rounds, wait_until_paid,
-    wait_until_paid_again,
+    Content, Process, Site, WebServer, Website, find_member, get, program, run, try_get, until, wait_for_rounds,
+    wait_until_paid, wait_until_paid_again,
 };
-use rustls::{ServerConnection, StreamOwned};
 use serde_json::Value;
-
-use crate::service_tls::server_config;
 
 const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\n\
@@ -22,24 +19,8 @@ const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.
 
 /// Serves the files of a folder over HTTPS until the tests end. Returns its URL.
 fn serve_with_tls(root: PathBuf, certificate_file: &Path) -> String {
-    let (config, listener) = (server_config("127.0.0.1", certificate_file), TcpListener::bind("127.0.0.1:0").unwrap());
-    let url = format!("https://{}", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            answer_with_file(&root, StreamOwned::new(ServerConnection::new(config.clone()).unwrap(), stream));
-        }
-    });
-    url
-}
-
-/// A path that ends with `/` gets an empty page.
-fn answer_with_file(root: &Path, mut stream: impl Read + Write) {
-    let lines = BufReader::new(&mut stream).lines().map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-    let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) else { return };
-    let file = if path.ends_with('/') { Ok(String::new()) } else { std::fs::read_to_string(root.join(&path[1..])) };
-    let (status, body) = file.map_or_else(|_| (404, String::new()), |body| (200, body));
-    let _client_may_be_gone = write!(stream, "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let server = Website::new(Content::Files(root)).with_tls("127.0.0.1", certificate_file).start(Ipv4Addr::LOCALHOST);
+    format!("https://{}", server.address)
 }
 
 /// Answers with the time of this machine until the tests end. Returns its URL.
@@ -186,7 +167,8 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     wait_for_pool("", &["mine", "other"]);
     let after = member("other");
     assert_eq!((&after["node"], &after["joined_round"]), (&before["node"], &before["joined_round"]));
-    assert!(member("broken")["strikes"] == 0 && member("mine")["earned"] == 0);
+    assert_no_strike(api, "broken", ..);
+    assert_eq!(member("mine")["earned"], 0);
 
     ok("key new owner.key");
     let owner = ok("key show owner.key").trim().to_owned();

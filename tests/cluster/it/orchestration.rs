@@ -1,5 +1,6 @@
 //! The life of nodes under systemd or Kubernetes, played with processes.
 
+use std::io::ErrorKind;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -89,8 +90,11 @@ fn systemd_learns_of_start_reload_and_stop_and_its_watchdog_is_fed() {
     let expect = |state: &str| {
         until(state, || {
             let mut message = [0; 256];
-            systemd.recv(&mut message).unwrap();
-            message.starts_with(state.as_bytes()).then_some(())
+            match systemd.recv(&mut message) {
+                // A read with a timeout is interrupted if this process is stopped and continued.
+                Err(error) if error.kind() == ErrorKind::Interrupted => None,
+                received => message[..received.unwrap()].starts_with(state.as_bytes()).then_some(()),
+            }
         });
     };
     let mut command = Command::new("sh");

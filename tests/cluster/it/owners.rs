@@ -5,9 +5,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
+use cluster::kit::strikes::{LENIENT, assert_no_strike};
 use cluster::kit::{
-    Process, Site, TIMEOUT, find_member, get, run, run_err, run_ok, start_followers, start_super, try_get, until,
-    wait_for_rounds,
+    Process, Site, TIMEOUT, find_member, get, last_round, run, run_err, run_ok, start_followers, start_super, try_get,
+    until, wait_for_rounds,
 };
 use serde_json::Value;
 
@@ -38,7 +39,9 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     let folder = tempfile::tempdir().unwrap();
     let (url, received) = webhook();
     let kinds = ["banned", "objection", "answer", "retired"];
-    let (site, supernode) = start_super(folder.path(), &format!("[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
+    let long_ban = "[policy.ban]\nconfig = { ban_rounds = 100000 }\n";
+    let (site, supernode) =
+        start_super(folder.path(), &format!("{long_ban}[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
     let api = site.api.as_str();
     let [mine, other] = ["mine", "other"].map(|name| Site::of_follower(folder.path(), name, &site));
     let (follower, _other) = (mine.start(), other.start());
@@ -60,15 +63,16 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
         (get(&mine.api, "/v1/status")["maintenance"]["status"] == "active").then_some(())
     });
     wait_for_rounds(api, 2);
+    let from = last_round(api);
     follower.kill();
-    let strikes = wait_until("mine", "/presence", "down")["strikes"].clone();
+    wait_until("mine", "/presence", "down");
     wait_for_rounds(api, 3);
-    assert_eq!(find_member(api, "mine").unwrap()["strikes"], strikes);
+    assert_no_strike(api, "mine", from..);
     assert!(site.run_ok(&["explain", "mine", "--api", api]).contains("has declared maintenance"));
 
     as_owner(&["maintenance", "end"]);
     wait_for_hook("if it stays away");
-    wait_for_hook("is banned for 60 rounds after 5 misses in a row (until about");
+    wait_for_hook("is banned for 100000 rounds after 5 misses in a row (until about");
     wait_for_hook(&link);
     as_owner(&["object", "--reason", "the power\nwas off"]);
     assert!(site.run_ok(&["objections", "--open", "--api", api]).contains("the power was off"));
@@ -94,7 +98,7 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
 fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_one() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let (site, _supernode) = start_super(folder, "");
+    let (site, _supernode) = start_super(folder, LENIENT);
     let api = site.api.as_str();
     let mut followers = start_followers(&site, folder, 2);
     until("feature level 5", || {

@@ -16,6 +16,7 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
     let (site, process) = start_super(folder.path(), &good);
     let _followers = start_followers(&site, folder.path(), 2);
     let running = active_digest(&site.api);
+    let first = last_round(&site.api);
 
     let builtin = std::fs::read(repository_file("plugins/prebuilt/ban-strikes.wasm")).unwrap();
     let flipped: Vec<u8> =
@@ -74,7 +75,9 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
     process.signal(Signal::HUP);
     process.wait_for_line_after(from, "a suggestion", |line| line.contains("confgi"));
     wait_for_rounds(&site.api, 2);
-    assert_eq!(policy_of_round(&site.api, last_round(&site.api)), running);
+    for number in first..=last_round(&site.api) {
+        assert_eq!(policy_of_round(&site.api, number), running, "round {number}");
+    }
 }
 
 #[test]
@@ -109,7 +112,13 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     };
     until("a member to be excluded", || (excluded_count() > 0).then_some(()));
     wait_for_rounds(&site.api, 4);
-    assert!(excluded_count() <= 5, "{} of 8 are excluded", excluded_count());
+    let was_excluded = |number: &u8| {
+        let member = find_member(&site.api, &format!("f-{number}")).unwrap();
+        let moves = get(&site.api, &format!("/v1/nodes/{}/moves", member["node"].as_str().unwrap()))["moves"].take();
+        moves.as_array().unwrap().iter().any(|moved| moved["to"] == "banned" || moved["to"] == "suspended")
+    };
+    let excluded: Vec<u8> = (1..=8).filter(was_excluded).collect();
+    assert!((1..=5).contains(&excluded.len()), "these of 8 were excluded: {excluded:?}");
     site.run_ok(&["policy", "rollback", "ban"]);
     until("the rollback", || (active_digest(&site.api) != bad).then_some(()));
     let digest = bad.as_str().unwrap().to_string();

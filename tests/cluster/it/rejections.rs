@@ -2,11 +2,13 @@
 
 use std::net::{Shutdown, TcpListener, TcpStream};
 
+use cluster::kit::strikes::{LENIENT, assert_no_strike};
 use cluster::kit::{
-    Site, assert_good_standing, find_member, free_port, last_round, repository_file, run_err, run_ok, start_super,
-    stretched, until, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    Site, find_member, free_port, last_round, repository_file, run_err, run_ok, start_super, stretched, until,
+    wait_for_move, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
 use rustix::process::Signal;
+use serde_json::Value;
 
 /// The source port of a follower.
 fn port(follower: &Site) -> String {
@@ -53,7 +55,7 @@ fn start_nat_proxy(to: &str) -> String {
 #[test]
 fn follower_behind_nat_is_rejected_with_both_ports() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path(), "");
+    let (site, _super) = start_super(folder.path(), LENIENT);
     let follower = Site::of_follower(folder.path(), "natted", &site);
     follower.edit_config(&site.grpc, &start_nat_proxy(&site.grpc));
     let stderr = run_until_rejected(&follower);
@@ -101,17 +103,21 @@ fn operators_ban_closes_the_stream_and_the_follower_logs_the_end_of_the_ban() {
     let process = follower.start();
     wait_until_paid(&site.api, "victim");
     let seen = process.printed().len();
-    site.run_ok(&["bans", "add", "victim", "--rounds", "8", "--reason", "asked to leave"]);
+    site.run_ok(&["bans", "add", "victim", "--rounds", "100000", "--reason", "asked to leave"]);
     let until_round = wait_for_standing(&site.api, "victim", "banned")["ban"]["until_round"].as_u64().unwrap();
     let (line, seen) =
         process.wait_for_line_after(seen, "that it is banned", |line| line.contains("banned through round"));
     assert!(line.contains(&format!("round {until_round}")) && line.contains("asked to leave"), "{line}");
     assert!(line.contains("the node comes back automatically"), "{line}");
     until("its stream to be closed", || (find_member(&site.api, "victim")?["connected"] == false).then_some(()));
-    // The follower returns automatically, but not before the end of its ban.
-    wait_for_standing(&site.api, "victim", "probation");
-    assert!(last_round(&site.api) >= until_round);
-    process.wait_for_line_after(seen, "that it is attached again", |line| line.contains("attached"));
+    site.run_ok(&["bans", "lift", "victim", "--reason", "it may stay"]);
+    let (_, seen) = process.wait_for_line_after(seen, "that it is attached again", |line| line.contains("attached"));
+
+    // After a short ban, the follower returns automatically, but not before its end.
+    let ban = site.run_ok(&["bans", "add", "victim", "--rounds", "4", "--reason", "a break", "--json"]);
+    let until_round = serde_json::from_str::<Value>(&ban).unwrap()["until_round"].as_u64().unwrap();
+    assert!(wait_for_move(&site.api, "victim", "probation") >= until_round);
+    process.wait_for_line_after(seen, "that it is attached after the ban", |line| line.contains("attached"));
 
     let (_, stderr) = run_err(&site.folder, &["bans", "add", "super-1", "--rounds", "8", "--reason", "x"]);
     assert!(stderr.contains("a super cannot be banned"), "{stderr}");
@@ -124,18 +130,20 @@ fn unsupported_version_closes_the_stream_without_strikes() {
     let follower = Site::of_follower(folder.path(), "old", &site);
     let process = follower.start();
     wait_until_paid(&site.api, "old");
+    let from = last_round(&site.api);
     site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.7, <0.9"]);
     let line = process.wait_for_line("the accepted versions", |line| line.contains("the cluster accepts"));
     assert!(line.contains(">=0.7, <0.9") && line.contains("outdated"), "{line}");
     until("its stream to be closed", || (find_member(&site.api, "old")?["connected"] == false).then_some(()));
     wait_for_rounds(&site.api, 6);
-    let out = assert_good_standing(&site.api, "old");
+    let out = find_member(&site.api, "old").unwrap();
     assert_eq!(out["outdated"], ">=0.7, <0.9", "{out}");
     let queue = run_ok(&site.folder, &["queue", "--api", &site.api]);
     assert!(queue.contains("accepts only versions >=0.7, <0.9, which excludes 1 node"), "{queue}");
 
     site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.1, <0.2"]);
     wait_until_paid_again(&site.api, "old");
+    assert_no_strike(&site.api, "old", from..);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Rules for pay and bans that need only a config file.
 
 use cluster::kit::{
-    Site, run, run_err, run_ok, start_super, until, wait_for_rounds, wait_for_standing, wait_until_paid,
+    Site, run, run_err, run_ok, start_super, until, wait_for_move, wait_for_rounds, wait_for_standing, wait_until_paid,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -61,7 +61,7 @@ fn pay_follows_a_label_and_time_switched_off_counts_against_the_uptime() {
     kiwi.stop();
     wait_for_rounds(&site.api, 12);
     let _kiwi = follower.start();
-    wait_for_standing(&site.api, "kiwi", "banned");
+    wait_for_move(&site.api, "kiwi", "banned");
     operate(&["audit"]);
 }
 

@@ -1,8 +1,9 @@
 //! A mistyped setting causes a warning and no permanent damage, and can be undone.
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Site, assert_good_standing, find_member, get, get_round, last_round, run, start_followers, start_super, stretched,
-    until, wait_for_round, wait_for_rounds, wait_until_paid, wait_until_paid_again,
+    Site, find_member, get, get_round, last_round, run, start_followers, start_super, stretched, until, wait_for_round,
+    wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
 use kernel::base::format::format_duration;
 use serde_json::Value;
@@ -60,8 +61,8 @@ fn round_of_an_hour_ends_when_the_interval_is_restored() {
     change_setting(&site, "round.interval_ms", &stretched(500).to_string());
     wait_for_round(&site.api, long_round + 3);
     for name in ["f-1", "f-2"] {
-        assert_good_standing(&site.api, name);
         wait_until_paid_again(&site.api, name);
+        assert_no_strike(&site.api, name, long_round..);
     }
     assert_eq!(get_round(&site.api, long_round)["down"], 0, "{}", get_round(&site.api, long_round));
 }

@@ -33,7 +33,8 @@ fn json_of(site: &Site, line: &str) -> Value {
 fn failure_of(site: &Site, line: &str) -> Value {
     let (code, error) = run_err(&site.folder, &words(&format!("{line} --json")));
     assert_eq!(code, 1, "{error}");
-    serde_json::from_str(&error).unwrap()
+    // A late answer is preceded by a note.
+    serde_json::from_str(error.lines().last().unwrap()).unwrap()
 }
 
 fn commands_in_hint(failure: &Value) -> Vec<&str> {
@@ -140,8 +141,9 @@ fn an_accepted_envelope_gives_its_record_after_its_expiry() {
         serde_json::from_slice(&run(&validator.folder, &words(&(submit("sent.json") + " --json"))).stdout).ok()
     });
     prepare("unsent.json");
-    let expires_ms = json_of(&validator, "sign unsent.json")["requests"][0]["expires_ms"].as_u64().unwrap();
-    until("the expiry", || (get(&validator.api, "/v1/status")["time_ms"].as_u64()? > expires_ms + 1_000).then_some(()));
+    let now_ms = || get(&validator.api, "/v1/status")["time_ms"].as_u64().unwrap();
+    let expires_ms = now_ms() + 3_000;
+    until("the expiry", || (now_ms() > expires_ms + 1_000).then_some(()));
     let super_folder = folder.path().join("super-1");
     let digest = receipt["digest"].as_str().unwrap();
     until("the super to forget the digest", || {

@@ -83,14 +83,15 @@ pub async fn find_misses(api: &ApiClient, after: u64) -> Result<(u64, Vec<String
     Ok((last, violations))
 }
 
-/// Checks that each follower has a good standing and no strikes.
-pub async fn find_strikes(api: &ApiClient, keys: &[NodeKey]) -> Result<Vec<String>> {
+/// Checks that none of these followers got a strike after the round `after`. The ban policy of these runs warns at the
+/// first strike, so one request for each follower is enough, instead of one for each of its rounds.
+pub async fn find_strikes(api: &ApiClient, keys: &[NodeKey], after: u64) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     for key in keys {
-        let node = get(api, &format!("/v1/nodes/{}?read=local", key.id())).await?;
-        if node["standing"] != "good" || node["strikes"] != 0 {
-            let strikes = pluralize(&node["strikes"], "strike", "strikes");
-            violations.push(format!("{} is {} with {strikes}", node["name"], node["standing"]));
+        let page = get(api, &format!("/v1/nodes/{}/moves?read=local", key.id())).await?;
+        let moves = page["moves"].as_array().context("no `moves` in a node's history")?;
+        if let Some(moved) = moves.iter().find(|moved| moved["round"].as_u64() > Some(after) && moved["strikes"] != 0) {
+            violations.push(format!("{} got a strike in round {}: {moved}", moved["name"], moved["round"]));
         }
     }
     Ok(violations)

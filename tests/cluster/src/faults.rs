@@ -191,28 +191,25 @@ async fn run_in(dir: &Path, options: &Options) -> Result<Report> {
     let stalls = Stalls::watch();
     let changes = Vec::new();
     let mut run = Run { supers, load, random, report: &mut report, stalls, stall_limit, checked: 0, changes };
-    let result = run.inject_faults(options, dir, &cluster).await;
-    let Run { mut supers, mut load, .. } = run;
-    result?;
-    finish(&mut report, &mut supers, &mut load, (followers, options.mishaps > 0)).await?;
+    run.inject_faults(options, dir, &cluster).await?;
+    finish(run, followers, options.mishaps > 0).await?;
     Ok(report)
 }
 
 /// Runs the final checks.
-async fn finish(
-    report: &mut Report,
-    supers: &mut Supers,
-    load: &mut Load,
-    (followers, restores): (Followers, bool),
-) -> Result<()> {
-    let leader = supers.super_at(supers.leader().await?)?.api()?;
-    report.violations.extend(audit::find_strikes(&leader, &followers.keys).await?);
-    report.operations = load.operation_counts();
-    report.violations.extend(load.finish().await?);
+async fn finish(mut run: Run<'_>, followers: Followers, restores: bool) -> Result<()> {
+    run.report.operations = run.load.operation_counts();
+    run.report.violations.extend(run.load.finish().await?);
     if restores {
-        report.violations.extend(mishaps::restore(supers, &followers).await?);
+        mishaps::restore(&mut run.supers, &followers).await?;
     }
-    let leader = supers.super_at(supers.leader().await?)?.api()?;
+
+    let leader = run.supers.super_at(run.supers.leader().await?)?.api()?;
+    let strikes = audit::find_strikes(&leader, &followers.keys, run.checked).await?;
+    let strikes = run.ignore_stalled(strikes);
+    let Run { report, supers, .. } = &mut run;
+    report.violations.extend(strikes);
+
     let keys: Vec<NodeId> =
         followers.keys.iter().map(NodeKey::id).chain(report.storing_followers.iter().copied()).collect();
     followers.stop().await?;
@@ -298,9 +295,7 @@ impl Run<'_> {
         let leader = self.supers.super_at(self.supers.leader().await?)?.api()?;
         let (last, misses) = audit::find_misses(&leader, self.checked).await?;
         self.checked = last;
-        let stall = self.stalls.take();
-        self.report.stall = self.report.stall.max(stall);
-        let misses = if stall < self.stall_limit { misses } else { self.ignore_misses(misses, stall) };
+        let misses = self.ignore_stalled(misses);
         let different = audit::compare_states(&self.supers, &self.load).await?;
         let violations = misses.into_iter().chain(different).map(|violation| format!("after {what}: {violation}"));
         let before = self.report.violations.len();
@@ -311,8 +306,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Ignores misses that were caused by a stall of this process.
-    fn ignore_misses(&mut self, misses: Vec<String>, stall: Duration) -> Vec<String> {
+    /// Returns the misses since the last call, unless a stall of this process may have caused them.
+    fn ignore_stalled(&mut self, misses: Vec<String>) -> Vec<String> {
+        let stall = self.stalls.take();
+        self.report.stall = self.report.stall.max(stall);
+        if stall < self.stall_limit {
+            return misses;
+        }
+
         for missed in &misses {
             print_progress(&format!(
                 "ignored, because this process, which runs all followers, stalled for {stall:.2?}: {missed}"

@@ -6,6 +6,8 @@
 //! ```
 //!
 //! Its exit code is 3 if writes resumed too late, and 1 if an invariant was violated.
+//!
+//! The kit also starts its web servers with this program.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
 #![forbid(unsafe_code)]
 
@@ -13,6 +15,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cluster::faults::{Options, run};
+use cluster::kit::{WEB_SERVER_COMMAND, run_web_server};
 use cluster::net::namespaces;
 
 /// Exit code if writes resumed too late. Errors and violated invariants have exit code 1.
@@ -26,9 +29,15 @@ struct Cli {
 }
 
 fn main() -> ExitCode {
-    if std::env::args_os().nth(1).is_none_or(|command| command != "faults") {
+    let command = std::env::args_os().nth(1);
+    if command.as_ref().is_some_and(|command| command == WEB_SERVER_COMMAND) {
+        run_web_server();
+        return ExitCode::SUCCESS;
+    }
+    if command.is_none_or(|command| command != "faults") {
         return pingward::main();
     }
+
     inject_faults(&Cli::parse_from(std::env::args_os().skip(1)).options).unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
         ExitCode::FAILURE

@@ -11,7 +11,8 @@ use net::keys::NodeKey;
 use node::StartOptions;
 use supernode::SuperPart;
 use supernode::group::Group;
-use test_cluster::kit::{Process, TIMEOUT, stretched};
+use test_cluster::kit::strikes::assert_no_strike;
+use test_cluster::kit::{Process, TIMEOUT, stretched, until};
 
 use crate::{embed, program, run, run_ok};
 
@@ -41,7 +42,13 @@ impl Cluster {
     /// Writes the files of a follower into the folder `mine`, and returns its key.
     fn join(&self, dir: &Path) -> NodeId {
         let token = self.token(Role::Follower, Vec::new());
-        run_ok(dir, &format!("join {token} --dir mine --rest 127.0.0.1:0 --no-run"));
+        // The super runs in this process, so it does not answer while the test is paused.
+        let (code, notes) = until("an answer of the super", || {
+            let outcome = run(dir, &format!("join {token} --dir mine --rest 127.0.0.1:0 --no-run"));
+            Some(outcome).filter(|(_, notes)| !notes.contains("no super of `lab` answers"))
+        });
+        assert_eq!(code, Some(0), "{notes}");
+
         NodeKey::load(&dir.join("mine/node.key")).unwrap().id()
     }
 
@@ -82,7 +89,7 @@ async fn an_embedded_follower_earns_and_says_goodbye() {
     let service = cluster.wait_until(|state| has_earned(state, &key));
     embed::with_follower(&dir.path().join("mine/node.toml"), service).await.unwrap();
     cluster.wait_until(|state| !state.queue.contains(&key)).await;
-    assert_eq!(cluster.group.read(|state| state.members.get(&key).unwrap().hot.strikes), 0);
+    assert_no_strike(&cluster.super_1.rest_address().to_string(), "mine", ..);
     cluster.super_1.kill().await;
 }
 

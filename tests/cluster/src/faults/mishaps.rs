@@ -8,7 +8,6 @@ use commands::text::pluralize;
 use serde_json::Value;
 
 use super::{Run, print_progress};
-use crate::audit;
 use crate::followers::Followers;
 use crate::kit::until_async;
 use crate::supers::{Supers, get, read};
@@ -146,9 +145,8 @@ async fn read_any(api: &commands::client::ApiClient, route: &str) -> Option<Valu
     }
 }
 
-/// Restores the cluster from a backup on one super, and adds the others again. No clients run in that time. Returns the
-/// violations.
-pub(super) async fn restore(supers: &mut Supers, followers: &Followers) -> Result<Vec<String>> {
+/// Restores the cluster from a backup on one super, and adds the others again. No clients run in that time.
+pub(super) async fn restore(supers: &mut Supers, followers: &Followers) -> Result<()> {
     let leader = supers.leader().await?;
     let count = followers.keys.len();
     let before = get(&supers.super_at(leader)?.api()?, "/v1/rewards?limit=1000").await?;
@@ -174,5 +172,5 @@ pub(super) async fn restore(supers: &mut Supers, followers: &Followers) -> Resul
     let after = get(&api, "/v1/rewards?limit=1000").await?;
     let issued = |rewards: &Value| rewards["total_issued"].as_i64().context("no `total_issued` in /v1/rewards");
     ensure!(issued(&after)? >= issued(&before)?, "points were lost: {before} became {after}");
-    audit::find_strikes(&api, &followers.keys).await
+    Ok(())
 }

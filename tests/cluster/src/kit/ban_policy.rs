@@ -3,9 +3,9 @@
 use rustix::process::Signal;
 use serde_json::Value;
 
+use super::strikes::assert_no_strike;
 use super::{
-    Process, Site, assert_accounts_balance, assert_good_standing, get, last_round, repository_file, slot_of_round,
-    start_followers, until,
+    Process, Site, assert_accounts_balance, get, last_round, repository_file, slot_of_round, start_followers, until,
 };
 
 pub fn policy_config(component: &str, config: &str) -> String {
@@ -32,12 +32,28 @@ pub fn misbehave() -> String {
     repository_file("tests/misbehave/misbehave.wasm")
 }
 
-/// Changes the config file, reloads it, and waits until the new policy is active.
+/// Changes the config file, reloads it, and waits until the new policy is active. It must not be one that fails
+/// and is replaced.
 pub fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
     let before = active_digest(&site.api);
     set_policy(site, policy);
     process.signal(Signal::HUP);
     until("the new policy to be active", || Some(active_digest(&site.api)).filter(|digest| *digest != before))
+}
+
+/// Waits for a round from `from` on whose ban slot meets a condition. Returns its number and the slot.
+fn wait_for_ban_slot(api: &str, from: u64, what: &str, is_wanted: impl Fn(&Value) -> bool) -> (u64, Value) {
+    let mut number = from;
+    until(&format!("a round with {what}"), || {
+        while number <= last_round(api) {
+            let slot = slot_of_round(api, number, "ban");
+            if is_wanted(&slot) {
+                return Some((number, slot));
+            }
+            number += 1;
+        }
+        None
+    })
 }
 
 /// Activates failing policies, each of which the previous policy must replace. A case has an act of [`misbehave`], the kind
@@ -49,22 +65,23 @@ pub fn check_replacements(cases: &[(&str, &str, &str)]) {
     let process = site.start();
     let _followers = start_followers(&site, folder.path(), 2);
     let last_good = active_digest(&site.api);
+    let first = last_round(&site.api) + 1;
+
     for (act, kind, words) in cases {
         let from = last_round(&site.api) + 1;
-        let bad = swap_policy(&site, &process, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
-        // After three faults in ten rounds, the previous policy becomes active automatically.
-        until(&format!("the previous policy to be active after {act}"), || {
-            (active_digest(&site.api) == last_good).then_some(())
-        });
+        set_policy(&site, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
+        process.signal(Signal::HUP);
 
-        let slot = (from..=last_round(&site.api))
-            .map(|number| slot_of_round(&site.api, number, "ban"))
-            .find(|slot| slot["policy"] == bad && slot["fault"]["kind"] == *kind)
-            .unwrap_or_else(|| panic!("no round names the fault {kind} of {bad}"));
+        // After three faults in ten rounds, the previous policy becomes active automatically.
+        let (failed, slot) = wait_for_ban_slot(&site.api, from, &format!("the fault {kind} of {act}"), |slot| {
+            slot["policy"] != last_good && slot["fault"]["kind"] == *kind
+        });
         assert!(slot["fault"]["message"].as_str().unwrap().contains(words), "{slot}");
+        wait_for_ban_slot(&site.api, failed, "the previous policy", |slot| slot["policy"] == last_good);
     }
+
     for name in ["f-1", "f-2"] {
-        assert_good_standing(&site.api, name);
+        assert_no_strike(&site.api, name, first..);
     }
     assert_accounts_balance(&site.api);
 }

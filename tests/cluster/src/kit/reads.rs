@@ -26,7 +26,8 @@ pub fn find_member(api: &str, name: &str) -> Option<Value> {
     try_get(api, &format!("/v1/nodes/{node}"))
 }
 
-/// Waits until a member has a standing. Returns the member.
+/// Waits until a member has a standing. Returns the member. The standing must last until the test ends it, as the ban
+/// of a dead node does; for any other, use [`wait_for_move`].
 pub fn wait_for_standing(api: &str, name: &str, wanted: &str) -> Value {
     until_event(api, &format!("{name} to be {wanted}"), || {
         find_member(api, name).filter(|member| member["standing"] == wanted)
