@@ -5,20 +5,21 @@ use std::fs;
 use std::path::Path;
 
 use cluster::kit::{
-    get, get_round, last_round, repository_file, run_ok, run_with_leader, start_demo, stretched, until, wait_for_rounds,
+    get, get_round, last_round, repository_file, run_ok, run_with_leader, start_demo, stretched, until, wait_for_round,
+    wait_for_rounds,
 };
 use kernel::Digest;
 
 const PADDING_BYTES: u64 = 18 << 20;
 
 /// `sign-basic` with a custom section that cannot be compressed.
-fn padded_component(seed: u64) -> Vec<u8> {
+fn padded_component() -> Vec<u8> {
     let mut bytes = fs::read(repository_file("plugins/prebuilt/sign-basic.wasm")).unwrap();
     // The section's id, its size in LEB128, and its name.
     bytes.extend([0, 0x82, 0x80, 0x80, (PADDING_BYTES >> 21) as u8, 1, b'x']);
 
     // Deflate finds no repetition at this distance.
-    let noise: Vec<u8> = (0..4_096).flat_map(|at| Digest::of(format!("{seed} {at}").as_bytes()).0).collect();
+    let noise: Vec<u8> = (0..4_096_u32).flat_map(|at| Digest::of(&at.to_le_bytes()).0).collect();
     bytes.extend(noise.repeat(PADDING_BYTES as usize / noise.len()));
     bytes
 }
@@ -57,25 +58,19 @@ fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on()
         demo.type_and_expect(&format!("lag super-{number} 75ms"), &["delayed by 75 ms"]);
     }
 
-    // A busy machine can cause an election too, so one upload without any is enough.
-    let kept_leader = (0..3).any(|seed| {
-        fs::write(folder.join("large.wasm"), padded_component(seed)).unwrap();
-        let first = last_round(&api);
-        let notes = operate(&["policy", "stage", "signing", "large.wasm", "--wait"]);
-        let last = last_round(&api);
-        assert!(notes.contains("ready on 4 of 4"), "{notes}");
+    fs::write(folder.join("large.wasm"), padded_component()).unwrap();
+    wait_for_rounds(&api, 1);
 
-        // After an election, the notes may be those of a repeated command, which had nothing left to upload. Only a round
-        // that is settled afterwards has the new term.
-        wait_for_rounds(&api, 1);
-        if get_round(&api, first)["term"] != get_round(&api, last + 1)["term"] {
-            return false;
-        }
+    let first = last_round(&api);
+    let notes = operate(&["policy", "stage", "signing", "large.wasm", "--wait"]);
+    let last = last_round(&api);
 
-        assert!(notes.contains("the supers have stored"), "{notes}");
-        last > first + 1
-    });
-    assert!(kept_leader, "each upload caused an election, or stopped the rounds");
+    // Only a round that is settled after an election has the new term. `.ci/run` runs this test alone, so that other
+    // work causes no election.
+    wait_for_round(&api, last + 1);
+    assert_eq!(get_round(&api, first)["term"], get_round(&api, last + 1)["term"], "the upload caused an election");
+    assert!(last > first + 1, "the upload stopped the rounds");
+    assert!(notes.contains("the supers have stored") && notes.contains("ready on 4 of 4"), "{notes}");
     demo.type_and_expect("heal", &["the network is whole again"]);
 
     let before = backup_size("before");
