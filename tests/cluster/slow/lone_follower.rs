@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use cluster::kit::{Process, Site, get, program, wait_for_rounds, wait_for_standing, wait_until_paid};
+use cluster::kit::strikes::assert_no_strike;
+use cluster::kit::{Process, Site, program, until, wait_for_move, wait_for_rounds, wait_until_paid};
 
 use crate::manual::in_own_network;
 
@@ -17,8 +18,10 @@ const NETWORK: &str = "
     ip -n home link set lo up
 ";
 
-fn ip(arguments: &str) {
-    assert!(Command::new("ip").args(arguments.split(' ')).status().unwrap().success(), "ip {arguments}");
+fn ip(arguments: &str) -> String {
+    let output = Command::new("ip").args(arguments.split(' ')).output().unwrap();
+    assert!(output.status.success(), "ip {arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
@@ -28,7 +31,7 @@ fn the_only_follower_is_banned_for_its_silence_but_not_for_a_lost_route_or_cable
         let site = Site::new(folder.path(), "super-1");
         let site = Site { grpc: site.grpc.replace("127.0.0.1", "10.1.0.1"), ..site };
         site.configure("super", std::slice::from_ref(&site.grpc));
-        site.add_config("[round]\ninterval_ms = 1000\n");
+        site.add_config("[round]\ninterval_ms = 1000\nping_timeout_ms = 500\n");
         let _super = site.start();
 
         let home = Site::of_follower(folder.path(), "home", &site);
@@ -39,14 +42,15 @@ fn the_only_follower_is_banned_for_its_silence_but_not_for_a_lost_route_or_cable
         ip("route add unreachable 10.1.0.2");
         wait_for_rounds(&site.api, 6);
         ip("-n home link set wan down");
+        // Linux can take a second to notice the lost cable. Until then, only the missing route is evidence.
+        until("the lost cable", || ip("link show wan").contains("NO-CARRIER").then_some(()));
         ip("route del unreachable 10.1.0.2");
         wait_for_rounds(&site.api, 9);
-        let node = get(&site.api, "/v1/nodes/home");
-        assert!(node["banned"] == false && node["standing"] != "suspended", "{node}");
+        assert_no_strike(&site.api, "home", ..);
 
         // The super's link works again, and the follower's machine answers nothing, as after a loss of power.
         ip("-n home addr flush dev wan");
         ip("-n home link set wan up");
-        wait_for_standing(&site.api, "home", "banned");
+        wait_for_move(&site.api, "home", "banned");
     });
 }

@@ -1,9 +1,10 @@
 //! Tests of policies that need many followers, many rounds or much compiling.
 
 use cluster::kit::ban_policy::{active_digest, check_replacements, policy_config, policy_of_round, set_policy};
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, find_member, get, get_round, last_round, program, repository_file, run_err, start_demo,
-    start_followers, stretched, try_get, until, wait_for_round,
+    Process, Site, get, get_round, last_round, program, repository_file, run_err, start_demo, start_followers,
+    stretched, try_get, until, wait_for_round,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -14,7 +15,8 @@ use crate::bombs;
 fn expensive_component_is_rejected_while_rounds_continue() {
     let folder = tempfile::tempdir().unwrap();
     let good = policy_config("builtin:ban-strikes", "{ warn = 1, suspend = 2, ban = 3, ban_rounds = 6 }");
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &good);
+    let site =
+        Site::of_super(folder.path(), "super-1", 1_000, &format!("ping_timeout_ms = {}\n{good}", stretched(500)));
     let process = site.start();
     let _followers = start_followers(&site, folder.path(), 2);
     let running = active_digest(&site.api);
@@ -33,10 +35,8 @@ fn expensive_component_is_rejected_while_rounds_continue() {
     wait_for_round(&site.api, last);
     assert!(last > first + 1, "the component did not take long enough to compile");
     assert_eq!(active_digest(&site.api), running);
-    // The compilation caused no strikes.
     for name in ["f-1", "f-2"] {
-        let member = find_member(&site.api, name).unwrap();
-        assert_eq!((&member["standing"], &member["strikes"]), (&"good".into(), &0.into()), "{member}");
+        assert_no_strike(&site.api, name, ..);
     }
     // The commands for authors have the same limits.
     let (code, text) = run_err(&site.folder, &["policy", "check", "large.wasm"]);

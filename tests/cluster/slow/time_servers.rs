@@ -4,9 +4,10 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
     Process, Site, find_member, find_program, free_port, repository, request, run, start_group, until, until_event,
-    wait_for_rounds,
+    wait_for_rounds, wait_until_paid,
 };
 use cluster::supers::FAKETIME;
 use serde_json::Value;
@@ -34,7 +35,7 @@ fn start_chrony(command: &mut Command, site: &Site, port: u16) -> Process {
 fn start_supers(parent: &Path) -> ([Site; 3], Vec<Process>) {
     let config = format!(
         "observers = 3\n[checks]\nallow_networks = [\"127.0.0.1\"]\n\
-         [policy.ban]\ncomponent = {:?}\nconfig = {{ observers = 3, listed = 3 }}\n",
+         [policy.ban]\ncomponent = {:?}\nconfig = {{ observers = 3, listed = 3, start = 20 }}\n",
         repository().join("plugins/prebuilt/cookbook/ntp-pool.wasm").to_str().unwrap()
     );
     start_group(parent, &config)
@@ -90,12 +91,13 @@ fn only_the_right_time_server_is_paid_and_listed() {
     let offset_us = wait_for_checks(api, "wrong", "failed", "off, limit 100 ms")["check"]["value"].as_i64().unwrap();
     assert!((4_000_000..6_000_000).contains(&offset_us), "{offset_us}");
 
-    // Observing changes no standing.
+    // Observing changes no standing. Enforced checks would use up the patience and the score within these rounds.
+    wait_for_rounds(api, 5);
     for name in ["right", "wrong", "missing"] {
-        until_event(api, &format!("points for {name}"), || {
-            find_member(api, name)?["earned"].as_i64().filter(|n| *n > 0)
-        });
+        wait_until_paid(api, name);
+        assert_no_strike(api, name, ..);
     }
+
     wait_for_preview(site, "2 of 3 nodes");
     let enforced = run(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
     let warning = String::from_utf8_lossy(&enforced.stderr);

@@ -12,9 +12,10 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, WebServer, find_member, get, program, run, run_err, try_get, until, until_event, wait_for_rounds,
-    wait_until_paid_again,
+    Process, Site, WebServer, find_member, get, program, run, run_err, stretched, try_get, until, until_event,
+    wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
 use kernel::FeatureLevel;
 
@@ -90,7 +91,7 @@ fn close_the_network(old: &Path, site: &Site) {
     site.run_ok(&["nodes", "admit", key.trim(), "--class", "2"]);
     refused.stop();
     let admitted = start(old, &late);
-    until("the admitted follower", || find_member(&site.api, "late").filter(|late| late["class"] == 2));
+    assert_eq!(wait_until_paid(&site.api, "late")["class"], 2);
     admitted.stop();
 }
 
@@ -127,7 +128,8 @@ fn start_group(old: &Path, sites: &[Site; 3]) -> Vec<Process> {
 fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgrade() {
     let old = PathBuf::from(std::env::var_os("PINGWARD_OLD").expect("PINGWARD_OLD is not set; run .ci/upgrade"));
     let (folder, new) = (tempfile::tempdir().unwrap(), program());
-    let sites = ["super-0", "super-1", "super-2"].map(|name| Site::of_super(folder.path(), name, 1_000, ""));
+    let timeout = format!("ping_timeout_ms = {}\n", stretched(500));
+    let sites = ["super-0", "super-1", "super-2"].map(|name| Site::of_super(folder.path(), name, 1_000, &timeout));
     let mut running = start_group(&old, &sites);
     let service = WebServer::start(Ipv4Addr::LOCALHOST, "200 OK");
     let followers = ["old", "new"].map(|name| Site::of_follower(folder.path(), name, &sites[0]));
@@ -158,7 +160,9 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     close_the_network(&old, &sites[0]);
     turn_checks_on(&sites[0], &service);
     pay_the_old_follower(&sites[0], &followers[0]);
-    assert_eq!(get(api, "/v1/bans")["bans"], serde_json::json!([]));
+    for name in ["old", "new", "late"] {
+        assert_no_strike(api, name, ..);
+    }
     assert!(sites[0].run_ok(&["audit"]).contains("confirmed: no"));
 
     running.remove(0).stop();

@@ -1,6 +1,9 @@
 //! No points are lost or paid twice when the super is killed.
 
-use cluster::kit::{Site, assert_accounts_balance, find_member, get, last_round, run, until, wait_for_rounds};
+use cluster::kit::strikes::assert_no_strike;
+use cluster::kit::{
+    Site, assert_accounts_balance, find_member, get, last_round, run, start_super, until, wait_for_rounds,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -30,10 +33,9 @@ fn claim(claimer: &Site, api: &str, sequence: u64) -> Option<bool> {
 fn twenty_kills_during_claims_lose_and_duplicate_nothing() {
     const CLAIMS: u64 = 4;
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, POLICY);
+    let (site, mut process) = start_super(folder.path(), POLICY);
     let claimers: Vec<Site> =
         (1..=2).map(|i| Site::of_follower(folder.path(), &format!("claimer-{i}"), &site)).collect();
-    let mut process = site.start();
     let followers: Vec<_> = claimers.iter().map(Site::start).collect();
     for claimer in &claimers {
         // Enough points for all claims, so that none is an over-claim.
@@ -91,7 +93,7 @@ fn twenty_kills_during_claims_lose_and_duplicate_nothing() {
     for claimer in &claimers {
         let shown = find_member(&site.api, &claimer.name).unwrap();
         assert_eq!(shown["wallet"], 20 * CLAIMS, "one point for each sequence: {shown}");
-        assert_eq!((shown["standing"].as_str(), shown["strikes"].as_u64()), (Some("good"), Some(0)), "{shown}");
+        assert_no_strike(&site.api, &claimer.name, ..);
     }
     assert!(answered > 10 && unanswered > 10, "{answered} claims were answered, {unanswered} were not");
     assert_accounts_balance(&site.api);

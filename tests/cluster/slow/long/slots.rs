@@ -4,9 +4,10 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, WebServer, assert_good_standing, find_program, get, program, run, run_ok, seal_record, start_super,
-    stretched, until, wait_for_round, wait_for_rounds,
+    Process, Site, WebServer, find_program, get, program, run, run_ok, seal_record, start_super, stretched, until,
+    wait_for_round, wait_for_rounds,
 };
 use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
@@ -135,6 +136,6 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
         }
     }
 
-    assert_eq!(assert_good_standing(&site.api, "shop")["strikes"], 0);
+    assert_no_strike(&site.api, "shop", ..);
     seal_record(&validator, INPUT);
 }

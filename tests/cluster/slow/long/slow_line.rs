@@ -2,10 +2,9 @@
 
 use std::process::Command;
 
-use cluster::kit::strikes::STRICT;
+use cluster::kit::strikes::{STRICT, assert_no_strike};
 use cluster::kit::{
-    Process, Site, assert_good_standing, program, request, start_followers, try_get, until, wait_for_rounds,
-    wait_until_paid,
+    Process, Site, get, program, request, start_followers, try_get, until, wait_for_rounds, wait_until_paid,
 };
 
 use crate::manual::in_own_network;
@@ -68,7 +67,8 @@ fn download_and_forward() {
         }
     });
     wait_for_rounds(&site.api, 1);
-    let member = assert_good_standing(&site.api, "home");
+    assert_no_strike(&site.api, "home", ..);
+    let member = get(&site.api, "/v1/nodes/home");
     assert_eq!(member["uptime_hour_percent"], 100.0, "{member}");
     let status = try_get(&home.api, "/v1/status").unwrap();
     assert!(status["records_kept"].as_u64() > Some(0), "{status}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::kit::strikes::{STRICT, followers_with_strikes};
+use cluster::kit::strikes::{STRICT, assert_no_strike};
 use cluster::kit::{
     Site, assert_accounts_balance, get, start_demo, start_followers, stretched, until, wait_for_rounds,
 };
@@ -14,12 +14,12 @@ fn check_paused_super(interval_ms: u64) {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", interval_ms, STRICT);
     let process = site.start();
-    let _followers = start_followers(&site, folder.path(), 3);
+    let followers = start_followers(&site, folder.path(), 3);
     let suspect = || {
         let rounds = get(&site.api, "/v1/rounds?limit=1000");
         rounds["rounds"].as_array().unwrap().iter().filter(|round| round["suspect"] == true).count()
     };
-    for pause in 1..=4 {
+    for _ in 0..4 {
         // With three followers, the last one is pinged after about half to four fifths of a round. The round is settled
         // directly after its answer, and the next one begins after the full interval. So a pause that begins 3/10 of an
         // interval after a settlement usually overlaps pings of the next round. If it does not, try another pause.
@@ -30,10 +30,13 @@ fn check_paused_super(interval_ms: u64) {
         std::thread::sleep(Duration::from_millis(stretched(5_000)));
         process.signal(Signal::CONT);
         wait_for_rounds(&site.api, 3);
-        assert_eq!(followers_with_strikes(&site.api), Vec::<String>::new(), "after pause {pause}");
         if suspect() >= 2 {
             break;
         }
+    }
+
+    for (follower, _) in &followers {
+        assert_no_strike(&site.api, &follower.name, ..);
     }
     assert!(suspect() >= 2, "pauses did not cause suspect rounds");
     assert_accounts_balance(&site.api);
@@ -78,10 +81,9 @@ fn faults_in_a_group_of_three_cause_no_strikes() {
     wait_four_rounds();
     demo.type_and_expect("heal", &["the network is whole again"]);
     wait_four_rounds();
-    let nodes = get(&api, "/v1/nodes?limit=100");
-    for node in nodes["nodes"].as_array().unwrap().iter().filter(|node| node["role"] == "follower") {
-        let detail = get(&api, &format!("/v1/nodes/{}", node["node"].as_str().unwrap()));
-        assert_eq!((&detail["standing"], &detail["strikes"]), (&"good".into(), &0.into()), "{detail}");
+
+    for number in 1..=4 {
+        assert_no_strike(&api, &format!("follower-{number}"), ..);
     }
     demo.type_line("quit");
     assert!(demo.wait_for_exit().success());
