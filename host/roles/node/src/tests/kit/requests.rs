@@ -7,6 +7,7 @@ use api::header::random_nonce;
 use api::problem::{Code, Problem};
 use kernel::operator::idempotency::request_digest;
 use kernel::{Command, Digest, OperateOnce, Operation, Rejection, Reply, testing};
+use net::dial::DialError;
 use net::joining::client::SetupError;
 use raft::{ChangeError, GroupError, RefusalCode};
 use serde_json::Value;
@@ -55,6 +56,13 @@ impl RequestError for RecordRejection {
 impl RequestError for SetupError {
     fn is_temporary(&self) -> bool {
         matches!(self, Self::Failed(_))
+    }
+}
+
+/// A node closes a connection whose handshake is late.
+impl RequestError for DialError {
+    fn is_temporary(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Stalled { .. })
     }
 }
 

@@ -25,7 +25,8 @@ async fn a_super_closes_a_connection_when_unfinished_messages_exceed_its_limit()
     let mut calls = JoinSet::new();
     // Each call begins a message of 8 MiB, so 16 of them reach the limit.
     for _ in 0..17 {
-        let (channel, _) = dial(&key, &known, &faults, &to, LocalEndpoint::ANY, HANG).await.unwrap();
+        let connect = async || dial(&key, &known, &faults, &to, LocalEndpoint::ANY, HANG).await;
+        let (channel, _) = repeat(connect).await.unwrap();
         let prefix = tokio_stream::once(Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[0, 0, 0x80, 0, 0]))));
         let body = tonic::body::Body::new(StreamBody::new(prefix.chain(tokio_stream::pending())));
         let request = ::http::Request::post("/pingward.v1.Intake/Forward").header("content-type", "application/grpc");

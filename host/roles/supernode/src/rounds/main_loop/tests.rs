@@ -449,20 +449,35 @@ async fn a_full_super_refuses_further_followers_as_busy_and_lets_its_own_reconne
 async fn a_ping_is_void_if_the_task_of_its_stream_does_not_run() {
     let (rig, supernode) = rig_with_rounds(500).await;
     rig.run(supernode).await;
-    let Client { attach, welcome, mut from } = hello(1);
 
-    // The stream's task waits for its first ping, and never runs again.
-    let lag = Arc::clone(attach.out.lag());
-    let outbox = from.clone();
-    assert!(lag.measure(pin!(poll_fn(|cx| outbox.poll_closed(cx)))).now_or_never().is_none());
-    rig.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
-    timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap().unwrap();
+    // After a late round, the super closes its streams and may refuse new ones. The follower then reconnects.
+    let mut streams = 0;
+    let mut connect = async |has_lag: bool| loop {
+        streams += 1;
+        let Client { attach, welcome, from } = hello(streams);
+        if has_lag {
+            // The stream's task waits for its first ping, and never runs again.
+            let lag = Arc::clone(attach.out.lag());
+            assert!(lag.measure(pin!(poll_fn(|cx| from.poll_closed(cx)))).now_or_never().is_none());
+        }
 
+        rig.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
+        if let Ok(Ok(_)) = welcome.await {
+            return from;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+
+    let mut from = timeout(HANG_TIMEOUT, connect(true)).await.unwrap();
     let mut applied = rig.group.applied();
     let presence = || rig.group.read(|state| state.members[&FOLLOWER].hot.presence);
     let mut pings = 0;
     while pings < 3 {
-        if let ToFollower::Ping(ping) = timeout(HANG_TIMEOUT, receive(&mut from)).await.unwrap() {
+        let Some(message) = timeout(HANG_TIMEOUT, from.next()).await.unwrap() else {
+            from = timeout(HANG_TIMEOUT, connect(true)).await.unwrap();
+            continue;
+        };
+        if let ToFollower::Ping(ping) = wire::convert::read_super_message(message, FOLLOWER).unwrap() {
             timeout(HANG_TIMEOUT, applied.wait_for(|applied| applied.settled >= ping.round)).await.unwrap().unwrap();
             assert_eq!(presence(), Presence::Unknown);
             pings += 1;
@@ -470,10 +485,16 @@ async fn a_ping_is_void_if_the_task_of_its_stream_does_not_run() {
     }
 
     // The same silence counts on a stream without lag.
-    let _silent = rig.attach(2).await;
-    while presence() != Presence::Down {
-        timeout(HANG_TIMEOUT, applied.changed()).await.unwrap().unwrap();
-    }
+    let counts_as_down = async {
+        let mut silent = connect(false).await;
+        while presence() != Presence::Down {
+            tokio::select! {
+                changed = applied.changed() => changed.unwrap(),
+                _ = poll_fn(|cx| silent.poll_closed(cx)) => silent = connect(false).await,
+            }
+        }
+    };
+    timeout(2 * HANG_TIMEOUT, counts_as_down).await.unwrap();
     rig.end().await;
 }
 
