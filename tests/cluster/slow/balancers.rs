@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
     Process, Site, WebServer, find_program, free_address, get, request, run, run_ok, start_group, start_super, try_get,
     until,
@@ -116,7 +117,8 @@ fn haproxy_sends_a_listed_member_its_own_name() {
         }
     });
     let folder = tempfile::tempdir().unwrap();
-    let (site, _running) = start_super(folder.path(), CHECKS);
+    // This server fails its checks while the test is paused.
+    let (site, _running) = start_super(folder.path(), &format!("{CHECKS}{LENIENT}"));
     std::fs::write(site.folder.join("list.csv"), format!("id,url,weight\na,http://localhost:{port}/,1000\n")).unwrap();
     site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
     let balancer = Balancer::haproxy(&haproxy, folder.path(), std::slice::from_ref(&site));

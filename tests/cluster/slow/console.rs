@@ -12,6 +12,7 @@ mod visitors;
 use std::path::Path;
 
 use api::view::CertificateView;
+use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
     Process, Site, find_member, get, repository_file, request, run, run_ok, start_demo, start_super, until,
     wait_for_round,
@@ -109,7 +110,8 @@ fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
     tab.call("Input.insertText", &json!({ "text": "follower-2" }));
     tab.see(".page-head", "1 of 3 nodes");
     tab.click(&format!("{ROW} a"), "follower-2");
-    tab.wait_for("(document.querySelector('.strip button + button').focus(), true)");
+    // The oldest rounds leave the strip, and take the focus with them.
+    tab.wait_for("(document.querySelector('.strip button + button:last-of-type').focus(), true)");
     tab.press("ArrowLeft", "");
     tab.press("Enter", "\r");
     let first_round = find_member(api, "follower-2").unwrap()["joined_round"].as_u64().unwrap_or(0) + 1;
@@ -244,7 +246,7 @@ fn paths_and_large_numbers_agree_with_the_kernel(tab: &mut Tab, cluster: &Cluste
 fn console_shows_a_ban_live_and_reconnects() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (site, process) = start_super(folder.path(), "");
+    let (site, process) = start_super(folder.path(), LENIENT);
     wait_for_round(&site.api, 1);
     tab.open(&site.api, "");
     tab.see(".health", "The network has no nodes");

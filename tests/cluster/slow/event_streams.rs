@@ -41,9 +41,10 @@ fn read_head(stream: TcpStream) -> BufReader<TcpStream> {
 /// Reads events until the new value of the setting arrives.
 fn wait_for_value(reader: &mut BufReader<TcpStream>, connection: &mut Connection<'_>, value: &str) {
     loop {
-        let bytes = reader.fill_buf().unwrap().to_vec();
+        // Unlike a plain read, this continues after a pause of the process has interrupted it.
+        let mut bytes = Vec::new();
+        reader.read_until(b'\n', &mut bytes).unwrap();
         assert!(!bytes.is_empty(), "the stream ended before {value}");
-        reader.consume(bytes.len());
         for message in connection.read(&bytes) {
             assert_eq!(message.kind, "settings", "{message:?}");
             if serde_json::from_str::<Value>(&message.data).unwrap()["to"] == value {

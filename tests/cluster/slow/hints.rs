@@ -49,6 +49,13 @@ fn wait_for(site: &Site, code: AlertCode) -> Alert {
     until(code.name(), || alerts(site, code)?.pop())
 }
 
+/// Waits until an alert's hint has this text. The hint follows the cause, which can differ from round to round.
+#[track_caller]
+fn wait_for_hint(site: &Site, code: AlertCode, text: &str) -> Alert {
+    let what = format!("{} with the hint `{text}`", code.name());
+    until(&what, || alerts(site, code)?.into_iter().find(|alert| alert.hint.contains(text)))
+}
+
 #[track_caller]
 fn wait_for_end(site: &Site, code: AlertCode) {
     until(&format!("the end of {}", code.name()), || alerts(site, code)?.is_empty().then_some(()));

@@ -1,30 +1,27 @@
 //! One outage under the default policies, from its first miss to the end of probation, as each sender tells it to people.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster::kit::{Process, Site, find_member, start_super, stretched, until, wait_for_rounds, wait_for_standing};
+use cluster::kit::{
+    Content, Process, Site, Website, find_member, start_super, stretched, until, wait_for_move, wait_for_rounds,
+    wait_for_standing,
+};
 use serde_json::Value;
 
 const CHECKS: &str = "mode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
-                      [policy.check]\ncomponent = \"builtin:check-http\"\n";
+                      [policy.check]\ncomponent = \"builtin:check-http\"\nconfig = { path = \"/status\" }\n";
 const HOOK: &str = "[notify]\naudience = \"people\"\ncommand = [\"tee\", \"-a\", \"heard\"]\n";
 
-/// Starts a service that answers 404 while the flag is set. Returns its port.
-fn start_service(is_broken: Arc<AtomicBool>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
-            let status = if is_broken.load(Ordering::Relaxed) { 404 } else { 200 };
-            let _client_left = write!(stream, "HTTP/1.1 {status} -\r\ncontent-length: 0\r\n\r\n");
-        }
-    });
-    port
+/// Starts a follower whose service answers 404 while its folder lacks the file `status`.
+fn start_follower(parent: &Path, name: &str, to: &Site, more: &str) -> (Site, Process) {
+    let follower = Site::of_follower(parent, name, to);
+    std::fs::write(follower.folder.join("status"), "").unwrap();
+    let service = Website::new(Content::Files(follower.folder.clone())).start(Ipv4Addr::LOCALHOST);
+
+    follower.add_config(&format!("[service]\nport = {}\n{more}", service.address.port()));
+    let process = follower.start();
+    (follower, process)
 }
 
 /// The texts of all messages that the hook in a folder has got.
@@ -39,16 +36,10 @@ fn each_sender_tells_of_the_outage_the_ban_and_the_return_and_of_nothing_else() 
     let folder = tempfile::tempdir().unwrap();
     let config = format!("[checks]\ntimeout_ms = {}\n{CHECKS}{HOOK}", stretched(250));
     let (site, _super) = start_super(folder.path(), &config);
-    let (api, is_broken) = (site.api.as_str(), Arc::<AtomicBool>::default());
-    let follower = Site::of_follower(folder.path(), "mine", &site);
-    follower.add_config(&format!("[service]\nport = {}\n{HOOK}", start_service(Arc::clone(&is_broken))));
-    let _follower = follower.start();
+    let api = site.api.as_str();
+    let (follower, _follower) = start_follower(folder.path(), "mine", &site, HOOK);
     // If the only service failed, the guard would distrust the rounds, and nobody would be banned.
-    let _others = ["a", "b", "c"].map(|name| {
-        let other = Site::of_follower(folder.path(), name, &site);
-        other.add_config(&format!("[service]\nport = {}\n", start_service(Arc::default())));
-        other.start()
-    });
+    let _others = ["a", "b", "c"].map(|name| start_follower(folder.path(), name, &site, ""));
     for name in ["mine", "a", "b", "c"] {
         until("the first pass", || find_member(api, name).filter(|node| node["in_pool"] == true));
     }
@@ -63,13 +54,16 @@ fn each_sender_tells_of_the_outage_the_ban_and_the_return_and_of_nothing_else() 
         }
     };
 
-    is_broken.store(true, Ordering::Relaxed);
+    let status = follower.folder.join("status");
+    std::fs::remove_file(&status).unwrap();
     wait_for_messages(1);
-    wait_for_standing(api, "mine", "banned");
+    wait_for_move(api, "mine", "banned");
     wait_for_messages(2);
-    is_broken.store(false, Ordering::Relaxed);
+
+    std::fs::write(&status, "").unwrap();
     wait_for_rounds(api, 30);
-    wait_for_standing(api, "mine", "probation");
+    wait_for_move(api, "mine", "probation");
+    // The test leaves the service working, so this standing lasts.
     wait_for_standing(api, "mine", "good");
     wait_for_messages(3);
     wait_for_rounds(api, 10);

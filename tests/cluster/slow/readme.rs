@@ -132,7 +132,7 @@ fn prepare_for(shell: &mut Shell, line: &str) {
         });
     }
     if line.starts_with("pingward object ") {
-        shell.run_ok("pingward bans add follower-1 --for 2m --reason 'floods the supers' --config super-1/node.toml");
+        shell.run_ok("pingward bans add follower-1 --for 1h --reason 'floods the supers' --config super-1/node.toml");
     }
     if line.starts_with("SEQUENCE=") {
         until("points to claim", || {

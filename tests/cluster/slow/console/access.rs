@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use cluster::kit::strikes::LENIENT;
 use cluster::kit::{Process, Site, request, run_ok, until};
 use serde_json::{Value, json};
 
@@ -47,7 +48,7 @@ fn public_key(folder: &Path, file: &str) -> String {
 fn console_of_a_closed_network_follows_roles_and_approvals() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "[rest]\npublic = false\n");
+    let site = Site::of_super(folder.path(), "super-1", 500, &format!("[rest]\npublic = false\n{LENIENT}"));
     site.edit_config("[cluster]\n", "[cluster]\nadmission = \"invited\"\n");
     let _process = site.start();
     let token = admin_token(&site.folder.join("data"));

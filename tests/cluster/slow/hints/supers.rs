@@ -3,20 +3,18 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use api::text::format_utc;
 use api::view::AlertCode;
 use cluster::kit::{
-    Process, Site, get, program, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
-    wait_until_paid_again,
+    Process, Site, get, get_round, last_round, program, start_followers, start_group, start_super, try_get, until,
+    wait_for_rounds, wait_until_paid_again,
 };
 use cluster::supers::FAKETIME;
 use net::cluster_time::system_time_ms;
-use rustix::process::Signal;
 
 use super::relay::Relay;
-use super::{command, operate, wait_for, wait_for_end, wait_for_voters};
+use super::{command, operate, wait_for, wait_for_end, wait_for_hint, wait_for_voters};
 
 #[test]
 pub fn a_lost_super_is_removed() {
@@ -61,7 +59,8 @@ pub fn a_super_behind_a_faulty_link_catches_up() {
         (wait_for(&site, AlertCode::SuperBehind), wait_for(&slow, AlertCode::NoRounds))
     });
     assert!(operate(&site, &command(&behind, "cluster members", &[])).contains("slow"));
-    assert!(operate(&slow, &command(&late, "cluster members", &[])).contains("leader"));
+    // The link passes no heartbeats while the test is paused, so the slow super may know no leader for a moment.
+    until("the leader's row", || operate(&slow, &command(&late, "cluster members", &[])).find("leader"));
     link.limit(usize::MAX);
     wait_for_end(&site, AlertCode::SuperBehind);
     wait_for_end(&slow, AlertCode::NoRounds);
@@ -82,23 +81,16 @@ pub fn an_overloaded_super_gets_longer_rounds() {
     let site = Site::of_super(folder.path(), "super-1", 500, "");
     let running = site.start();
     let _followers = start_followers(&site, folder.path(), 3);
-    let is_done = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let _end = SetOnDrop(&is_done);
-        // The super gets a fifth of the time, as under a tight quota.
-        scope.spawn(|| {
-            while !is_done.load(Ordering::Relaxed) {
-                for (signal, ms) in [(Signal::STOP, 160), (Signal::CONT, 40)] {
-                    running.signal(signal);
-                    std::thread::sleep(Duration::from_millis(ms));
-                }
-            }
-        });
-        let alert = wait_for(&site, AlertCode::SuperOverloaded);
-        assert!(wait_for(&site, AlertCode::RoundsSuspect).hint.contains("overloaded"));
-        operate(&site, &command(&alert, "cluster set", &["6s"]));
-        wait_for_end(&site, AlertCode::SuperOverloaded);
-    });
+
+    // The super gets a fifth of the time, as under a tight quota. A thread would end the quota while the test is paused.
+    let mut quota = Command::new("sh");
+    quota.args(["-c", "while kill -STOP $0 && sleep 0.16 && kill -CONT $0; do sleep 0.04; done"]);
+    let _quota = Process::spawn("the quota", folder.path(), quota.arg(running.id().to_string()), Stdio::piped());
+
+    let alert = wait_for(&site, AlertCode::SuperOverloaded);
+    wait_for_hint(&site, AlertCode::RoundsSuspect, "overloaded");
+    operate(&site, &command(&alert, "cluster set", &["6s"]));
+    wait_for_end(&site, AlertCode::SuperOverloaded);
 }
 
 #[test]
@@ -118,9 +110,7 @@ pub fn a_jump_of_the_time_is_confirmed_or_taken_back() {
 
     running.stop();
     let _running = site.start();
-    let alert = until("the advice to rewind", || {
-        Some(wait_for(&site, AlertCode::ClockOff)).filter(|it| it.hint.contains("rewind"))
-    });
+    let alert = wait_for_hint(&site, AlertCode::ClockOff, "rewind");
     let now = format_utc(system_time_ms()).replace(' ', "T");
     operate(&site, &command(&alert, "cluster time rewind", &[&now]));
     wait_for_end(&site, AlertCode::ClockOff);
@@ -131,12 +121,18 @@ pub fn nodes_that_fall_silent_together_are_accepted_as_gone() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _running) = start_super(folder.path(), "");
     let followers = start_followers(&site, folder.path(), 5);
-    wait_for_rounds(&site.api, 3);
-    followers.iter().for_each(|(_, process)| process.signal(Signal::STOP));
+    // The super misses only members that were up in a trusted round, and a busy machine makes rounds suspect.
+    until("a trusted round with all followers", || {
+        let round = get_round(&site.api, last_round(&site.api));
+        (round["suspect"] == false && round["up"] == followers.len()).then_some(())
+    });
+
+    // One command stops them all, so that no pause of the test falls between two signals.
+    let ids = followers.iter().map(|(_, process)| process.id().to_string());
+    assert!(Command::new("sh").args(["-c", "kill -STOP $@", "sh"]).args(ids).status().unwrap().success());
+
     let codes = [AlertCode::LinkDoubted, AlertCode::RoundsSuspect];
-    for alert in
-        codes.map(|code| until("the advice", || Some(wait_for(&site, code)).filter(|it| it.hint.contains("accept"))))
-    {
+    for alert in codes.map(|code| wait_for_hint(&site, code, "accept")) {
         operate(&site, &command(&alert, "rounds accept", &[]));
     }
     codes.into_iter().for_each(|code| wait_for_end(&site, code));

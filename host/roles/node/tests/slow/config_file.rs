@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::kit::cluster::{TestCluster, operate};
 use crate::kit::config_file::{Trigger, bytes, digest, file_alerts, source};
 use crate::kit::records::{TestValidator, start_cluster, stop_all};
-use crate::kit::requests::propose;
+use crate::kit::requests::{propose, repeat};
 use crate::kit::{HANG, follower_key, group, sign, signed, until};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -197,9 +197,11 @@ impl Table {
         let source = source(Slot::Signing, number);
         let context = self.first().context();
         let manager = &context.part::<SuperPart>().unwrap().policies;
-        let component = bytes(&source.component).into();
-        let staged = manager.stage_candidate(Slot::Signing, component, &source.config, AuthMethod::Socket, None);
-        staged.await.unwrap().unwrap().policy
+        let stage = async || {
+            let component = bytes(&source.component).into();
+            manager.stage_candidate(Slot::Signing, component, &source.config, AuthMethod::Socket, None).await
+        };
+        repeat(stage).await.unwrap().unwrap().policy
     }
 
     /// Lets rounds pass, so that the present candidates are displaced before later ones.
@@ -208,12 +210,16 @@ impl Table {
         until(self.first(), "more rounds", |state| (state.meta.settled >= last).then_some(())).await;
     }
 
-    /// Reloads a file with another signing policy, and returns the policies that wait then.
-    async fn reload_signing(&mut self, source: PolicySource) -> Vec<Digest> {
-        self.policies.insert(Slot::Signing, source);
+    /// Reloads a file with another signing policy, after which exactly the `expected` policies must wait. A delayed
+    /// reload returns early, and the super completes it later.
+    async fn reload_signing(&mut self, source: &PolicySource, expected: &[Digest], what: &str) {
+        self.policies.insert(Slot::Signing, source.clone());
         self.load(&self.policies.clone(), Trigger::Reload).await;
-        until_alerts(self.first(), "the staging", |alerts| alerts.not_applied.is_none()).await;
-        waiting(self.first()).iter().map(|change| change.policy).collect()
+
+        until_alerts(self.first(), what, |alerts| {
+            alerts.not_applied.is_none() && alerts.waiting.iter().map(|change| &change.policy).eq(expected)
+        })
+        .await;
     }
 
     /// Interrupts a signing policy that waits for the stopped validator.
@@ -225,21 +231,21 @@ impl Table {
         self.stop_validator().await;
 
         let [first, second, third] = [101, 102, 103].map(|number| source(Slot::Signing, number));
-        assert_eq!(self.reload_signing(first.clone()).await, [digest(&first)]);
-        assert_eq!(self.reload_signing(original).await, [], "the edit was taken back");
-        assert_eq!(self.reload_signing(first.clone()).await, [digest(&first)]);
-        assert_eq!(self.reload_signing(second.clone()).await, [digest(&second)], "the second edit replaces the first");
+        self.reload_signing(&first, &[digest(&first)], "the first edit").await;
+        self.reload_signing(&original, &[], "the edit to be taken back").await;
+        self.reload_signing(&first, &[digest(&first)], "the first edit again").await;
+        self.reload_signing(&second, &[digest(&second)], "the second edit to replace the first").await;
 
         operate(&self.cluster, Operation::Activate { slot: Slot::Signing, policy: chosen, round: None }).await;
         for node in self.cluster.supers() {
             until_waiting(node, "the end of the change", <[Waiting]>::is_empty).await;
         }
-        assert_eq!(self.reload_signing(second).await, [], "the operator's choice stays");
+        self.reload_signing(&second, &[], "the operator's choice to stay").await;
         self.load(&self.policies.clone(), Trigger::Start).await;
         while group(self.first()).linearizable().await.is_err() {}
         assert_eq!(waiting(self.first()), [], "the operator's choice stays after a restart");
 
-        assert_eq!(self.reload_signing(third.clone()).await, [digest(&third)]);
+        self.reload_signing(&third, &[digest(&third)], "the third edit").await;
         self.age_candidates().await;
         for number in 104..108 {
             self.stage_signing(number).await;

@@ -9,7 +9,7 @@ use kernel::{Answer, Command, NodeId, Points, Rejection, Reply, RowWrite, testin
 use store::{Disk, Store};
 use supernode::SuperPart;
 
-use crate::hints::{command, operate, wait_for, wait_for_end, wait_for_voters};
+use crate::hints::{command, operate, wait_for, wait_for_end, wait_for_hint, wait_for_voters};
 
 /// Runs a stopped super in this process, where `act` controls it.
 fn take_over(site: &Site, act: impl AsyncFnOnce(&SuperPart)) {
@@ -37,9 +37,7 @@ pub fn a_super_with_a_wrong_state_is_replaced() {
     store.checkpoint().unwrap();
     drop(store);
     let process = wrong.start();
-    let alert = until("the exclusion", || {
-        Some(wait_for(&site, AlertCode::StateDiverged)).filter(|it| it.hint.contains("super-3"))
-    });
+    let alert = wait_for_hint(&site, AlertCode::StateDiverged, "super-3");
 
     operate(&site, &command(&alert, "cluster remove", &[]));
     process.stop();
