@@ -64,14 +64,6 @@ pub fn wait_until_paid_again(api: &str, name: &str) -> Value {
     wait_for_more_than(api, name, until(name, || find_member(api, name)?["earned"].as_i64()))
 }
 
-/// Asserts that a member has a good standing and no strikes. Returns the member.
-#[track_caller]
-pub fn assert_good_standing(api: &str, name: &str) -> Value {
-    let member = find_member(api, name).unwrap();
-    assert!(member["standing"] == "good" && member["strikes"] == 0, "{member}");
-    member
-}
-
 /// A round from `/v1/rounds/{n}`.
 pub fn get_round(api: &str, number: u64) -> Value {
     get(api, &format!("/v1/rounds/{number}"))

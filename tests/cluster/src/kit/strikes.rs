@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use serde_json::Value;
 use test_support::strikes;
 
-use super::{find_member, get};
+use super::get;
 
 /// A ban policy that warns after the first missed ping, so that every wrong strike is detected.
 pub const STRICT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
@@ -43,17 +43,4 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
         Poll::Ready(output) => output,
         Poll::Pending => panic!("the future awaits something other than a request"),
     }
-}
-
-/// Names of followers with strikes or without a good standing.
-pub fn followers_with_strikes(api: &str) -> Vec<String> {
-    let nodes = get(api, "/v1/nodes?limit=1000");
-    let followers = nodes["nodes"].as_array().unwrap().iter().filter(|node| node["role"] == "follower");
-    followers
-        .map(|node| node["name"].as_str().unwrap().to_string())
-        .filter(|name| {
-            let member = find_member(api, name).unwrap();
-            member["standing"] != "good" || member["strikes"] != 0
-        })
-        .collect()
 }
