@@ -5,7 +5,7 @@
 
 mod names;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -40,6 +40,9 @@ pub(crate) struct Options {
     /// Number of measured rounds for each list.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
+    /// Path of the pingward binary to measure. Default: the version that this command was built with.
+    #[arg(long)]
+    binary: Option<PathBuf>,
 }
 
 /// What one list costs a super.
@@ -80,7 +83,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let (http, http_probe) = measure_beside_exporter(options, &exporter, &http_url, &dns, dir)?;
     let (https, https_probe) = measure_beside_exporter(options, &exporter, &https_url, &dns, dir)?;
     let followers = options.followers.unwrap_or(options.members);
-    let follower_kib = measure_followers(followers, options.round_ms)? / f64::from(followers);
+    let follower_kib = measure_followers(options, followers)? / f64::from(followers);
 
     println!("\n{} members", options.members);
     let mut met = print_target("a sync", http.sync_seconds, 5.0, "s");
@@ -140,7 +143,7 @@ fn measure_list(
     dns: &NameServer,
     nginx_dir: &Path,
 ) -> Result<Cost> {
-    let (dir, mut command) = (tempfile::tempdir()?, node_command(None)?);
+    let (dir, mut command) = (tempfile::tempdir()?, node_command(options.binary.as_deref())?);
     trust_nginx(&mut command, nginx_dir);
     let node = SuperProcess::alone_with(command, dir.path(), options.round_ms, &config_sections())?;
     let idle = idle_usage(&node)?;
@@ -215,11 +218,11 @@ fn read_members(node: &SuperProcess, members: u32) -> Result<f64> {
 }
 
 /// The memory that followers cost a super, KiB. Checks are off, so this is the least that they need.
-fn measure_followers(count: u32, round_ms: u64) -> Result<f64> {
+fn measure_followers(options: &Options, count: u32) -> Result<f64> {
     let dir = tempfile::tempdir()?;
-    let node = SuperProcess::alone(None, dir.path(), round_ms, "")?;
+    let node = SuperProcess::alone(options.binary.as_deref(), dir.path(), options.round_ms, "")?;
     let idle = idle_usage(&node)?;
     let _followers = FollowerProcess::start(count.into(), std::slice::from_ref(&node))?;
-    wait_for_first_turns(&node, count.into(), round_ms)?;
+    wait_for_first_turns(&node, count.into(), options.round_ms)?;
     Ok(node.usage()?.memory_kib - idle.memory_kib)
 }
