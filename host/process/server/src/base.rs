@@ -79,6 +79,11 @@ impl Base {
     /// Creates the data folder and the key, and binds the REST listener.
     pub async fn open(config: Config, options: Options) -> anyhow::Result<(Self, TcpListener)> {
         let started = Instant::now();
+        // The library gathers entropy for tens of milliseconds at its first use. That must not delay a handshake or check.
+        net::tls::provider()
+            .secure_random
+            .fill(&mut [0])
+            .map_err(|_| anyhow::anyhow!("cannot get random bytes for TLS"))?;
 
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;
         if has_folder {
