@@ -34,6 +34,20 @@ async fn a_cleared_strike_is_found_on_a_later_page() {
 }
 
 #[tokio::test]
+async fn a_warning_is_found_in_a_round_that_shows_no_verdict() {
+    let (rig, missed) = rig_with_one_strike(1).await;
+    let as_suspect = async |path: &str| {
+        let mut answer = rig.read(path).await;
+        for round in answer["rounds"].as_array_mut().into_iter().flatten() {
+            round["suspect"] = true.into();
+        }
+        answer["verdict"].take();
+        answer
+    };
+    assert_eq!(first_strike(as_suspect, &id(1), ..).await, Some(missed));
+}
+
+#[tokio::test]
 #[should_panic(expected = "had a strike in round 3")]
 async fn the_failure_names_the_round() {
     let (rig, _) = rig_with_one_strike(1).await;

@@ -1,5 +1,6 @@
 //! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
 
+use cluster::kit::strikes::LONG_BAN;
 use cluster::kit::{Site, get, repository_file, run_err, run_ok, stretched, until, wait_for_standing, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -7,7 +8,7 @@ use serde_json::Value;
 #[test]
 fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 1_000, "[policy.ban]\nconfig = { ban_rounds = 100000 }\n");
+    let site = Site::of_super(folder.path(), "super-1", 1_000, LONG_BAN);
     let running = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
     let victim = Site::of_follower(folder.path(), "victim", &site).start();

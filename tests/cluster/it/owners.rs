@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
-use cluster::kit::strikes::{LENIENT, assert_no_strike};
+use cluster::kit::strikes::{LENIENT, LONG_BAN, assert_no_strike};
 use cluster::kit::{
     Process, Site, TIMEOUT, find_member, get, last_round, run, run_err, run_ok, start_followers, start_super, try_get,
     until, wait_for_rounds,
@@ -39,9 +39,8 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     let folder = tempfile::tempdir().unwrap();
     let (url, received) = webhook();
     let kinds = ["banned", "objection", "answer", "retired"];
-    let long_ban = "[policy.ban]\nconfig = { ban_rounds = 100000 }\n";
     let (site, supernode) =
-        start_super(folder.path(), &format!("{long_ban}[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
+        start_super(folder.path(), &format!("{LONG_BAN}[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
     let api = site.api.as_str();
     let [mine, other] = ["mine", "other"].map(|name| Site::of_follower(folder.path(), name, &site));
     let (follower, _other) = (mine.start(), other.start());

@@ -1,6 +1,7 @@
 //! Invariants that must hold after every fault: followers that were up have no strikes, all supers have the same state,
 //! and the sum of all accounts is zero.
 
+use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -9,7 +10,6 @@ use anyhow::{Context as _, Result};
 use commands::client::ApiClient;
 use commands::text::pluralize;
 use kernel::NodeId;
-use net::keys::NodeKey;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
@@ -56,8 +56,8 @@ impl Drop for Stalls {
     }
 }
 
-/// Checks all rounds after the round `after`. All followers were running, so none may be down in a trusted round or
-/// lose its good standing. Returns the last round and the violations.
+/// Checks all rounds after the round `after`. All followers were running, so none may be down in a trusted round.
+/// Returns the last round and the violations.
 pub async fn find_misses(api: &ApiClient, after: u64) -> Result<(u64, Vec<String>)> {
     let (mut last, mut violations) = (after, Vec::new());
     loop {
@@ -74,23 +74,18 @@ pub async fn find_misses(api: &ApiClient, after: u64) -> Result<(u64, Vec<String
             break;
         }
     }
-    let nodes = get(api, "/v1/nodes?limit=1000").await?;
-    for node in nodes["nodes"].as_array().context("no `nodes` in /v1/nodes")? {
-        if node["role"] == "follower" && node["standing"] != "good" {
-            violations.push(format!("{} is {}: {node}", node["name"], node["standing"]));
-        }
-    }
     Ok((last, violations))
 }
 
-/// Checks that none of these followers got a strike after the round `after`. The ban policy of these runs warns at the
-/// first strike, so one request for each follower is enough, instead of one for each of its rounds.
-pub async fn find_strikes(api: &ApiClient, keys: &[NodeKey], after: u64) -> Result<Vec<String>> {
+/// Checks that none of these followers got a strike in these rounds. The ban policy of these runs warns at the first
+/// strike, so one request for each follower is enough, instead of one for each of its rounds.
+pub async fn find_strikes(api: &ApiClient, keys: &[NodeId], rounds: impl RangeBounds<u64>) -> Result<Vec<String>> {
+    let is_in_rounds = |moved: &Value| moved["round"].as_u64().is_some_and(|round| rounds.contains(&round));
     let mut violations = Vec::new();
     for key in keys {
-        let page = get(api, &format!("/v1/nodes/{}/moves?read=local", key.id())).await?;
+        let page = get(api, &format!("/v1/nodes/{key}/moves?read=local")).await?;
         let moves = page["moves"].as_array().context("no `moves` in a node's history")?;
-        if let Some(moved) = moves.iter().find(|moved| moved["round"].as_u64() > Some(after) && moved["strikes"] != 0) {
+        if let Some(moved) = moves.iter().find(|moved| is_in_rounds(moved) && moved["strikes"] != 0) {
             violations.push(format!("{} got a strike in round {}: {moved}", moved["name"], moved["round"]));
         }
     }

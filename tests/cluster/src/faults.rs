@@ -190,7 +190,8 @@ async fn run_in(dir: &Path, options: &Options) -> Result<Report> {
     let stall_limit = Duration::from_millis(options.round_ms / 4);
     let stalls = Stalls::watch();
     let changes = Vec::new();
-    let mut run = Run { supers, load, random, report: &mut report, stalls, stall_limit, checked: 0, changes };
+    let keys = followers.keys.iter().map(NodeKey::id).collect();
+    let mut run = Run { supers, keys, load, random, report: &mut report, stalls, stall_limit, checked: 0, changes };
     run.inject_faults(options, dir, &cluster).await?;
     finish(run, followers, options.mishaps > 0).await?;
     Ok(report)
@@ -205,7 +206,7 @@ async fn finish(mut run: Run<'_>, followers: Followers, restores: bool) -> Resul
     }
 
     let leader = run.supers.super_at(run.supers.leader().await?)?.api()?;
-    let strikes = audit::find_strikes(&leader, &followers.keys, run.checked).await?;
+    let strikes = audit::find_strikes(&leader, &run.keys, run.checked + 1..).await?;
     let strikes = run.ignore_stalled(strikes);
     let Run { report, supers, .. } = &mut run;
     report.violations.extend(strikes);
@@ -253,6 +254,8 @@ fn print_progress(what: &str) {
 
 struct Run<'a> {
     supers: Supers,
+    /// The followers that run all the time.
+    keys: Vec<NodeId>,
     load: Load,
     random: Random,
     report: &'a mut Report,
@@ -293,7 +296,8 @@ impl Run<'_> {
     async fn check(&mut self, what: &str) -> Result<()> {
         self.supers.wait_until_healthy().await?;
         let leader = self.supers.super_at(self.supers.leader().await?)?.api()?;
-        let (last, misses) = audit::find_misses(&leader, self.checked).await?;
+        let (last, mut misses) = audit::find_misses(&leader, self.checked).await?;
+        misses.extend(audit::find_strikes(&leader, &self.keys, self.checked + 1..=last).await?);
         self.checked = last;
         let misses = self.ignore_stalled(misses);
         let different = audit::compare_states(&self.supers, &self.load).await?;

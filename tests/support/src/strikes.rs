@@ -22,7 +22,36 @@ pub async fn assert_no_strike(get: impl AsyncFn(&str) -> Value, node: &str, roun
 /// # Panics
 /// History cannot tell: the member is unknown or was queued in none of the rounds, or a round is not stored.
 pub async fn first_strike(get: impl AsyncFn(&str) -> Value, node: &str, rounds: impl RangeBounds<u64>) -> Option<u64> {
-    let stored = stored_rounds(&get, node, &rounds).await;
+    let in_verdicts = first_in_verdicts(&get, node, &rounds).await;
+    // A suspect round shows no verdict about a missing member, but a warning in such a round would be a move.
+    let in_moves = first_in_moves(&get, node, &rounds).await;
+    in_verdicts.into_iter().chain(in_moves).min()
+}
+
+async fn first_in_moves(get: &impl AsyncFn(&str) -> Value, node: &str, rounds: &impl RangeBounds<u64>) -> Option<u64> {
+    let mut after = "0".to_owned();
+    loop {
+        let page = get(&format!("/v1/nodes/{node}/moves?after={after}")).await;
+        for moved in page["moves"].as_array().unwrap() {
+            let round = moved["round"].as_u64().unwrap();
+            if rounds.contains(&round) && moved["by"] == "policy" && !is_unpunished(&moved["to"]) {
+                return Some(round);
+            }
+        }
+        after = page["next"].as_str()?.to_owned();
+    }
+}
+
+fn is_unpunished(standing: &Value) -> bool {
+    ["good", "probation"].contains(&standing.as_str().unwrap())
+}
+
+async fn first_in_verdicts(
+    get: &impl AsyncFn(&str) -> Value,
+    node: &str,
+    rounds: &impl RangeBounds<u64>,
+) -> Option<u64> {
+    let stored = stored_rounds(get, node, rounds).await;
     let queued: Vec<_> = stored.iter().filter(|round| round["queued"] == true).collect();
     assert!(!queued.is_empty(), "{node} was in the queue in none of {} rounds", stored.len());
 
@@ -36,12 +65,12 @@ pub async fn first_strike(get: impl AsyncFn(&str) -> Value, node: &str, rounds: 
             let is_miss = round["presence"] == "down" && round["suspect"] == false;
             let has_failed = explanation["ban_policy"]["fault"].is_object();
             assert!(!is_miss || has_failed, "{node} missed round {number}, whose verdict is not stored");
-        } else if verdict["strikes"] != 0 || !["good", "probation"].contains(&verdict["standing"].as_str().unwrap()) {
+        } else if verdict["strikes"] != 0 || !is_unpunished(&verdict["standing"]) {
             return Some(number);
         }
     }
 
-    // A suspect round shows no verdict about a missing member. If it gave a strike all the same, the count has it.
+    // If the last rounds were suspect and gave a strike all the same, only the present count has it.
     if rounds.end_bound() == Bound::Unbounded {
         let now = &get(&format!("/v1/nodes/{node}/explain")).await["now"];
         if now["strikes"].as_u64().unwrap() > 0 {

@@ -9,14 +9,15 @@ use super::tab::Tab;
 use super::{MARKUP, admin_token, node_field};
 
 /// A node that misses rounds stays warned for the whole test.
-const LENIENT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\nconfig = { suspend = 900, ban = 901 }\n";
+const ONLY_WARNINGS: &str =
+    "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\nconfig = { suspend = 900, ban = 901 }\n";
 const TOTAL: &str = "document.querySelector('tfoot [data-label=Points]').textContent";
 
 #[test]
 fn console_leads_owners_from_a_warning_to_a_payout() {
     let Some(mut tab) = Tab::start() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, LENIENT);
+    let site = Site::of_super(folder.path(), "super-1", 500, ONLY_WARNINGS);
     site.add_config(&format!("[rest]\npublic_url = \"{}\"\n", site.api));
     let _process = site.start();
     let (followers, mut processes): (Vec<_>, Vec<_>) = start_followers(&site, folder.path(), 4).into_iter().unzip();

@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use super::strikes::assert_no_strike;
 use super::{
-    Process, Site, assert_accounts_balance, get, last_round, repository_file, slot_of_round, start_followers, until,
+    Process, Site, assert_accounts_balance, get, last_round, repository_file, slot_of_round, start_followers,
+    stretched, until,
 };
 
 pub fn policy_config(component: &str, config: &str) -> String {
@@ -32,8 +33,8 @@ pub fn misbehave() -> String {
     repository_file("tests/misbehave/misbehave.wasm")
 }
 
-/// Changes the config file, reloads it, and waits until the new policy is active. It must not be one that fails
-/// and is replaced.
+/// Changes the config file, reloads it, and waits until the new policy is active. The wait could miss a policy that
+/// fails and is replaced.
 pub fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
     let before = active_digest(&site.api);
     set_policy(site, policy);
@@ -61,7 +62,8 @@ fn wait_for_ban_slot(api: &str, from: u64, what: &str, is_wanted: impl Fn(&Value
 pub fn check_replacements(cases: &[(&str, &str, &str)]) {
     let folder = tempfile::tempdir().unwrap();
     let good = policy_config("builtin:ban-strikes", "{ warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }");
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &good);
+    let config = format!("ping_timeout_ms = {}\n{good}", stretched(500));
+    let site = Site::of_super(folder.path(), "super-1", 1_000, &config);
     let process = site.start();
     let _followers = start_followers(&site, folder.path(), 2);
     let last_good = active_digest(&site.api);

@@ -13,9 +13,12 @@ use super::get;
 pub const STRICT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
                       config = { warn = 1, suspend = 2, ban = 3, ban_rounds = 10 }\n";
 
-/// A ban policy that warns of nothing within a test. A test that keeps a follower away needs it, unless it is about
+/// A ban policy that never warns within a test. A test that keeps a follower away needs it, unless it is about
 /// bans: a delay of the test would otherwise get the follower banned.
 pub const LENIENT: &str = "[policy.ban]\nconfig = { warn = 9000, suspend = 9001, ban = 9002 }\n";
+
+/// The default ban policy, with a ban that lasts until the test lifts it.
+pub const LONG_BAN: &str = "[policy.ban]\nconfig = { ban_rounds = 100000 }\n";
 
 /// Asserts that the member with this name had no strike in these rounds; `..` is the whole history.
 pub fn assert_no_strike(api: &str, name: &str, rounds: impl RangeBounds<u64>) {

@@ -301,9 +301,14 @@ async fn a_policy_change_drops_no_stream() {
     let streams = &context.part::<SuperPart>().unwrap().streams;
     let opened_ms = || streams.read(|all| all.values().map(|stream| stream.since_ms).collect::<Vec<_>>());
 
-    // Followers also reconnect after a pause of this process, so one change without a new stream is enough.
+    let store = &context.part::<SuperPart>().unwrap().store;
+    let is_suspect = |round| store.round(RoundId(round)).unwrap().unwrap().guard_result.is_suspect();
+    let settled = || group(&super_1).read(|state| state.meta.settled.0);
+
+    // Followers also reconnect after a pause of this process, which makes a round suspect. The test then tries again.
     let change_until_undisturbed = async {
         for number in 1.. {
+            let from = settled().saturating_sub(2).max(1);
             let before = until(&super_1, "three streams", |_| Some(opened_ms()).filter(|all| all.len() == 3)).await;
             let outcome =
                 swap(&super_1, Slot::Reward, &super::kit::config_file::source(Slot::Reward, number)).await.unwrap();
@@ -313,9 +318,13 @@ async fn a_policy_change_drops_no_stream() {
             if opened_ms() == before {
                 break;
             }
+
+            let end = settled() + 2;
+            until(&super_1, "the round of a pause", |state| (state.meta.settled.0 >= end).then_some(())).await;
+            assert!((from..=end).any(is_suspect), "change {number} has dropped a stream");
         }
     };
-    timeout(HANG, change_until_undisturbed).await.expect("every change has dropped a stream");
+    timeout(HANG, change_until_undisturbed).await.expect("a pause has disturbed every change");
 
     end(followers).await;
     super_1.stop().await.unwrap();

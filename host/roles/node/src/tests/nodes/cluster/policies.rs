@@ -268,9 +268,11 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let (now, decided, leader) = decides_there.await.unwrap();
     assert_eq!(decided, Some(slow));
     context.part::<SuperPart>().unwrap().policies.set_deadline_ms(60_000);
+    // A missed time limit depends on the machine, so it does not count towards a rollback.
+    assert_eq!(leader.read(|state| state.slot(Slot::Ban).row.faults.len()), 0);
     until(&leader, |state| {
         let row = &state.slot(Slot::Ban).row;
-        (row.active, row.faults.len(), row.scheduled) == (Some(slow), 0, None)
+        (row.active, row.scheduled) == (Some(slow), None)
     })
     .await;
 
