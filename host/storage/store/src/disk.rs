@@ -7,6 +7,7 @@
 mod checksums;
 pub(crate) mod folder;
 pub(crate) mod last_commit;
+mod locked;
 mod memory;
 mod overlay;
 mod verified;
@@ -20,10 +21,10 @@ use std::{fmt, io, thread};
 
 use folder::{Directory, Folder};
 use kernel::Genesis;
+use locked::LockedFile;
 use memory::Memory;
 use overlay::Overlay;
 use parking_lot::Mutex;
-use redb::backends::FileBackend;
 use redb::{Database, ReadableDatabase as _, ReadableTableMetadata as _, StorageBackend, WriteTransaction};
 use verified::{FileStatus, Verified};
 
@@ -202,7 +203,7 @@ impl Disk {
         let attempt = || {
             let status = Arc::new(FileStatus::new(path.display().to_string(), kind, self.saved_checksums.clone()));
             *self.status.lock() = Some(Arc::clone(&status));
-            (self.open_database(path, &status, cache_bytes), status)
+            (self.open_database(&status, cache_bytes), status)
         };
 
         let (database, status) = match attempt() {
@@ -219,13 +220,13 @@ impl Disk {
         })
     }
 
-    fn open_database(&self, path: &Path, status: &Arc<FileStatus>, cache_bytes: usize) -> Result<Database, StoreError> {
+    fn open_database(&self, status: &Arc<FileStatus>, cache_bytes: usize) -> Result<Database, StoreError> {
         let backend = self.mount()?;
         reset_unfinished(&*backend).map_err(disk_error)?;
         let backend = Verified::new(backend, Arc::clone(status)).map_err(disk_error)?;
         let mut builder = Database::builder();
         builder.set_cache_size(cache_bytes).set_check_integrity_on_open(status.quick.get().is_none());
-        let database = builder.create_with_backend(backend).map_err(|error| open_error(path, status, error.into()))?;
+        let database = builder.create_with_backend(backend).map_err(|error| open_error(status, error.into()))?;
         status.recovered.get_or_init(|| ());
         Ok(database)
     }
@@ -239,8 +240,8 @@ impl Disk {
         match &self.medium {
             Medium::File(path) => {
                 let file = open_or_create(path).map_err(|error| failed(path, error))?;
-                match file.try_lock() {
-                    Ok(()) => Ok(Box::new(FileBackend::new(file))),
+                match LockedFile::new(file) {
+                    Ok(file) => Ok(Box::new(file)),
                     Err(TryLockError::WouldBlock) => Err(StoreError::InUse { path: path.clone() }),
                     Err(TryLockError::Error(error)) => Err(failed(path, error)),
                 }
@@ -311,10 +312,7 @@ fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-fn open_error(path: &Path, status: &FileStatus, error: redb::Error) -> StoreError {
-    if matches!(error, redb::Error::DatabaseAlreadyOpen) {
-        return StoreError::InUse { path: path.to_owned() };
-    }
+fn open_error(status: &FileStatus, error: redb::Error) -> StoreError {
     if let redb::Error::Corrupted(what) = &error {
         return status.report(format!("its check failed: {what}")).into();
     }
