@@ -40,8 +40,8 @@ pub fn a_super_behind_a_faulty_link_catches_up() {
     let _slow = Process::start("slow", folder.path(), &join);
     wait_for_voters(&site, 4);
 
-    // Heartbeats have their own connection, and are smaller than this.
-    link.limit(1_000);
+    // Heartbeats have their own connection. They and its handshake are smaller than this, and each change is larger.
+    link.limit(2_500);
     let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
     let is_behind = AtomicBool::new(false);
     let (behind, late) = std::thread::scope(|scope| {
@@ -51,7 +51,7 @@ pub fn a_super_behind_a_faulty_link_catches_up() {
             scope.spawn(move || {
                 let headers = [("authorization", token.as_str()), ("content-type", "application/json")];
                 for number in (0..).take_while(|_| !is_behind.load(Ordering::Relaxed)) {
-                    let body = format!(r#"{{"title":"{client} {number}","text":"{}"}}"#, "load ".repeat(30));
+                    let body = format!(r#"{{"title":"{client} {number}","text":"{}"}}"#, "€".repeat(1_000));
                     let _may_fail = cluster::kit::request(api, "PUT", "/v1/page", &headers, body.as_bytes());
                 }
             });
