@@ -135,6 +135,11 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
     let followers = ["old", "new"].map(|name| Site::of_follower(folder.path(), name, &sites[0]));
     followers[1].add_config(&format!("[service]\nport = {}\n", service.address.port()));
     let _followers = [start(&old, &followers[0]), start(&new, &followers[1])];
+    let newest = Some(u64::from(FeatureLevel::NEWEST.0));
+    wait_for_points(&sites[0].api);
+    // A release without new rules has the level and the format of the one before it.
+    let raises_level = get(&sites[0].api, "/v1/status")["feature_level"].as_u64() < newest;
+
     let mut replace = |at: usize, with: &Path| {
         let api = &sites[at].api;
         running.remove(at).stop();
@@ -144,10 +149,9 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
         wait_for_points(api);
         get(api, "/v1/status")["feature_level"].as_u64()
     };
-    let newest = Some(u64::from(FeatureLevel::NEWEST.0));
-    assert!(replace(2, &new) < newest);
+    assert_eq!(replace(2, &new) < newest, raises_level);
     assert_new_features_are_refused(&sites[2], &service);
-    assert!(replace(0, &new) < newest);
+    assert_eq!(replace(0, &new) < newest, raises_level);
     assert_new_features_are_refused(&sites[0], &service);
     // While one super is old, an upgraded one can go back.
     replace(0, &old);
@@ -167,6 +171,11 @@ fn a_group_works_with_mixed_releases_and_changes_its_format_after_the_last_upgra
 
     running.remove(0).stop();
     let mut downgraded = start(&old, &sites[0]);
+    if !raises_level {
+        until("the super after the downgrade", || try_get(api, "/readyz"));
+        wait_for_points(api);
+        return;
+    }
     downgraded.wait_for_line("the reason", |line| line.contains("format") && line.contains(env!("CARGO_PKG_VERSION")));
     assert_eq!(downgraded.wait_for_exit().code(), Some(1));
     let _again = start(&new, &sites[0]);
