@@ -17,4 +17,4 @@ mod trace;
 pub use ::commands::{client, failure, text};
 
 pub use crate::allocator::return_free_pages_at_once;
-pub use crate::commands::main;
+pub use crate::commands::{definition, main};

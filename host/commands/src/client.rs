@@ -6,6 +6,7 @@ mod change;
 mod connection;
 mod download;
 mod key;
+pub mod pages;
 mod password;
 mod response;
 mod signed;
@@ -16,6 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::envelope::Envelope;
 use api::problem::Code;
 use api::view::to_json;
 use body::{RequestBody, form};
@@ -34,6 +36,7 @@ use key::ReaderKey;
 pub(crate) use key::key_token;
 use password::basic_authorization;
 pub(crate) use password::without_password;
+pub(crate) use response::unreadable;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
 use rest::end_mark;
@@ -62,8 +65,11 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(90);
 /// Deadline for uploading and compiling a component. It is longer than the node's own, whose error has more details.
 const STAGE_TIMEOUT: Duration = UPLOAD_TIMEOUT.saturating_add(Duration::from_secs(STAGE_S));
 
-/// Maximum number of pages to read of a list: a million items.
-const MAX_PAGES: usize = 1_000;
+struct Answered {
+    body: Value,
+    /// Whether the node says that the request repeats an earlier one.
+    is_repeat: bool,
+}
 
 /// An answer with its `ETag`, if it has one.
 pub type TaggedAnswer = (Value, Option<String>);
@@ -218,26 +224,6 @@ impl ApiClient {
         }
     }
 
-    /// Reads a whole list, after the position `start` if there is one. `route` has a query. `take` gets each page, and
-    /// returns its `next`. The result is what is left of the last page.
-    pub async fn read_pages<T: DeserializeOwned>(
-        &self,
-        route: &str,
-        start: Option<&str>,
-        mut take: impl FnMut(&mut T) -> Option<String>,
-    ) -> Result<T, Failure> {
-        let mut position = start.map(|position| format!("&after={position}")).unwrap_or_default();
-        for _ in 0..MAX_PAGES {
-            let mut page: T = self.read(&format!("{route}{position}")).await?;
-            let Some(next) = take(&mut page) else { return Ok(page) };
-            position = format!("&after={next}");
-        }
-
-        let message = format!("the list does not end after {MAX_PAGES} pages");
-        let failure = Failure::new(message, "check that a proxy passes on the query, or ask another super");
-        Err(failure.at(self.location(&Method::GET, route)))
-    }
-
     /// Reads a route. The answer is what the node sent, including fields that this release does not know.
     pub fn get<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
@@ -299,6 +285,17 @@ impl ApiClient {
         Box::pin(async move { self.change(method, route, RequestBody::json(&body), RESPONSE_TIMEOUT).await })
     }
 
+    /// Like [`Self::send`], for an envelope that the cluster recognises by its sequence.
+    pub(crate) async fn send_without_key(
+        &self,
+        method: Method,
+        route: &str,
+        envelope: &Envelope,
+    ) -> Result<Value, Failure> {
+        let body = RequestBody { omits_key: true, ..RequestBody::json(&to_json(envelope)) };
+        Box::pin(self.change(method, route, body, RESPONSE_TIMEOUT)).await
+    }
+
     /// Uploads a policy as a multipart form, and waits while the node compiles it. Each part is a name with its bytes.
     pub fn upload<'a>(
         &'a self,
@@ -341,12 +338,23 @@ impl ApiClient {
         body: Option<RequestBody>,
         time_limit: Duration,
     ) -> Result<Value, Failure> {
+        Ok(self.exchange_json(method, route, body, time_limit).await?.body)
+    }
+
+    async fn exchange_json(
+        &self,
+        method: Method,
+        route: &str,
+        body: Option<RequestBody>,
+        time_limit: Duration,
+    ) -> Result<Answered, Failure> {
         let location = self.location(&method, route);
         let exchange = async {
             let response = self.send_request(method, route, body, "application/json").await?;
             let status = response.status();
+            let is_repeat = response.headers().contains_key(rest::repeats::HEADER);
             let bytes = collect(response).await?;
-            parse_response(status.as_u16(), &bytes)
+            Ok(Answered { body: parse_response(status.as_u16(), &bytes)?, is_repeat })
         };
         within(time_limit, exchange).await.map_err(|failure| failure.at(location))
     }

@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
 use crate::text::{fit_terminal, print, print_coloured};
-use crate::{help, lists, orphans, renaming, suggest};
+use crate::{files, help, lists, orphans, renaming, suggest};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
 pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
@@ -71,9 +71,9 @@ fn exit_code(outcome: Result<ExitCode, Failure>, format: Format) -> ExitCode {
     }
 }
 
-/// A program's commands with their help, as that program shows it.
+/// A program's commands with their help and the checks of their paths, as that program has them.
 pub fn definition(program: &Program, command: Command) -> Command {
-    help::arrange(renaming::adapt(program, command))
+    help::arrange(renaming::adapt(program, files::check_paths(command)))
 }
 
 /// Parses the command line. Also returns the output format, in which a failure is printed.

@@ -1,19 +1,57 @@
 //! Reads and writes the files that people name on the command line.
+//!
+//! An argument takes `-` for the standard stream if the name of its value ends with `|-`. All others refuse it.
+
+mod arguments;
+mod destination;
 
 use std::fs::File;
-use std::io::{self, Cursor, Read, Write as _};
+use std::io::{self, Cursor, ErrorKind, Read};
+use std::os::fd::AsFd as _;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use config::input::{self, TextPieces};
-use net::files::{create_draft, move_new, move_over};
+pub(crate) use arguments::check_paths;
+use config::input::{self, Limited, TextPieces};
+use config::paths::FORBIDDEN_HINT;
+pub use destination::{Destination, Existing, Prepared, write_failure};
 
-use crate::client::ApiClient;
 use crate::failure::Failure;
 
-/// Reads a text file of at most `max_bytes`, which may have a byte-order mark or be UTF-16. `name` is the subject of the
+/// Whether the path stands for standard input or standard output.
+pub fn is_standard(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// The name of an input for messages.
+pub fn input_name(path: &Path) -> String {
+    if is_standard(path) { "standard input".into() } else { path.display().to_string() }
+}
+
+/// Opens a file, a pipe or standard input.
+pub fn open(path: &Path) -> io::Result<File> {
+    static IS_TAKEN: AtomicBool = AtomicBool::new(false);
+
+    if !is_standard(path) {
+        return File::open(path);
+    }
+    // A second reader would take the end of the input for an empty file.
+    if IS_TAKEN.swap(true, Ordering::Relaxed) {
+        return Err(io::Error::other("only one argument can be `-`"));
+    }
+    Ok(io::stdin().as_fd().try_clone_to_owned()?.into())
+}
+
+/// Like [`open`], for at most `max_bytes`.
+pub fn open_limited(path: &Path, max_bytes: u64) -> io::Result<Limited<File>> {
+    input::limit_file(open(path)?, max_bytes)
+}
+
+/// Reads a text of at most `max_bytes`, which may have a byte-order mark or be UTF-16. `name` is the subject of the
 /// error message, such as `the cases`; `hint` says which file is expected.
 pub fn read_text(path: &Path, name: &str, max_bytes: u64, hint: &str) -> Result<String, Failure> {
-    input::read_text(path, max_bytes).map_err(|error| read_failure(&error, name, hint).at(path.display().to_string()))
+    let text = open_limited(path, max_bytes).and_then(|file| TextPieces::new(file).collect());
+    text.map_err(|error| read_failure(&error, name, hint).at(input_name(path)))
 }
 
 /// The text with `\n` as its only line end.
@@ -32,7 +70,7 @@ pub struct TextStream {
 
 impl TextStream {
     pub fn open(path: &Path, max_bytes: u64) -> io::Result<Self> {
-        let pieces = TextPieces::new(input::open(path, max_bytes)?);
+        let pieces = TextPieces::new(open_limited(path, max_bytes)?);
         let mut stream = Self { pieces, piece: Cursor::default(), is_after_return: false };
         stream.advance().map(|_| stream)
     }
@@ -64,54 +102,9 @@ pub fn read_failure(error: &io::Error, name: &str, hint: &str) -> Failure {
     if input::is_too_large(error) {
         return Failure::new(error.to_string(), hint);
     }
+
+    let hint = if error.kind() == ErrorKind::PermissionDenied { FORBIDDEN_HINT } else { hint };
     Failure::new(format!("{name} cannot be read: {error}"), input::text_hint(error).unwrap_or(hint))
-}
-
-/// Explains why a file cannot be written.
-pub fn write_failure(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(format!("the file cannot be written: {error}"), "check the folder and the free disk space")
-        .at(path.display().to_string())
-}
-
-/// The failure of a command that has `--force`.
-pub fn already_exists(path: &Path) -> Failure {
-    Failure::new("the file exists already", "name another file, or replace it with --force")
-        .at(path.display().to_string())
-}
-
-/// Downloads a route to a file, which appears only when it is complete and `verify` has accepted its draft. Returns the
-/// number of bytes, and the result of `verify`.
-pub async fn download<T>(
-    api: &ApiClient,
-    route: &str,
-    file: &Path,
-    force: bool,
-    verify: impl FnOnce(&Path) -> Result<T, Failure>,
-) -> Result<(u64, T), Failure> {
-    if file.exists() && !force {
-        return Err(already_exists(file));
-    }
-
-    let failed = |error: io::Error| {
-        if error.kind() == io::ErrorKind::AlreadyExists { already_exists(file) } else { write_failure(file, &error) }
-    };
-    let (draft, mut draft_file) = create_draft(file).map_err(failed)?;
-
-    let downloaded = async {
-        let bytes = api.download(route, &mut |piece| draft_file.write_all(piece).map_err(failed)).await?;
-        draft_file.sync_all().map_err(failed)?;
-        let verified = verify(&draft)?;
-        let moved = if force { move_over(&draft, file) } else { move_new(&draft, file) };
-        moved.map_err(failed)?;
-        Ok::<_, Failure>((bytes, verified))
-    };
-
-    let downloaded = downloaded.await;
-    if downloaded.is_err() {
-        // The original error matters more than a draft that cannot be deleted.
-        let _ = std::fs::remove_file(&draft);
-    }
-    downloaded
 }
 
 #[cfg(test)]

@@ -124,7 +124,7 @@ impl SignOptions {
     pub fn context<'a>(&'a self, api: &'a ApiClient) -> BoxFuture<'a, Result<SigningContext, Failure>> {
         Box::pin(async move {
             match self.cluster.clone() {
-                Some(cluster) => Ok(SigningContext { cluster, now_ms: system_time_ms() }),
+                Some(cluster) => Ok(SigningContext { cluster, now_ms: system_time_ms(), may_repeat: false }),
                 None => SigningContext::fetch(api).await,
             }
         })
@@ -199,10 +199,11 @@ pub(crate) async fn sign_and_submit<P: Payload>(
     signers: &[Signer],
     payload: impl Fn(u64) -> P,
 ) -> Result<Value, Failure> {
-    let answer = Request::new(&payload(signing.expires_ms()), signers)?.submit(api, None).await;
+    let submit = |request: Request| async move { request.send(api, None, signing.may_repeat).await };
+    let answer = submit(Request::new(&payload(signing.expires_ms()), signers)?).await;
     let too_early = answer.as_ref().err().filter(|failure| failure.has_code(Code::ExpiresTooEarly));
     match too_early.and_then(|failure| failure.fact("earliest_ms")?.as_u64()) {
-        Some(earliest_ms) => Request::new(&payload(earliest_ms), signers)?.submit(api, None).await,
+        Some(earliest_ms) => submit(Request::new(&payload(earliest_ms), signers)?).await,
         None => answer,
     }
 }

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 
 use csv::{ReaderBuilder, StringRecord};
 use kernel::base::decimal::{Decimal, is_mark};
+use serde_json::value::RawValue;
 
 use crate::files::unify_line_ends;
 
@@ -307,6 +308,22 @@ pub fn whole_number(text: &str) -> Result<i128, NumberError> {
         return Err(NumberError::Fraction(text.into()));
     }
     number.whole.ok_or_else(|| NumberError::Malformed(text.into()))
+}
+
+/// A value of JSON as a cell of a table; `None` if it has an object. A number keeps its digits: the release 1.10 is not 1.1.
+pub fn json_cell(value: &RawValue) -> Option<String> {
+    let items = |list| serde_json::from_str::<Vec<&RawValue>>(list).ok();
+    let single = |value: &RawValue| match value.get() {
+        "null" => Some(String::new()),
+        text if text.starts_with('"') => Some(serde_json::from_str::<String>(text).ok()?.trim().into()),
+        text if text.starts_with('{') => None,
+        text => Some(text.into()),
+    };
+
+    match items(value.get()) {
+        Some(items) => Some(items.into_iter().map(single).collect::<Option<Vec<_>>>()?.join(",")),
+        None => single(value),
+    }
 }
 
 #[cfg(test)]

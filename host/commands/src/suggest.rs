@@ -29,6 +29,7 @@ const USUAL_WORDS: &[(&[&str], &str)] = &[
     (&["balance", "wallet", "points"], "`pingward accounts` shows a node's points"),
     (&["uptime"], "`pingward nodes NODE` shows a node's uptime, and `pingward status` the health of the network"),
     (&["console", "dashboard", "web"], "open a node's REST address in a browser, by default http://127.0.0.1:8080"),
+    (&["plugin", "plugins"], "plugins are called policies: see `pingward policy`"),
     (&["invite"], "`pingward token create` invites a node"),
     (&["earnings --month"], "choose a month with `--from 2027-01 --to 2027-01`"),
 ];

@@ -7,4 +7,5 @@ pub mod operate;
 pub mod page;
 pub mod preview;
 pub mod properties;
+pub mod repeats;
 pub mod tags;

@@ -37,6 +37,12 @@ fn balances(rig: &Rig, n: u8) -> (i64, i64) {
     })
 }
 
+/// The text of an answer, as its repeat gets it.
+fn as_repeat(first: &Answer) -> String {
+    assert_eq!(first.json()["repeated"], false);
+    first.text.replace(r#""repeated":false"#, r#""repeated":true"#)
+}
+
 #[tokio::test]
 async fn a_repeated_claim_is_paid_once() {
     let rig = rig_with_earnings().await;
@@ -47,7 +53,7 @@ async fn a_repeated_claim_is_paid_once() {
     assert_eq!((&body["paid"], &body["earned"], &body["wallet"]), (&json!(20), &json!(10), &json!(20)));
     let after = rig.fingerprint();
     let again = send(&rig, &claim).await;
-    assert_eq!((again.status, again.text), (StatusCode::OK, paid.text));
+    assert_eq!((again.status, again.text), (StatusCode::OK, as_repeat(&paid)));
     assert_eq!(rig.fingerprint(), after, "a repeated claim does not reach the log");
     assert_eq!(balances(&rig, 1), (10, 20));
     let all = send(&rig, &signed_claim(1, &payload(&rig, 9, "all"))).await.json();
@@ -85,7 +91,7 @@ async fn a_claim_that_is_signed_again_after_a_later_one_gets_the_first_answer() 
     assert_eq!(send(&rig, &signed_claim(1, &payload(&rig, 8, 6))).await.status, StatusCode::OK);
     let mut again = payload(&rig, 7, 5);
     again["expires_ms"] = json!(rig.group.now_ms() + 90_000);
-    assert_eq!(send(&rig, &signed_claim(1, &again)).await.text, first.text);
+    assert_eq!(send(&rig, &signed_claim(1, &again)).await.text, as_repeat(&first));
     assert_eq!(balances(&rig, 1), (19, 11));
 }
 

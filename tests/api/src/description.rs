@@ -20,10 +20,10 @@ use rest::idempotency;
 use rest::input::ReadLevel;
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::{AdditionalProperties, AnyOfBuilder, ArrayItems, SchemaType};
-use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
+use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{
     Content, KnownFormat, Object, ObjectBuilder, OpenApi, Ref, RefOr, Response, ResponseBuilder, Schema, SchemaFormat,
-    Type,
+    Server, Type,
 };
 use utoipa::{OpenApi as _, PartialSchema as _};
 
@@ -84,6 +84,10 @@ pub fn openapi_text(api: &OpenApi) -> String {
 /// The description of the routes of all roles.
 pub fn openapi() -> OpenApi {
     let mut api = ApiInfo::openapi();
+    // Every node serves the description, so its routes are where it was loaded from.
+    api.servers = Some(vec![Server::new("/")]);
+    // The operations that always need a token say so themselves.
+    api.security = Some(vec![SecurityRequirement::default(), SecurityRequirement::new("token", [""; 0])]);
     api.merge(rest::describe(rest::ROUTES));
     api.merge(served_by("followers and validators", rest::describe(records::routes::ROUTES)));
     api.merge(served_by("supers", rest::describe(routes::ROUTES)));

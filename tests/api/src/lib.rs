@@ -46,6 +46,7 @@ mod reach;
 mod reads;
 mod rig;
 mod rights;
+mod rules;
 mod short_ids;
 mod socket;
 mod stage;

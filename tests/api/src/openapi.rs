@@ -21,12 +21,12 @@ use wire::message::{CheckLine, FollowerStatus, OwnChecks};
 use super::rig::{Rig, key};
 use crate::description::{openapi, openapi_text};
 
-fn api_description() -> Value {
+pub fn api_description() -> Value {
     serde_json::from_str(&openapi_text(&openapi())).unwrap()
 }
 
 /// All methods and paths of the description.
-fn operations(api: &Value) -> Vec<(String, String, Value)> {
+pub fn operations(api: &Value) -> Vec<(String, String, Value)> {
     let paths = api["paths"].as_object().unwrap();
     let of_path = |(path, item): (&String, &Value)| {
         let methods = item.as_object().unwrap().iter();

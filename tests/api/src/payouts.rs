@@ -57,9 +57,11 @@ async fn a_payout_is_previewed_and_closed_only_once() {
     assert_eq!((&rows["rows"], &rows["payout"]), (&preview["largest_rows"], &payout));
 
     rig.settle(&[]).await;
-    for body in
-        [json!({ "name": "Jan", "minimum": 15 }), json!({ "name": "jan" }), json!({ "name": "Jan", "dry_run": true })]
-    {
+    for body in [
+        json!({ "name": "Jan", "minimum": 15 }),
+        json!({ "name": "jan", "minimum": 15 }),
+        json!({ "name": "Jan", "minimum": 15, "dry_run": true }),
+    ] {
         let again = close(&rig, body).await;
         assert_eq!(
             (again.status, again.json()),

@@ -50,7 +50,7 @@ async fn every_read_has_all_described_fields() {
     assert!(status.get("name").is_some(), "{status}");
 
     let queue = rig.read("/v1/followers/queue").await;
-    assert_eq!((fields(&queue), queue["round"].as_u64()), (vec!["outdated", "queue", "round"], Some(3)));
+    assert_eq!((fields(&queue), queue["round"].as_u64()), (vec!["outdated", "queue", "round", "total"], Some(3)));
     assert_complete(&queue["queue"][0], "QueueEntry");
     assert_eq!(queue["queue"].as_array().unwrap().len(), 3, "the banned member is not in the queue");
 

@@ -73,7 +73,8 @@ async fn a_served_socket_or_another_file_is_not_replaced() {
     let path = dir.path().join(SOCKET_FILE);
     let (_stop, _serving) = serve(&rig, bind_socket(dir.path()).unwrap());
     let refused = bind_socket(dir.path()).unwrap_err();
-    assert!(matches!(&refused, SocketError::InUse { path: named } if *named == path), "{refused}");
+    assert!(matches!(&refused, SocketError::InUse { path: named, .. } if *named == path), "{refused}");
+    assert!(refused.to_string().contains(&format!("as process {}", std::process::id())), "{refused}");
     assert_eq!(ask(&path, "GET /livez", "").await.0, "HTTP/1.1 200 OK", "the first socket is still served");
 
     let other = tempfile::tempdir().unwrap();

@@ -97,7 +97,8 @@ fn the_only_follower_is_banned_and_is_not_told_to_start_once_it_runs_again() {
     follower.kill();
     wait_for_notification(&site.folder, "banned");
     assert_contains(&site.run_ok(&["explain", "home"]), &["Start the node."]);
-    assert_contains(&site.run_ok(&["nodes", "--state", "down"]), &["in another state", "home"]);
+    assert_contains(&site.run_ok(&["nodes", "--state", "down"]), &["no nodes"]);
+    assert_contains(&site.run_ok(&["nodes", "--state", "not_up"]), &["home"]);
     assert_eq!(get(&site.api, "/v1/nodes?state=down")["nodes"].to_string(), "[]");
 
     let _follower = home.start();

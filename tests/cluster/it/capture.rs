@@ -59,7 +59,7 @@ fn captured_round_gives_the_same_decisions() {
     assert!(!site.folder.join(format!("ban-round-{number}-2.toml")).exists());
     let (code, stderr) =
         run_err(&site.folder, &["policy", "capture", "--slot", "ban", "--round", &number, "--out", &name]);
-    assert!(code == 1 && stderr.contains("nothing is overwritten"), "{code}: {stderr}");
+    assert!(code == 1 && stderr.contains("exists already"), "{code}: {stderr}");
 
     // Capture three rounds of the reward slot, and one of two members in a round of the ban slot.
     let from = called_round.saturating_sub(2).to_string();

@@ -137,7 +137,10 @@ fn the_last_copy_leaves_only_by_force_and_an_export_brings_it_back() {
     let (late, _late) = start_follower(folder.path(), "late", &site, "");
     wait_until_complete(&late, 4);
     assert_eq!(digests(&get(&late.api, "/v1/records")), [&first[0], &first[1], &first[2], &newer]);
-    assert!(verify(&site, &export(&late), &[]).starts_with("valid: 4 records\na quorum had seen 4 of them by"));
+    assert!(
+        verify(&site, &export(&late), &[])
+            .starts_with("valid: 4 records, 4 signed and 0 refused\na quorum had seen 4 of them by")
+    );
 }
 
 #[test]
@@ -302,7 +305,10 @@ fn a_refused_body_stays_on_the_validator() {
     site.run_ok(&words("key new author.key"));
     let submit = format!("record submit large.txt --key author.key --output json --api {}", follower.api);
     let receipt = String::from_utf8(run(&site.folder, &words(&submit)).stdout).unwrap();
-    assert!(verify(&site, &receipt, &["--file", "large.txt"]).starts_with("valid: refused by 1 validator"));
+    fs::write(site.folder.join("receipt.json"), &receipt).unwrap();
+    fs::write(site.folder.join("keys.json"), site.run_ok(&["validators", "keys", "--api", &site.api])).unwrap();
+    let (_, refusal) = run_err(&site.folder, &words("verify receipt.json --keys keys.json --file large.txt"));
+    assert!(refusal.contains("have refused this file"), "{refusal}");
     let route = format!("/v1/records/{}", serde_json::from_str::<Value>(&receipt).unwrap()["digest"].as_str().unwrap());
     assert!(get(&validator.api, &route)["body"].is_string());
     wait_until_complete(&follower, 2);

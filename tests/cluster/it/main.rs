@@ -22,6 +22,7 @@ mod capture;
 mod check_secret;
 mod cli;
 mod config_file;
+mod conventions;
 mod damage;
 mod decisions;
 mod demo;

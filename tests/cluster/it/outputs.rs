@@ -20,7 +20,7 @@ const COMMANDS: [&str; 13] = [
     "rewards",
     "bans list",
     "objections",
-    "rounds",
+    "rounds --limit 3",
     "policy list",
     "changes",
     "cluster settings probation",
@@ -87,5 +87,6 @@ fn outputs_for_a_terminal_equal_their_snapshot() {
     tmux("new-session -d -x 80 -y 24 sh run.sh");
     let screen = until("the last command", || Some(tmux("capture-pane -p -S -")).filter(|it| it.contains("$ exit")));
     tmux("kill-server");
+    assert!(!screen.contains("error:"), "{screen}");
     assert_snapshot("snapshots", &snapshots().join("terminal.txt"), &format!("{}\n", screen.trim_end()));
 }

@@ -8,7 +8,7 @@ fn a_busy_node_is_profiled_without_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let (site, node) = start_super(folder.path(), "");
     assert_eq!(request(&site.api, "GET", "/v1/profile", &[], b"").unwrap().status, 401);
-    assert!(run_err(&site.folder, &["profile", "cpu", "--out", "missing/cpu"]).1.contains("writable folder"));
+    assert!(run_err(&site.folder, &["profile", "cpu", "--out", "missing/cpu"]).1.contains("create the folder"));
 
     let abandoned = Process::start("profile", &site.folder, &["profile", "cpu", "--seconds", "600"]);
     node.wait_for_line("the start of the recording", |line| line.contains("recording a profile"));

@@ -36,6 +36,19 @@ fn the_guide_is_short() {
     );
 }
 
+/// The shell empties a file before the command runs, so a failure would destroy the previous one.
+#[test]
+fn a_recipe_redirects_a_command_only_into_a_new_file() {
+    for page in pages_for_users() {
+        for line in read(&page).lines().filter(|line| line.contains("pingward ") && !line.contains(['`', '|'])) {
+            let targets = line.split(" >").skip(1).filter_map(|rest| rest.split_whitespace().next());
+            for target in targets.filter(|target| !target.starts_with("/dev/")) {
+                assert!(target.ends_with(".new"), "{}: write to NAME.new, and move that: {line}", page.display());
+            }
+        }
+    }
+}
+
 #[test]
 fn no_task_sends_its_reader_to_the_internals() {
     for page in pages_for_users().iter().filter(|page| !page.ends_with("host/docs/README.md")) {

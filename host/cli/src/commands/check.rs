@@ -55,7 +55,7 @@ pub struct Options {
     #[arg(required_unless_present = "from", conflicts_with_all = ["from", "url_column", "include_commented", "concurrency"])]
     url: Option<String>,
     /// Check every URL of this list, each with its own scheme
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "seed"])]
+    #[arg(long, value_name = "FILE|-", conflicts_with_all = ["name", "seed"])]
     from: Option<PathBuf>,
     #[command(flatten)]
     reading: ReadingOptions,
@@ -65,8 +65,8 @@ pub struct Options {
     /// The check: a component file, or builtin:NAME. The default is check-http, check-tcp or check-ntp, by the scheme
     #[arg(long, value_name = "FILE")]
     component: Option<PathBuf>,
-    /// The check's config: JSON, or a file with JSON
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
+    /// The check's config: JSON or TOML, or a file with it
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     /// File with the credential that replaces {secret} in the request, like `checks.secret_file`
     #[arg(long, value_name = "FILE")]

@@ -8,7 +8,7 @@ use clap::Args;
 use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
-use config::{PolicySource, json};
+use config::PolicySource;
 use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::policies::decide::Slot;
@@ -70,7 +70,7 @@ pub struct Demo {
     /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file or builtin:NAME; repeatable
     #[arg(long = "policy", value_name = "SLOT=FILE", value_parser = policy)]
     policies: Vec<(Slot, PolicySource)>,
-    /// Use another config for a slot's policy: JSON, or @FILE with JSON; repeatable
+    /// Use another config for a slot's policy: JSON or TOML, or @FILE with it; repeatable
     #[arg(long = "policy-config", value_name = "SLOT=JSON|@FILE", value_parser = policy_config)]
     policy_configs: Vec<(Slot, String)>,
     /// Store everything in this folder, and resume from it the next time
@@ -104,14 +104,7 @@ fn policy_config(text: &str) -> Result<(Slot, String), String> {
     let (name, config) = text.split_once('=').ok_or(FORM)?;
     let slot = slot(name)?;
 
-    let file = match config.strip_prefix('@') {
-        None if std::path::Path::new(config).is_file() => Some(config),
-        file => file,
-    };
-    let config = match file {
-        Some(file) => read_config(file).map_err(|failure| format!("{file}: {}", failure.message))?,
-        None => json::canonical(config).map_err(|error| format!("{error}; {FORM}"))?,
-    };
+    let config = read_config(config).map_err(|failure| format!("{}; {FORM}", failure.message))?;
     Ok((slot, config))
 }
 
@@ -260,7 +253,7 @@ mod tests {
             ("--policy-config ban", "write SLOT=JSON"),
             ("--policy-config dance={}", "the slots are `reward`, `ban`"),
             ("--policy-config ban={", "this is not JSON"),
-            ("--policy-config ban=@nowhere.json", "nowhere.json: "),
+            ("--policy-config ban=@nowhere.json", "the config cannot be read"),
             ("--policy-config ban={} --policy-config ban={}", "names the slot ban twice"),
             ("--round-ms 10", "500"),
             ("--followers 0", "1..=2000"),

@@ -36,7 +36,8 @@ const PROGRAM: Program = Program {
 
 /// Ping the nodes of a network, pay those that answer, and ban those that do not
 ///
-/// Policies decide who is paid and who is banned. They are WebAssembly components.
+/// Policies decide who is paid and who is banned. They are plugins: WebAssembly components that change on a live network.
+/// Every node also has a REST API, which it describes at /openapi.json.
 #[derive(Debug, Parser)]
 #[command(
     name = "pingward",
@@ -129,6 +130,11 @@ enum Command {
 pub fn main() -> ExitCode {
     crate::allocator::return_free_pages_at_once();
     commands::main(&PROGRAM, |cli: Cli| cli.command.run())
+}
+
+/// All commands with their arguments.
+pub fn definition() -> clap::Command {
+    commands::definition(&PROGRAM, Cli::command())
 }
 
 impl Command {

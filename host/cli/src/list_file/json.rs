@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use commands::failure::Failure;
+use commands::spreadsheet::json_cell;
 use kernel::base::plain;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -44,10 +45,24 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
         let start = item.get().as_ptr().addr() - text.as_ptr().addr();
         line += text.get(counted..start).unwrap_or_default().matches('\n').count();
         counted = start;
-        rows.push((line, serde_json::from_str::<Value>(item.get()).map_err(|error| invalid(&error))?));
+
+        let mut row = serde_json::from_str::<Value>(item.get()).map_err(|error| invalid(&error))?;
+        keep_digits(&mut row, item);
+        rows.push((line, row));
     }
 
     records(&rows, options)
+}
+
+/// Replaces the numbers of a row by the text that the file has for them.
+fn keep_digits(row: &mut Value, written: &RawValue) {
+    let has_fraction =
+        |value: &Value| value.is_f64() || value.as_array().is_some_and(|all| all.iter().any(Value::is_f64));
+    for (name, value) in row.as_object_mut().into_iter().flatten().filter(|(_, value)| has_fraction(value)) {
+        if let Some(text) = fields(written).get(name).and_then(|written| json_cell(written)) {
+            *value = text.into();
+        }
+    }
 }
 
 fn invalid(error: &serde_json::Error) -> Failure {

@@ -1,6 +1,6 @@
 //! Reads the times in the cells of a trace.
 
-use api::text::parse_time;
+use api::text::parse_with_offset;
 use clap::ValueEnum;
 use commands::failure::Failure;
 use commands::spreadsheet::whole_number;
@@ -202,7 +202,7 @@ fn date_ms(text: &str, order: Option<DateOrder>) -> Option<u64> {
     // Go writes the name of the zone after its offset: `+0100 CET`.
     let has_offset = |rest: &str| rest.rsplit_once(' ').is_some_and(|(_, offset)| offset.starts_with(['+', '-']));
     let text = text.rsplit_once(' ').map(|(rest, _)| rest).filter(|rest| has_offset(rest)).unwrap_or(text);
-    if let Some(time) = parse_time(text) {
+    if let Some(time) = parse_with_offset(text) {
         return time.as_millisecond().try_into().ok();
     }
     let text = text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")).unwrap_or(text).trim_end();

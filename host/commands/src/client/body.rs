@@ -9,11 +9,13 @@ pub(super) struct RequestBody {
     pub(super) kind: String,
     pub(super) bytes: Bytes,
     pub(super) idempotency_key: Option<String>,
+    /// For a signed request that its user may be repeating. A new key would turn that into a conflict.
+    pub(super) omits_key: bool,
 }
 
 impl RequestBody {
     pub(super) fn new(kind: impl Into<String>, bytes: impl Into<Bytes>) -> Self {
-        Self { kind: kind.into(), bytes: bytes.into(), idempotency_key: None }
+        Self { kind: kind.into(), bytes: bytes.into(), idempotency_key: None, omits_key: false }
     }
 
     pub(super) fn json(body: &Value) -> Self {

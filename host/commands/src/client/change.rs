@@ -1,4 +1,4 @@
-//! Requests that change something. Each has an idempotency key, so the client can repeat a request whose answer was
+//! Requests that change something. Each has an idempotency key or a signature, so the client can repeat a request whose answer was
 //! lost: the change is made once.
 
 use std::sync::Once;
@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::{ApiClient, RequestBody};
+use super::{Answered, ApiClient, RequestBody};
 use crate::failure::Failure;
 use crate::text::note;
 
@@ -72,21 +72,28 @@ impl ApiClient {
         mut body: RequestBody,
         time_limit: Duration,
     ) -> Result<Value, Failure> {
-        if body.idempotency_key.is_none() {
+        if body.idempotency_key.is_none() && !body.omits_key {
             let key = random_nonce()
                 .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
-            body.idempotency_key = Some(key);
+            // By the prefix, a super tells these keys from those of earlier commands, which it must not take seriously.
+            body.idempotency_key = Some(format!("cli-{key}"));
         }
 
-        let first = self.request_json(method.clone(), route, Some(body.clone()), time_limit).await;
+        let first = self.exchange_json(method.clone(), route, Some(body.clone()), time_limit).await;
         let lost = match first {
+            Ok(Answered { body, is_repeat }) => {
+                if is_repeat {
+                    note("note: this repeats an earlier request, and has changed nothing");
+                }
+                return Ok(body);
+            }
             // The supers are being upgraded, or the cluster is new. The request had no effect.
             Err(failure) if failure.has_code(Code::KeysUnsupported) => {
                 body.idempotency_key = None;
                 return self.request_json(method, route, Some(body), time_limit).await;
             }
             Err(failure) if is_outcome_unknown(&failure) => failure,
-            answer => return answer,
+            Err(failure) => return Err(failure),
         };
 
         let repeating = Box::pin(async {

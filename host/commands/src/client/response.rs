@@ -26,7 +26,7 @@ pub fn is_bad_request(failure: &Failure) -> bool {
 }
 
 /// The request may have been a change, so the message must not suggest that it failed.
-fn unreadable(error: &serde_json::Error) -> Failure {
+pub(crate) fn unreadable(error: &serde_json::Error) -> Failure {
     let message = format!("the request succeeded, but this release cannot read the answer: {error}");
     Failure::new(printable(&message), "use the same release as the node that you ask")
 }

@@ -27,6 +27,8 @@ pub struct SigningContext {
     pub cluster: ClusterId,
     /// The cluster's time, ms since 1970.
     pub now_ms: u64,
+    /// Whether the user has chosen the sequence, and so may be repeating an earlier request.
+    pub may_repeat: bool,
 }
 
 impl SigningContext {
@@ -63,7 +65,12 @@ impl SigningContext {
         })?;
 
         let settled_ms = status.group.as_ref().and_then(|group| group.settled_ms);
-        Ok(Self { cluster, now_ms: status.time_ms.or(settled_ms).unwrap_or(machine_ms) })
+        Ok(Self { cluster, now_ms: status.time_ms.or(settled_ms).unwrap_or(machine_ms), may_repeat: false })
+    }
+
+    /// Notes the sequence that the user has chosen, if any.
+    pub(crate) fn given(self, sequence: Option<u64>) -> Self {
+        Self { may_repeat: sequence.is_some(), ..self }
     }
 
     /// The default sequence: the cluster's time, or `next`, the lowest free sequence, if that is higher.
@@ -104,7 +111,7 @@ pub fn claim<'a>(
     sequence: Option<u64>,
 ) -> BoxFuture<'a, Result<Value, Failure>> {
     Box::pin(async move {
-        let signing = SigningContext::fetch(api).await?;
+        let signing = SigningContext::fetch(api).await?.given(sequence);
         let sequence = match sequence {
             Some(sequence) => sequence,
             None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_sequence)),

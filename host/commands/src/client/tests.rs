@@ -222,7 +222,7 @@ async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
         assert_eq!(answer.unwrap(), json!({ "round": 7 }));
         assert!(requests[1].starts_with("GET /v1/problems "), "{}", requests[1]);
         assert_eq!(idempotency_key(&requests[0]), idempotency_key(&requests[2]));
-        assert_eq!(idempotency_key(&requests[0]).len(), 32);
+        assert_eq!(idempotency_key(&requests[0]).len(), 36);
     }
 }
 
@@ -384,15 +384,6 @@ async fn an_answer_of_another_form_names_the_problem_and_the_route() {
     let failure = answer.unwrap_err();
     assert_eq!(failure.message, "the request succeeded, but this release cannot read the answer: missing field `key`");
     assert!(failure.location.unwrap().ends_with("/v1/accounts/treasury"));
-}
-
-#[tokio::test]
-async fn a_list_without_an_end_is_an_error() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-    let list = api.read_pages("/v1/nodes?limit=1", None, |_: &mut Value| Some("1".into()));
-    let (_, answer) = tokio::join!(serve(listener, &["{}"; MAX_PAGES]), list);
-    assert_eq!(answer.unwrap_err().message, "the list does not end after 1000 pages");
 }
 
 #[tokio::test]

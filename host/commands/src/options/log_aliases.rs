@@ -91,7 +91,6 @@ mod tests {
             assert!(logs("node=debug,warn", module, Level::DEBUG), "{module}");
         }
         assert!(!logs("node=debug,warn", "raft::group", Level::INFO));
-        assert!(logs("pingward", "notify::delivery::queue", Level::TRACE));
     }
 
     #[test]

@@ -5,14 +5,14 @@ use std::io::{self, IsTerminal as _};
 use clap::{Args, ValueEnum};
 use tracing_subscriber::EnvFilter;
 
-use super::log_aliases;
+use super::log_filter;
 use super::log_writer::LogWriter;
 use crate::failure::Failure;
 
 /// The log options of a node.
 #[derive(Clone, Debug, Args)]
 pub struct Logs {
-    /// What to log, for example `debug` or `follower=debug,warn`
+    /// What to log, for example `warn`, `pingward=debug` or `follower=debug,warn`
     #[arg(long, value_name = "FILTER", env = "RUST_LOG")]
     pub log: Option<String>,
     /// How to write log lines
@@ -34,9 +34,8 @@ impl Logs {
     /// Starts logging, with the filter `default` if the user sets none. Drop the result at the end of the process,
     /// because that writes the last lines.
     pub fn start(&self, default: &str) -> Result<LogFlushGuard, Failure> {
-        let default_filter = default_filter(default);
-        let text = self.log.as_deref().filter(|text| !text.is_empty()).unwrap_or(&default_filter);
-        let filter = EnvFilter::try_new(log_aliases::expand(text)).map_err(|error| {
+        let text = self.log.as_deref().unwrap_or_default();
+        let filter = EnvFilter::try_new(log_filter::complete(text, default)).map_err(|error| {
             Failure::usage(
                 format!("--log {text}: {error}"),
                 "write a level (error, warn, info, debug, trace) or `module=level`",
@@ -61,15 +60,12 @@ impl Logs {
             LogFormat::Text => builder.try_init(),
             LogFormat::Json => builder.json().try_init(),
         };
+
+        for word in log_filter::unknown_words(text) {
+            tracing::warn!(word, "the log filter has a word that is neither a level nor a module of this program");
+        }
         Ok(flush_guard)
     }
-}
-
-/// openraft warns about problems that it solves itself, and users cannot act on these warnings. It also logs an error
-/// for each call that meets a stopped core, even during a clean stop. A core that fails logs the cause itself.
-fn default_filter(own: &str) -> String {
-    let callers = "openraft::raft::stream_append=off,openraft::raft::raft_inner=off,openraft::core::heartbeat=off";
-    format!("{own},openraft=error,{callers}")
 }
 
 /// Whether standard error is systemd's journal. A child process inherits the variable, even if its output is redirected.
@@ -85,22 +81,5 @@ pub struct LogFlushGuard(LogWriter);
 impl Drop for LogFlushGuard {
     fn drop(&mut self) {
         self.0.finish();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tracing::Level;
-    use tracing_subscriber::filter::Targets;
-
-    use super::*;
-
-    #[test]
-    fn a_failure_of_the_raft_core_is_logged_but_a_call_to_a_stopped_core_is_not() {
-        let filter: Targets = default_filter("info").parse().unwrap();
-        assert!(filter.would_enable("openraft::core::raft_core", &Level::ERROR));
-        assert!(!filter.would_enable("openraft::raft::stream_append", &Level::ERROR));
-        assert!(!filter.would_enable("openraft::raft::raft_inner", &Level::ERROR));
-        assert!(!filter.would_enable("openraft::core::heartbeat::worker", &Level::ERROR));
     }
 }

@@ -1,14 +1,15 @@
 //! The `--output` option of every command that prints facts: text for people, or JSON for programs, with the names of
 //! the API's fields.
 
-use api::view::HistoryLinks;
+use std::io::IsTerminal as _;
+
 use clap::{Args, ValueEnum};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::client::decode;
 use crate::failure::Failure;
-use crate::text::{note, print, write_note};
+use crate::text::{print, write_note};
 
 /// The format of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -40,10 +41,20 @@ impl OutputOptions {
 
     /// Prints a result of this program as JSON, or as the text that `table` returns.
     pub fn print(self, value: &Value, table: impl FnOnce(&Value) -> String) -> Result<(), Failure> {
+        print(&self.render(value, table))
+    }
+
+    pub(crate) fn render(self, value: &Value, table: impl FnOnce(&Value) -> String) -> String {
         match self.output {
-            Format::Json => print(&format!("{value:#}\n")),
-            Format::Table => print(&table(value)),
+            Format::Json => format!("{value:#}\n"),
+            Format::Table => table(value),
         }
+    }
+
+    /// How many items of a list to show: `None` for all. Only a table in a terminal is shortened without `--limit`.
+    pub fn limit(self, asked: Option<usize>, in_terminal: usize) -> Option<usize> {
+        let is_for_screen = self.output == Format::Table && std::io::stdout().is_terminal();
+        asked.or(is_for_screen.then_some(in_terminal))
     }
 
     /// Prints an explanation that JSON does not contain. With `json` it goes to standard error, so that programs can
@@ -59,18 +70,7 @@ impl OutputOptions {
     }
 }
 
-/// Prints notes if a list continues in either direction, or if `--after` was beyond its end.
-pub fn print_list_notes(links: &HistoryLinks) {
-    if let Some(next) = &links.next {
-        note(&format!("there is more: add --after {next}"));
-    }
-    if let Some(previous) = &links.previous {
-        note(&format!("there are earlier entries: add --before {previous}"));
-    }
-    if let Some(end) = &links.ends_at {
-        note(&format!(
-            "--after is beyond the end of this list ({end}): the cluster was restored from a backup, or this node is \
-             behind"
-        ));
-    }
+/// Pretty JSON whose later lines begin with `indent`, for output that is printed in parts.
+pub(crate) fn indented(value: &Value, indent: &str) -> String {
+    format!("{value:#}").replace('\n', &format!("\n{indent}"))
 }

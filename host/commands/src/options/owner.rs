@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 
 use api::payload::Payload;
 use api::problem::Code;
-use api::view::{NodeDetail, NodeView, Nodes};
+use api::view::{NodeDetail, NodeView};
 use clap::Args;
 use kernel::NodeId;
 use serde_json::Value;
 
 use super::connection::ConnectionOptions;
 use super::output::OutputOptions;
+use crate::client::pages::List;
 use crate::client::{ApiClient, DEFAULT_URL, SigningContext, unless_private};
 use crate::failure::Failure;
 use crate::signed::{Request, SignOptions, Signer};
@@ -134,7 +135,7 @@ impl RequestOptions {
     pub(crate) async fn connect(&self, api: ApiClient, signer: Signer, node: NodeId) -> Result<Owner<'_>, Failure> {
         let detail =
             if self.sign.is_offline() { None } else { unless_private(api.read(&format!("/v1/nodes/{node}")).await)? };
-        let signing = self.sign.context(&api).await?;
+        let signing = self.sign.context(&api).await?.given(self.sequence);
         Ok(Owner { options: self, api, signer, signing, node, detail })
     }
 
@@ -170,12 +171,8 @@ impl RequestOptions {
 
 /// All nodes of an owner.
 pub(crate) async fn owned_nodes(api: &ApiClient, owner: NodeId) -> Result<Vec<NodeView>, Failure> {
-    let mut nodes: Vec<NodeView> = Vec::new();
-    let take = |page: &mut Nodes| {
-        nodes.append(&mut page.nodes);
-        page.links.next.take()
-    };
-    api.read_pages(&format!("/v1/nodes?owner={owner}&limit=1000"), None, take).await?;
+    let (nodes, _) =
+        List::new(api, "/v1/nodes", "nodes").with(&format!("&owner={owner}")).read_all::<NodeView>().await?;
     Ok(api::text::by_name(nodes, |node| node.name.as_deref()))
 }
 

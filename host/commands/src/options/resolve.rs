@@ -8,11 +8,12 @@ use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::text::trim_copied;
-use kernel::checks::service::Endpoint;
-use kernel::members::list::locator::Locator;
+use kernel::members::list::is_member_name;
 use kernel::{Digest, IdPrefix, NodeId, ParseIdError, nearest};
+use serde_json::Value;
 
-use crate::client::{ApiClient, query_text};
+use crate::client::pages::List;
+use crate::client::{ApiClient, is_bad_request, query_text};
 use crate::failure::Failure;
 use crate::text::field;
 
@@ -35,6 +36,12 @@ impl<'a> NodeName<'a> {
         Self { name: trim_copied(text), prefix: IdPrefix::parse(text) }
     }
 
+    /// The form in which a super has it. Spreadsheet programs capitalise names, but a URL's path keeps its capitals.
+    fn as_stored(&self) -> String {
+        let lower = self.name.to_ascii_lowercase();
+        if is_member_name(&lower) { lower } else { self.name.into() }
+    }
+
     fn is_name_of(&self, key: &str, name: Option<&str>) -> bool {
         let has_prefix = self.prefix.as_ref().is_some_and(|prefix| key.starts_with(prefix.digits()));
         // Names are in lower case, but spreadsheet programs capitalise words. A node may have no name.
@@ -53,8 +60,8 @@ fn complete_key(text: &str, list: &str) -> Result<Option<NodeId>, Failure> {
     }
 }
 
-/// Finds a node by its key, by at least 8 hex digits of it, or by its name. Digits and names are looked up in the API's
-/// list, and must match exactly one node. If no node has the name, the text can be the host or URL of a listed one.
+/// Finds a node by its key, by at least 8 hex digits of it, or by its name. If no node has the name, the text can be the
+/// host or URL of a listed one. The super searches, and sends only what matches.
 pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
     Box::pin(async move {
         if let Some(key) = complete_key(text, "nodes")? {
@@ -62,28 +69,21 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         }
 
         let wanted = NodeName::new(text);
-        let locator = Locator::parse(wanted.name);
-        let mut matches = Vec::new();
-        let mut located = Vec::new();
-        read_nodes(api, |node| {
-            if wanted.is_name_of(&node.node, node.name.as_deref()) {
-                matches.push(node);
-            } else if locator.as_ref().is_some_and(|locator| is_listed_at(&node, locator)) {
-                located.push(node);
-            }
-        })
-        .await?;
-
+        let selection =
+            List::new(api, "/v1/nodes", "nodes").with(&format!("&keys={}", query_text(&wanted.as_stored())));
+        let mut matches = match selection.read_all::<NodeView>().await {
+            // A comma separates several names there.
+            Ok((matches, _)) if !wanted.name.contains(',') => matches,
+            Err(failure) if !is_bad_request(&failure) => return Err(failure),
+            Ok(_) | Err(_) => Vec::new(),
+        };
         if matches.is_empty() {
-            matches = located;
+            matches.push(only_node(api, text).await?);
         }
-        if matches.is_empty() {
-            // In a private network, the list of a key has only its own nodes.
-            let failure = match api.get(&format!("/v1/nodes/{}", query_text(wanted.name))).await {
-                Err(refusal) if refusal.has_code(Code::NoToken) => refusal,
-                Ok(_) | Err(_) => unknown_name(text, "nodes"),
-            };
-            return Err(suggest_name(api, &[text], failure).await);
+
+        let has_name = |node: &NodeView| wanted.is_name_of(&node.node, node.name.as_deref());
+        if matches.iter().any(has_name) {
+            matches.retain(has_name);
         }
 
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
@@ -98,22 +98,25 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
     })
 }
 
-fn is_listed_at(node: &NodeView, locator: &Locator) -> bool {
-    let endpoint = node.endpoint.as_deref().and_then(|text| Endpoint::parse(text, "").ok());
-    node.list.is_some() && endpoint.is_some_and(|endpoint| Locator::of(&endpoint).contains(locator))
+/// Asks for the node itself. The error then says whether a private network hides it.
+async fn only_node(api: &ApiClient, text: &str) -> Result<NodeView, Failure> {
+    let failure = match api.read(&format!("/v1/nodes/{}", query_text(&NodeName::new(text).as_stored()))).await {
+        Ok(node) => return Ok(node),
+        Err(failure) if failure.has_code(Code::NoToken) || !failure.is_refusal() => failure,
+        Err(failure) => unknown_name(text, "nodes").suggesting(failure.fact("similar").and_then(Value::as_str)),
+    };
+    Err(suggest_name(api, &[text], failure).await)
 }
 
-/// Adds a suggestion to the failure of a request that had these names, if it may be about one of them. Only names from
-/// the client's own list of nodes are suggested, so nobody learns a name that is hidden from them.
+/// Adds a suggestion to a private network's refusal of these names. The super suggests none there, so this uses the first
+/// of the client's own nodes, and nobody learns a name that is hidden from them.
 pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failure) -> BoxFuture<'a, Failure> {
     Box::pin(async move {
-        let mut names: BTreeSet<String> = BTreeSet::new();
-        let is_about_name = failure.has_code(Code::UnknownNode)
-            || failure.has_code(Code::NoToken)
-            || failure.fact("cause").is_some_and(|cause| cause == UNKNOWN_NAME);
-        if texts.is_empty() || !is_about_name || read_nodes(api, |node| names.extend(node.name)).await.is_err() {
+        if texts.is_empty() || !failure.has_code(Code::NoToken) {
             return failure;
         }
+        let Ok(Nodes { nodes, .. }) = api.read("/v1/nodes?limit=100").await else { return failure };
+        let names: BTreeSet<String> = nodes.into_iter().filter_map(|node| node.name).collect();
 
         let mut wanted = texts.iter().map(|text| NodeName::new(text)).filter(|wanted| wanted.prefix.is_none());
         let unknown = wanted.find(|wanted| !names.contains(wanted.name));
@@ -129,14 +132,6 @@ pub fn label(api: &ApiClient, node: NodeId) -> BoxFuture<'_, String> {
         let name = view.and_then(|view| view.name);
         name.map_or_else(|| node.to_string(), |name| format!("{} ({})", field(&name), node.short()))
     })
-}
-
-async fn read_nodes(api: &ApiClient, mut visit: impl FnMut(NodeView)) -> Result<(), Failure> {
-    let take = |page: &mut Nodes| {
-        page.nodes.drain(..).for_each(&mut visit);
-        page.links.next.take()
-    };
-    api.read_pages("/v1/nodes?limit=1000", None, take).await.map(drop)
 }
 
 /// Finds a super of the group in the same way, but in the list of cluster members: only that list contains learners.
@@ -225,6 +220,15 @@ mod tests {
     fn find(text: &str) -> Result<NodeId, Failure> {
         let nodes = [(A, "follower-1"), (B, "twin"), ("11", "twin")].map(|(key, name)| (key.into(), Some(name.into())));
         find_among(text, nodes.into(), "nodes")
+    }
+
+    #[tokio::test]
+    async fn only_the_named_node_is_read() {
+        let api = crate::client::pages::tests::serve(|target| {
+            assert!(target.starts_with("/v1/nodes?") && target.contains("&keys=home-7"), "{target}");
+            serde_json::json!({ "nodes": [NodeView { node: A.into(), name: Some("home-7".into()), ..NodeView::default() }] })
+        });
+        assert_eq!(node(&api, "Home-7").await.unwrap().to_string(), A);
     }
 
     #[test]

@@ -1,18 +1,15 @@
-//! Options of commands that read: the read level, and the page of a list.
+//! Options of commands that read: the node to ask, and the read level.
 
-use api::view::HistoryLinks;
 use clap::{Args, ValueEnum};
 use futures_util::future::BoxFuture;
 use kernel::NodeId;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::connection::{ConnectionOptions, HEADING};
-use super::output::{Format, OutputOptions, print_list_notes};
+use super::output::OutputOptions;
 use super::resolve;
-use crate::client::{ApiClient, decode, is_bad_request};
+use crate::client::ApiClient;
 use crate::failure::Failure;
-use crate::text::note;
 
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -103,104 +100,6 @@ impl ReadOptions {
         route: &str,
         table: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        let answer = api.get(route).await?;
-        self.output().show(&answer, table)?;
-        if self.output().output == Format::Table {
-            // The links of every list have these names, and all of them are optional.
-            print_list_notes(&decode(&answer)?);
-        }
-        Ok(())
-    }
-
-    /// Shows a page of a list that has `--sort`. Without that option and a position, a table is sorted by name.
-    pub async fn show_sorted<T: DeserializeOwned>(
-        &self,
-        route: &str,
-        (page, sort): (&PageOptions, Option<&str>),
-        table: impl FnOnce(&T) -> String,
-    ) -> Result<(), Failure> {
-        self.show_sorted_from(self.api()?, route, (page, sort), table).await
-    }
-
-    /// Like [`Self::show_sorted`], with a client that the command has already.
-    pub async fn show_sorted_from<T: DeserializeOwned>(
-        &self,
-        api: ApiClient,
-        route: &str,
-        (page, sort): (&PageOptions, Option<&str>),
-        table: impl FnOnce(&T) -> String,
-    ) -> Result<(), Failure> {
-        if sort.is_some() || page.has_position() || self.output().output == Format::Json {
-            let sort = sort.map(|sort| format!("&sort={sort}")).unwrap_or_default();
-            return self.show_from(&api, &format!("{route}{sort}"), table).await;
-        }
-
-        let (answer, option) = read_by_name(&api, route).await?;
-        self.output().show(&answer, table)?;
-        if let Some(next) = decode::<HistoryLinks>(&answer)?.next {
-            note(&format!("there is more: add{option} --after {next}"));
-        }
-        Ok(())
-    }
-}
-
-/// Reads a list sorted by name, or unsorted from an older super. Also returns the option that continues in this order.
-pub(crate) async fn read_by_name(api: &ApiClient, route: &str) -> Result<(Value, &'static str), Failure> {
-    match api.get(&format!("{route}&sort=name")).await {
-        Err(failure) if is_bad_request(&failure) => Ok((api.get(route).await?, "")),
-        answer => Ok((answer?, " --sort name")),
-    }
-}
-
-/// The page of a list.
-#[derive(Clone, Debug, Args)]
-pub struct PageOptions {
-    /// Show at most N entries
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    pub limit: u32,
-    /// Start after this entry: the `next` value of the previous page
-    #[arg(long, value_name = "NEXT")]
-    pub after: Option<String>,
-    /// Show the entries before this one: the `previous` value of the page that follows
-    #[arg(long, value_name = "PREVIOUS", conflicts_with = "after")]
-    pub before: Option<String>,
-}
-
-impl PageOptions {
-    /// Whether this is not the first page.
-    pub const fn has_position(&self) -> bool {
-        self.after.is_some() || self.before.is_some()
-    }
-
-    /// A list's route with the query of this page.
-    pub fn route(&self, route: &str) -> Result<String, Failure> {
-        let mut route = format!("{route}?limit={}", self.limit);
-        for (name, position, link) in [("after", &self.after, "next"), ("before", &self.before, "previous")] {
-            let Some(position) = position else { continue };
-            if position.is_empty() || !position.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_:.".contains(&b)) {
-                return Err(Failure::usage(
-                    format!("--{name} {position} is not a position in a list"),
-                    format!("use the `{link}` value of another page"),
-                ));
-            }
-            route.push_str(&format!("&{name}={position}"));
-        }
-        Ok(route)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_page_starts_after_the_end_of_the_previous_one() {
-        let page = |after: &str| PageOptions { limit: 5, after: Some(after.into()), before: None }.route("/v1/nodes");
-        assert_eq!(page("ab-1").unwrap(), "/v1/nodes?limit=5&after=ab-1");
-        let before = PageOptions { limit: 5, after: None, before: Some("7-0".into()) };
-        assert_eq!(before.route("/v1/changes").unwrap(), "/v1/changes?limit=5&before=7-0");
-        for after in ["", "a&b", "a b", "ü"] {
-            assert!(page(after).unwrap_err().is_usage_error, "{after}");
-        }
+        self.output().show(&api.get(route).await?, table)
     }
 }

@@ -102,20 +102,17 @@ pub fn parse_keyed_address(text: &str) -> Result<KeyedAddress, String> {
     Ok(KeyedAddress { key, address: PeerAddress { key: None, ..address }.to_string() })
 }
 
-/// Parses a time. It must have an offset: a guessed time zone would mean another moment.
+/// Parses a time. It must have an offset or be in ms: a guessed time zone would mean another moment.
 pub fn time_ms(text: &str) -> Result<u64, &'static str> {
     let time = api::text::parse_time(kernel::base::text::trim_copied(text));
     let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-    ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
+    ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, 2027-01-31T23:00+01:00, or ms since 1970")
 }
 
-/// Checks the characters of a time. The node checks the rest.
+/// Checks a time, a day or a month. The node reads it again, because only it knows where a period ends.
 pub fn time_text(text: &str) -> Result<String, String> {
-    let is_time = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-:.+ ".contains(&b));
-    if !is_time {
-        return Err("use a date such as 2026-01-31, or a time such as 2026-01-31T12:00:00Z".into());
-    }
-    Ok(text.trim().replace(' ', "T"))
+    let text = kernel::base::text::trim_copied(text);
+    api::period::Period::parse(Some(text), None).map(|_| text.into()).map_err(|problem| problem.view(None).hint)
 }
 
 #[cfg(test)]

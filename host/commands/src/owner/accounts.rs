@@ -5,15 +5,17 @@ use std::path::PathBuf;
 use api::problem::Code;
 use api::view::{AccountView, Entries, EntriesTotal};
 use clap::Args;
+use serde_json::Value;
 
 use super::export;
 use crate::block_on;
+use crate::client::pages::List;
 use crate::client::{decode, query_parameters};
 use crate::failure::Failure;
-use crate::options::output::{Format, print_list_notes};
-use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::pages::{Listing, PageOptions};
+use crate::options::source::ReadOptions;
 use crate::options::values::time_text;
-use crate::text::{Columns, field, pairs, print, sentence, time};
+use crate::text::{Columns, field, pairs, sentence, time};
 
 /// Show a key's points and its ledger entries
 #[derive(Debug, Args)]
@@ -26,7 +28,7 @@ pub struct Accounts {
     /// follower of --config
     key: Option<String>,
     /// Write all entries to this file, for a spreadsheet program; `-` = standard output
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["after", "before", "limit"])]
+    #[arg(long, value_name = "FILE|-", conflicts_with_all = ["after", "before", "limit"])]
     csv: Option<PathBuf>,
     /// Replace an existing file
     #[arg(long, requires = "csv")]
@@ -66,24 +68,14 @@ impl Accounts {
             Err(failure) if failure.has_code(Code::UnknownAccount) => serde_json::json!({ "key": key }),
             account => account?,
         };
-        let entries = api.get(&format!("{}{period}", self.page.route(&entries)?)).await?;
+        let balances: AccountView = decode(&account)?;
 
-        match self.source.output().output {
-            Format::Json => {
-                let of = |name: &str| entries.get(name).cloned().unwrap_or_default();
-                let both = serde_json::json!({
-                    "account": account, "entries": of("entries"), "total": of("total"),
-                    "next": of("next"), "previous": of("previous"), "ends_at": of("ends_at"), "since": of("since"),
-                });
-                print(&format!("{both:#}\n"))
-            }
-            Format::Table => {
-                let entries = decode(&entries)?;
-                print(&account_text(&decode(&account)?, &entries))?;
-                print_list_notes(&entries.links);
-                Ok(())
-            }
+        let list = List::new(&api, entries, "entries").with(&period);
+        let mut listing = Listing::new(list, self.source.output()).with_field("account", account);
+        for name in ["total", "next", "previous", "ends_at", "since"] {
+            listing = listing.with_field(name, Value::Null);
         }
+        self.page.show(listing, |entries| account_text(&balances, entries)).await.map(drop)
     }
 }
 
@@ -177,9 +169,9 @@ round  time                  kind    points  from      to               reason
     }
 
     #[test]
-    fn a_time_is_escaped_for_a_url() {
+    fn only_a_time_is_accepted() {
         assert_eq!(time_text("2026-01-31").unwrap(), "2026-01-31");
-        assert_eq!(time_text("2026-01-31 12:00:00+01:00").unwrap(), "2026-01-31T12:00:00+01:00");
+        assert_eq!(time_text("2026-01-31 12:00:00+01:00").unwrap(), "2026-01-31 12:00:00+01:00");
         for text in ["", "2026&read=local", "a/b", "ü"] {
             assert!(time_text(text).is_err(), "{text}");
         }

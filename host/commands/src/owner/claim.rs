@@ -80,7 +80,7 @@ impl Claim {
             self.confirm.ask("Claim these points? They go to a wallet, and no payout will pay for them.")?;
         }
 
-        let signing = options.sign.context(&api).await?;
+        let signing = options.sign.context(&api).await?.given(options.sequence);
         let claims = Claims { options, api, signing, signers: [signer], amount: self.amount, to };
         match node {
             Some(node) => claims.for_node(node).await,
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_claim_is_shown_as_pairs() {
-        let answer = Paid { claim: String::new(), paid: 10, earned: 5, wallet: 9 };
+        let answer = Paid { claim: String::new(), paid: 10, earned: 5, wallet: 9, repeated: false };
         assert_eq!(claim_text(&answer), "claimed  10\nbalance  5\nwallet   9\n");
     }
 }

@@ -15,6 +15,7 @@ use crate::client::{ApiClient, query_parameters, query_text};
 use crate::failure::Failure;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
+use crate::options::values::time_text;
 use crate::signed::Signer;
 use crate::text::terminal_width;
 
@@ -47,13 +48,13 @@ pub struct Earnings {
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
     tz: Option<String>,
     /// The first day or month, such as 2027-01-31 or 2027-01, or a time such as 2027-01-31T12:00:00Z
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     from: Option<String>,
     /// The last day or month, or the time before which the periods end
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     to: Option<String>,
     /// Write one line per period and node to this file, for a spreadsheet program; `-` = standard output
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE|-")]
     csv: Option<PathBuf>,
     /// Replace an existing file
     #[arg(long, requires = "csv")]

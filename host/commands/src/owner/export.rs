@@ -6,11 +6,10 @@ use serde_json::json;
 
 use crate::client::ApiClient;
 use crate::failure::Failure;
-use crate::files;
+use crate::files::{Destination, Existing};
 use crate::options::output::OutputOptions;
-use crate::text::print_bytes;
 
-/// Downloads a route to a file, or to standard output if `file` is `-`. The file appears only when it is complete.
+/// Downloads a route to a file or a stream.
 pub(crate) async fn download(
     api: &ApiClient,
     route: &str,
@@ -18,11 +17,12 @@ pub(crate) async fn download(
     force: bool,
     output: OutputOptions,
 ) -> Result<(), Failure> {
-    let location = file.display().to_string();
-    if location == "-" {
-        return api.download(route, &mut print_bytes).await.map(drop);
+    let destination = Destination::find(file, Existing::ReplaceIf(force))?;
+    let (bytes, _) = destination.download(api, route, |_| Ok(())).await?;
+    if destination.is_standard_output() {
+        return Ok(());
     }
-    let (bytes, ()) = files::download(api, route, file, force, |_| Ok(())).await?;
-    let summary = json!({ "file": location, "bytes": bytes });
-    output.print(&summary, |_| format!("wrote {location}: {bytes} bytes\n"))
+
+    let location = file.display().to_string();
+    output.print(&json!({ "file": location, "bytes": bytes }), |_| format!("wrote {location}: {bytes} bytes\n"))
 }

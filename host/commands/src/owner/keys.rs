@@ -11,10 +11,12 @@ use net::keys::NodeKey;
 
 use super::payout_address::SetPayoutAddress;
 use super::token::PrintToken;
+use crate::client::pages::List;
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{RequestOptions, Validity};
-use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::pages::{Listing, PageOptions};
+use crate::options::source::ReadOptions;
 use crate::read::nodes::nodes_text;
 use crate::signed::Signer;
 use crate::text::{field, name_or_key, note, pluralize};
@@ -309,11 +311,11 @@ pub struct OwnedNodes {
 impl OwnedNodes {
     async fn execute(self) -> Result<(), Failure> {
         let owner = Signer::load(&self.owner)?;
-        let route = format!("{}&owner={}", self.page.route("/v1/nodes")?, owner.id());
-        let text = |page: &api::view::Nodes| nodes_text(&page.nodes);
-        self.source
-            .show_sorted_from(self.source.api()?.reading_as(&owner), &route, (&self.page, self.sort.as_deref()), text)
-            .await
+        let api = self.source.api()?.reading_as(&owner);
+        let list = List::new(&api, "/v1/nodes", "nodes").with(&format!("&owner={}", owner.id()));
+
+        let listing = Listing::new(list, self.source.output()).sorted(self.sort.as_deref(), &["name"]);
+        self.page.show(listing, |page: &api::view::Nodes| nodes_text(&page.nodes)).await.map(drop)
     }
 }
 

@@ -7,11 +7,13 @@ use kernel::base::limits::CLOCK_OFF_MS;
 use net::cluster_time::system_time_ms;
 
 use crate::block_on;
+use crate::client::pages::List;
 use crate::failure::Failure;
 use crate::options::duration::duration_ms;
 use crate::options::owner::{OwnerOptions, Validity};
+use crate::options::pages::{Listing, PageOptions};
 use crate::options::resolve;
-use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::source::ReadOptions;
 use crate::options::values::time_ms;
 use crate::text::{Columns, duration_text, field, note, short, time};
 
@@ -112,8 +114,9 @@ impl Maintenance {
                 self.source.show(&format!("/v1/nodes/{node}/maintenance"), node_text).await
             }
             (None, None) => {
-                let text = |page: &MaintenanceList| windows_text(&page.windows);
-                self.source.show(&self.page.route("/v1/maintenance")?, text).await
+                let api = self.source.api()?;
+                let listing = Listing::new(List::new(&api, "/v1/maintenance", "windows"), self.source.output());
+                self.page.show(listing, |page: &MaintenanceList| windows_text(&page.windows)).await.map(drop)
             }
         }
     }

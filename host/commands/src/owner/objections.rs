@@ -10,10 +10,12 @@ use serde_json::Value;
 
 use crate::block_on;
 use crate::client::decode;
+use crate::client::pages::List;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
+use crate::options::pages::{Listing, PageOptions};
 use crate::options::resolve;
-use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::source::ReadOptions;
 use crate::options::values::public_text;
 use crate::text::{Columns, field, pairs, short, time};
 
@@ -90,7 +92,9 @@ impl Objections {
             (None, None) => {
                 let (filter, none) =
                     if self.open { ("&open=true", "no open objections") } else { ("", "no objections") };
-                self.source.show(&(self.page.route("/v1/objections")? + filter), |page| table(page).text(none)).await
+                let api = self.source.api()?;
+                let list = List::new(&api, "/v1/objections", "objections").with(filter);
+                self.page.show(Listing::new(list, self.source.output()), |page| table(page).text(none)).await.map(drop)
             }
         }
     }

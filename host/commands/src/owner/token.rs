@@ -51,7 +51,7 @@ impl PrintToken {
         };
         let key = load_key(&file)?;
 
-        let SigningContext { cluster, now_ms } = SigningContext::fetch(&source.api_for_key(&file)?).await?;
+        let SigningContext { cluster, now_ms, .. } = SigningContext::fetch(&source.api_for_key(&file)?).await?;
         let expires_ms = now_ms.saturating_add(self.valid_for);
         let token = key_token(&key, &cluster.to_string(), Scope::Everything, expires_ms);
 

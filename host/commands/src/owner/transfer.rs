@@ -51,7 +51,7 @@ impl Transfer {
             self.confirm.ask(&format!("Move {points} to the wallet of {to}? This cannot be undone."))?;
         }
 
-        let signing = sign.context(&api).await?;
+        let signing = sign.context(&api).await?.given(sequence);
         let sequence = match sequence {
             Some(sequence) => sequence,
             None if sign.is_offline() => signing.sequence(None),

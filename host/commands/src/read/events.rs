@@ -8,6 +8,7 @@ use api::events::EventKind;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures_util::future::BoxFuture;
+use rest::bus::STORED_EVENTS;
 use sentences::line;
 pub use sentences::{author, change_text};
 use serde_json::{Value, json};
@@ -17,12 +18,16 @@ use crate::client::{Download, printable};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
+use crate::options::pages::note_shortened;
 use crate::text::{note, print};
 
 /// Largest event. A node's events are short lines.
 const EVENT_BYTES: usize = 1 << 20;
 /// Longest time without data on a stream. The node sends keep-alives more often.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Number of past events in a terminal, and before new ones.
+const RECENT: usize = 20;
 
 /// Show recent events, and with --follow also new ones
 ///
@@ -37,9 +42,10 @@ pub struct Watch {
     /// Continue with new events until Ctrl-C
     #[arg(long, short)]
     follow: bool,
-    /// Start with the last N events; with --kinds, of these kinds
-    #[arg(long, alias = "last", value_name = "N", default_value_t = 20)]
-    limit: u16,
+    /// Start with the last N events of the chosen kinds; without it, JSON and pipes get all that the node has, and a
+    /// terminal or --follow 20
+    #[arg(long, alias = "last", value_name = "N")]
+    limit: Option<u16>,
     /// Show only these kinds of events, separated by commas
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = kind_names())]
     kinds: Vec<String>,
@@ -54,7 +60,14 @@ impl Watch {
 
     async fn execute(self) -> Result<(), Failure> {
         let api = self.source.node_api()?;
-        let mut route = format!("/v1/events?recent={}&follow={}", self.limit, self.follow);
+        let output = self.source.output;
+        let asked = self.limit.map(usize::from);
+        let limit = if self.follow { asked.or(Some(RECENT)) } else { output.limit(asked, RECENT) };
+
+        // A table reads all events, to say how many there are.
+        let is_counting = !self.follow && output.output == Format::Table;
+        let recent = limit.filter(|_| !is_counting).unwrap_or(STORED_EVENTS);
+        let mut route = format!("/v1/events?recent={recent}&follow={}", self.follow);
         if !self.kinds.is_empty() {
             route.push_str("&kinds=");
             route.push_str(&self.kinds.join(","));
@@ -62,13 +75,20 @@ impl Watch {
 
         let mut reader = EventReader::new(api.stream(&route).await?);
         let mut is_empty = true;
+        let mut lines = Vec::new();
         while let Some(event) = reader.next_event().await? {
             is_empty = false;
             let text = match self.source.output.output {
                 Format::Json => format!("{}\n", json!({ "id": event.id, "event": event.kind, "data": event.data })),
                 Format::Table => line(&event.kind, &event.data),
             };
-            print(&text)?;
+            if is_counting { lines.push(text) } else { print(&text)? }
+        }
+
+        let left_out = lines.len().saturating_sub(limit.unwrap_or(usize::MAX));
+        lines.iter().skip(left_out).try_for_each(|line| print(line))?;
+        if left_out > 0 {
+            note_shortened(lines.len() - left_out, &lines.len());
         }
 
         if self.follow {

@@ -1,19 +1,21 @@
 //! `pingward forecast`: shows which nodes are likely to go down, and learns the constants of the forecast.
 
-use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, Nodes, ScoredConstants};
+use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, ScoredConstants};
 use clap::{Args, Subcommand};
 use kernel::members::reliability::NoForecast;
-use serde_json::Value;
 
 use crate::block_on;
+use crate::client::pages::{List, Page, Position};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::whole_units;
+use crate::options::output::Format;
+use crate::options::pages;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::read::figures::known_figures;
-use crate::text::{Columns, field, pluralize, short};
+use crate::text::{Columns, field, pluralize, print, short};
 
 /// Show which nodes are likely to go down
 ///
@@ -38,9 +40,9 @@ pub struct Forecast {
     /// Rank by the chance of going down within 1h, 6h or 24h; the default is 6h
     #[arg(long = "for", alias = "hours", value_name = "DURATION", value_parser = horizon)]
     hours: Option<String>,
-    /// Show at most N nodes; the default is 20
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
-    limit: Option<u32>,
+    /// Show at most N nodes; without it, JSON and pipes get all, and a terminal 20
+    #[arg(long, value_name = "N", value_parser = pages::limit)]
+    limit: Option<usize>,
     #[command(flatten)]
     source: ReadOptions,
     #[command(subcommand)]
@@ -83,23 +85,39 @@ impl Forecast {
     /// Shows the forecast for the network, and the nodes that are most likely to go down.
     async fn show_ranking(&self, api: &ApiClient) -> Result<(), Failure> {
         let hours = self.hours.as_deref().unwrap_or("6");
-        let limit = self.limit.unwrap_or(20);
+        let limit = self.source.output().limit(self.limit, 20);
 
-        let mut answer = api.get("/v1/forecast").await?;
+        let answer = api.get("/v1/forecast").await?;
         let network: NetworkForecast = decode(&answer)?;
         let is_first_week = network.horizons.is_empty();
 
         let sort = if is_first_week { "failures_7d".into() } else { format!("down_{hours}h_percent") };
-        let page = api.get(&format!("/v1/nodes?sort=-{sort}&limit={limit}")).await?;
-        let sent = page.get("nodes").and_then(Value::as_array).into_iter().flatten().cloned();
         let is_ranked = |node: &NodeView| !known_figures(std::slice::from_ref(node), |name| name == sort).is_empty();
-        let (nodes, sent): (Vec<_>, Vec<_>) =
-            decode::<Nodes>(&page)?.nodes.into_iter().zip(sent).filter(|(node, _)| is_ranked(node)).unzip();
-
-        if let Some(answer) = answer.as_object_mut() {
-            answer.insert("nodes".into(), sent.into());
+        let list = List::new(api, "/v1/nodes", "nodes").with(&format!("&role=follower&sort=-{sort}"));
+        if self.source.output().output == Format::Json {
+            return pages::print_selection(&list, limit, decode(&answer)?, |item| Ok(is_ranked(&decode(item)?))).await;
         }
-        self.source.output().print(&answer, |_| ranking_text(&network, &nodes, hours))
+
+        let mut nodes = Vec::new();
+        let mut total = None;
+        let mut add = |page: Page| {
+            total = page.next().and_then(|_| page.fields.get("total")?.as_u64());
+            for item in page.items {
+                match decode(&item)? {
+                    node if is_ranked(&node) => nodes.push(node),
+                    _ => total = None,
+                }
+            }
+            Ok(())
+        };
+        list.read(&Position::Default, limit, &mut add).await?;
+
+        print(&ranking_text(&network, &nodes, hours))?;
+        let ranked = total.map(|members| if is_first_week { members } else { network.forecasts.into() });
+        if let Some(ranked) = ranked.filter(|ranked| *ranked > nodes.len() as u64) {
+            pages::note_shortened(nodes.len(), &ranked);
+        }
+        Ok(())
     }
 }
 

@@ -4,7 +4,7 @@ mod remove;
 mod set;
 mod text;
 
-use api::view::{self, NodeState, NodeView, StateFilter, UptimeShare};
+use api::view::{self, NodeState, StateFilter, UptimeShare};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
@@ -16,11 +16,13 @@ use text::{Uptimes, sorted_nodes_text};
 pub use text::{node_text, nodes_text};
 
 use crate::block_on;
-use crate::client::{ApiClient, decode, query_parameters};
+use crate::client::pages::List;
+use crate::client::query_parameters;
 use crate::failure::Failure;
 use crate::options::output::Format;
-use crate::options::source::{PageOptions, ReadOptions, read_by_name};
-use crate::text::{note, print};
+use crate::options::pages::{Listing, PageOptions};
+use crate::options::source::ReadOptions;
+use crate::text::note;
 
 /// Show the nodes, or one of them with its strikes and checks
 #[derive(Debug, Args)]
@@ -55,7 +57,7 @@ pub struct Nodes {
         default_missing_value = "true"
     )]
     open: Option<bool>,
-    /// Show only nodes in this state; not_up shows all that do not serve
+    /// Show only nodes in this state; not_up shows all that do not serve, and banned all whose ban is in force
     #[arg(long, value_name = "STATE", value_parser = PossibleValuesParser::new(StateFilter::codes()))]
     state: Option<String>,
     /// Show only nodes with this standing
@@ -97,10 +99,11 @@ impl Nodes {
     }
 
     /// The options that select nodes, as parameters of a query.
-    fn filters(&self, state: Option<&str>) -> String {
+    fn filters(&self) -> String {
         let labels = LabelFilter::parameter(&self.label);
         query_parameters(&[
-            ("state", &state.map(String::from)),
+            ("open", &self.open.map(|open| open.to_string())),
+            ("state", &self.state),
             ("standing", &self.standing),
             ("role", &self.role),
             ("name", &self.name),
@@ -133,54 +136,25 @@ impl Nodes {
         }
     }
 
-    /// The nodes that people expect under `down` or `banned`, although they have another state. A dead follower is
-    /// soon `banned`, and a banned service that still fails is `down`.
-    async fn related_nodes(&self, api: &ApiClient) -> Result<Vec<NodeView>, Failure> {
-        let filter = self.state.as_deref().and_then(StateFilter::parse);
-        let Some(StateFilter::Is(wanted @ (NodeState::Down | NodeState::Banned))) = filter else {
-            return Ok(Vec::new());
-        };
-
-        let route = format!("/v1/nodes?limit={}{}", self.page.limit, self.filters(Some(StateFilter::NOT_UP)));
-        let Some(view::Nodes { mut nodes, .. }) = api.read_if_offered(&route).await? else { return Ok(Vec::new()) };
-
-        nodes.retain(|node| node.state.state != Some(wanted) && (wanted == NodeState::Down || node.banned));
-        nodes.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(nodes)
-    }
-
     async fn list(&self) -> Result<(), Failure> {
         let api = self.source.api()?;
-        let filters = self.filters(self.state.as_deref());
-        let is_table = self.source.output().output == Format::Table;
+        let output = self.source.output();
+        let is_table = output.output == Format::Table;
 
         let answer = if is_table { api.read_if_offered::<Uptimes>("/v1/page/uptimes").await } else { Ok(None) };
         let uptimes = answer.as_ref().ok().and_then(Option::as_ref);
 
-        if is_table && self.open.is_none() && self.sort.is_none() && !self.page.has_position() {
-            let limit = usize::try_from(self.page.limit).unwrap_or(usize::MAX);
-            let (nodes, more) = connected_first(&api, &filters, limit).await?;
-            let related = self.related_nodes(&api).await?;
+        // Nodes that left long ago must not hide the connected ones.
+        let orders: &[&str] = if self.open.is_some() { &["name"] } else { &["connected_first", "name"] };
+        let sort = self.sort.as_deref();
+        let listing =
+            Listing::new(List::new(&api, "/v1/nodes", "nodes").with(&self.filters()), output).sorted(sort, orders);
+        self.page.show(listing, |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort)).await?;
 
-            if !nodes.is_empty() || related.is_empty() {
-                print(&sorted_nodes_text(&nodes, uptimes, None))?;
-            }
-            if !related.is_empty() {
-                let table = sorted_nodes_text(&related, uptimes, None);
-                print(&format!("Not up, but in another state (--state not_up shows all):\n{table}"))?;
-            }
-
-            if let Some(options) = more {
-                note(&format!("there are more: add {options}"));
-            }
-        } else {
-            let open = self.open.map(|open| format!("&open={open}")).unwrap_or_default();
-            let route = format!("{}{open}{filters}", self.page.route("/v1/nodes")?);
-            let sort = self.sort.as_deref();
-            let text = |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort);
-            self.source.show_sorted_from(api, &route, (&self.page, sort), text).await?;
+        // A dead follower is soon `banned`, so this state alone can look like good news.
+        if is_table && self.state.as_deref().and_then(StateFilter::parse) == Some(StateFilter::Is(NodeState::Down)) {
+            note("nodes that are banned or absent have other states; `--state not_up` shows all that do not serve");
         }
-
         if let Err(failure) = answer {
             note(&format!("warning: cannot read the uptimes: {}", failure.message));
         }
@@ -200,42 +174,6 @@ fn sort_field(text: &str) -> Result<String, String> {
     if is_field { Ok(text.into()) } else { Err("use a field such as `name` or `joined_round`".into()) }
 }
 
-/// Lists nodes by name, and connected ones first, because nodes that left long ago must not hide them. Returns at most `limit` nodes. If
-/// there are more, also returns the command-line options that continue the list.
-async fn connected_first(
-    api: &ApiClient,
-    filter: &str,
-    limit: usize,
-) -> Result<(Vec<NodeView>, Option<String>), Failure> {
-    let mut nodes: Vec<NodeView> = Vec::new();
-    let mut more = None;
-
-    for (open, option) in [(true, "--open"), (false, "--open=false")] {
-        let mut after = None;
-        while more.is_none() {
-            let remaining = limit.saturating_sub(nodes.len());
-            let from = after.as_ref().map(|after| format!("&after={after}")).unwrap_or_default();
-            // At the limit, request one more node to see whether there are more.
-            let route = format!("/v1/nodes?limit={}&open={open}{from}{filter}", remaining.max(1));
-            let (answer, sort) = read_by_name(api, &route).await?;
-            let page: view::Nodes = decode(&answer)?;
-
-            if remaining == 0 && !page.nodes.is_empty() {
-                let from = after.as_ref().map(|after| format!(" --after {after}")).unwrap_or_default();
-                more = Some(format!("{option}{sort}{from}"));
-                break;
-            }
-
-            nodes.extend(page.nodes);
-            match page.links.next {
-                Some(next) => after = Some(next),
-                None => break,
-            }
-        }
-    }
-    Ok((nodes, more))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -249,6 +187,6 @@ mod tests {
         }
         let words = ["nodes", "--name", "a.org", "--list", "m", "--label", "Country=DE", "--label", "host=A & B"];
         let line = <Line as clap::Parser>::parse_from(words);
-        assert_eq!(line.nodes.filters(None), "&name=a.org&list=m&label=country%3DDE%3Bhost%3DA%20%26%20B");
+        assert_eq!(line.nodes.filters(), "&name=a.org&list=m&label=country%3DDE%3Bhost%3DA%20%26%20B");
     }
 }

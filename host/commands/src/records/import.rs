@@ -40,12 +40,12 @@ const HINT: &str = "use the output of `pingward record watch --after 0 --once --
 /// running the command without FILE on a super. Wrong keys can make forged records valid.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward record watch --after 0 --once --output json --api http://10.0.0.7:8080 > records.jsonl
+  pingward record watch --once --json --api http://10.0.0.7:8080 > all.new && mv all.new records.jsonl
   pingward record import records.jsonl --keys keys.json --config validator-1/node.toml
   pingward record import --keys keys.json --config super-1/node.toml")]
 pub struct Import {
     /// The export; `-` reads standard input
-    #[arg(value_name = "FILE", required_unless_present = "keys")]
+    #[arg(value_name = "FILE|-", required_unless_present = "keys")]
     file: Option<PathBuf>,
     /// The output of `pingward validators keys` that was saved with the export, for validators that a restored backup lacks
     #[arg(long, value_name = "FILE")]

@@ -5,25 +5,28 @@ use std::path::PathBuf;
 use api::view::{MissingRecords, RecordsPage};
 use clap::Args;
 use kernel::{Digest, NodeId};
+use serde::Deserialize;
 
 use super::reader::ReaderOptions;
 use super::record::{body_of, reason_of};
 use super::submit::read_body;
+use crate::client::pages;
 use crate::client::{decode, query_parameters};
 use crate::failure::Failure;
-use crate::options::output::{Format, print_list_notes};
-use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::output::Format;
+use crate::options::pages::{Listing, PageOptions};
+use crate::options::source::ReadOptions;
 use crate::options::values::{public_key, time_text};
 use crate::text::{Columns, NONE, field, note, short, time};
 
-/// List sealed records: the newest ones, or those of an author, a period or a file
+/// List sealed records: all, or those of an author, a period or a file
 ///
 /// The list includes records from before a restore of the cluster. For a search, a follower or validator also asks the
 /// validators if it lacks records.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record list --api http://127.0.0.1:8081
-  pingward record list --after 0 --limit 1000 --output json
+  pingward record list --output json
   pingward record list --author 8a88e3dd… --from 2026-01-31T12:00:00Z
   pingward record list --file release.sha256")]
 pub struct List {
@@ -50,6 +53,13 @@ pub struct List {
     page: PageOptions,
 }
 
+/// What a node says about the records that it could not search.
+#[derive(Deserialize)]
+struct Gaps {
+    complete: Option<bool>,
+    missing: Option<MissingRecords>,
+}
+
 impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let body = self.file.as_deref().map(read_body).transpose()?;
@@ -63,19 +73,21 @@ impl List {
         ]);
 
         let api = self.source.with_level(self.source.connection.node_api()?);
-        let answer = self.reader.get(&api, &(self.page.route("/v1/records")? + &query)).await?;
-        let page: RecordsPage = decode(&answer)?;
-        let is_complete = page.complete != Some(false);
+        let reading = self.reader.client(&api)?;
+        let listing =
+            Listing::new(pages::List::new(&reading, "/v1/records", "records").with(&query), self.source.output());
 
-        let none = match (query.is_empty(), is_complete) {
+        let none = |is_complete| match (query.is_empty(), is_complete) {
             (true, _) => "no sealed records",
             (false, true) => "no sealed record matches",
             (false, false) => "no match among the records that could be searched",
         };
-        self.source.output().show(&answer, |page| table(page).text(none))?;
+        let text = |page: &RecordsPage| table(page).text(none(page.complete != Some(false)));
+        let shown = self.page.show(listing, text).await.map_err(|failure| self.reader.explain(failure))?;
+        let Gaps { complete, missing } = decode(&shown.fields.into())?;
 
         // A script must not take this for proof that no such record exists.
-        if !query.is_empty() && page.records.is_empty() && page.missing == Some(MissingRecords::Unreachable) {
+        if !query.is_empty() && shown.count == 0 && missing == Some(MissingRecords::Unreachable) {
             let hint = "retry later, or ask a validator; `pingward validators list` shows which ones have all records";
             return Err(
                 Failure::new("a matching record may exist, but some records cannot be reached", hint).at(api.address())
@@ -83,10 +95,9 @@ impl List {
         }
 
         if self.source.output().output == Format::Table {
-            print_list_notes(&decode(&answer)?);
-            if page.missing == Some(MissingRecords::Deleted) {
+            if missing == Some(MissingRecords::Deleted) {
                 note("records that the cluster has deleted or given up are left out; an export may have them");
-            } else if !is_complete {
+            } else if complete == Some(false) {
                 note("records may be missing here, because this node does not have all; a validator may have more");
             }
         }

@@ -24,22 +24,26 @@ impl ReaderOptions {
         Ok(Some(load_key(file)?.into()))
     }
 
-    /// Reads a route. The key takes the place of any token.
-    pub(super) async fn get(&self, api: &ApiClient, route: &str) -> Result<Value, Failure> {
-        let (api, hint) = match self.signer()? {
-            Some(signer) => (
-                api.clone().authorized(None).reading_within(Scope::Records, &signer),
-                "use the author's key, and ask a node of release 0.11.0 or later that is connected to its cluster",
-            ),
-            None => (
-                api.clone(),
-                "authors and owners add --key FILE; the node's operator adds --config FILE or --token-file FILE",
-            ),
-        };
+    /// A client that reads with the key, which takes the place of any token.
+    pub(super) fn client(&self, api: &ApiClient) -> Result<ApiClient, Failure> {
+        Ok(match self.signer()? {
+            Some(signer) => api.clone().authorized(None).reading_within(Scope::Records, &signer),
+            None => api.clone(),
+        })
+    }
 
-        match api.get(route).await {
-            Err(failure) if failure.has_code(Code::NoToken) => Err(Failure { hint: Some(hint.into()), ..failure }),
-            answer => answer,
-        }
+    /// Says who may read, if a read was refused.
+    pub(super) fn explain(&self, failure: Failure) -> Failure {
+        let hint = match self.key {
+            Some(_) => {
+                "use the author's key, and ask a node of release 0.11.0 or later that is connected to its cluster"
+            }
+            None => "authors and owners add --key FILE; the node's operator adds --config FILE or --token-file FILE",
+        };
+        if failure.has_code(Code::NoToken) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
+    }
+
+    pub(super) async fn get(&self, api: &ApiClient, route: &str) -> Result<Value, Failure> {
+        self.client(api)?.get(route).await.map_err(|failure| self.explain(failure))
     }
 }

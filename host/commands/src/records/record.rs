@@ -9,6 +9,7 @@ use http::Method;
 use super::import::Import;
 use super::list::List;
 use super::reader::ReaderOptions;
+use super::saved::with_body;
 use super::submit::Submit;
 use super::watch::Watch;
 use crate::block_on;
@@ -69,11 +70,13 @@ pub(super) fn signers(certificate: &CertificateView) -> String {
 }
 
 /// Get a record and its certificate from any node
+///
+/// The body is checked against the digest. `pingward verify` also checks the signatures.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record get sha256:8a88e3dd…
-  pingward record get 8a88e3dd… --output json > record.json     for `pingward verify`
-  pingward record get 8a88e3dd… --body > data                   only the body")]
+  pingward record get 8a88e3dd… --output json > record.new && mv record.new record.json
+  pingward record get 8a88e3dd… --body > data.new && mv data.new data")]
 pub struct Get {
     /// `sha256:` and 64 hex digits, or at least 8 of the digits
     #[arg(value_name = "DIGEST")]
@@ -90,12 +93,18 @@ pub struct Get {
 impl Get {
     async fn run(self) -> Result<(), Failure> {
         let api = self.source.node_api()?;
-        let answer = self.reader.get(&api, &format!("/v1/records/{}", resolve::record(&self.digest)?)).await?;
+        let asked = resolve::record(&self.digest)?;
+        let answer = self.reader.get(&api, &format!("/v1/records/{asked}")).await?;
+
+        let record: RecordView = decode(&answer)?;
+        check_digest(&record, &asked).map_err(|why| {
+            let message = format!("the node has sent a wrong record: {why}");
+            Failure::new(message, "ask another node, and tell the operator of this one").at(api.address())
+        })?;
         if !self.body {
             return self.source.output.show(&answer, record_text);
         }
 
-        let record: RecordView = decode(&answer)?;
         let body = body_of(&record).ok_or_else(|| {
             let hint = match record.state.as_str() {
                 "refused" => "only validators have it, for an hour after the refusal",
@@ -105,6 +114,15 @@ impl Get {
         })?;
         print_bytes(&body)
     }
+}
+
+/// Checks that a record is the one with this digest, or with these first digits of it.
+fn check_digest(record: &RecordView, asked: &str) -> Result<(), String> {
+    let digits = |digest: &str| digest.trim_start_matches("sha256:").to_owned();
+    if !digits(&record.digest).starts_with(&digits(asked)) {
+        return Err("it has another digest".into());
+    }
+    if record.body.is_some() { with_body(record).map(drop) } else { Ok(()) }
 }
 
 fn record_text(record: &RecordView) -> String {

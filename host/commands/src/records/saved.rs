@@ -35,11 +35,9 @@ pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
 
     let author: NodeId = parse_exact("author", &view.author)?;
     let record = match (&view.header, &view.body, &view.signature) {
-        (Some(header), Some(body), signature) => {
-            let body = decode_exact(body).ok_or("body: this is not base64")?;
-            let signature = signature.as_deref().map(parse_signature).transpose()?;
-            let record = Record::new(author, [header.as_bytes(), b"\n", &body].concat(), signature);
-            check_whole(&record, digest, header, &certificate.cluster)?;
+        (Some(header), Some(_), _) => {
+            let record = with_body(view)?;
+            check_whole(&record, header, &certificate.cluster)?;
             SealedRecord::Whole(record)
         }
         (None, None, None) if proof.verdict != Verdict::Signed => SealedRecord::Withheld { author, digest },
@@ -49,10 +47,21 @@ pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
     Ok(RecordWithProof { record, proof, ordered_ms: view.ordered_ms, at: LogIndex(0) })
 }
 
-fn check_whole(record: &Record, digest: Digest, header: &str, cluster: &str) -> Result<(), String> {
-    if record.digest() != digest {
+/// The record of a view, if its content has the digest that the view names.
+pub(super) fn with_body(view: &RecordView) -> Result<Record, String> {
+    let (header, body) = view.header.as_ref().zip(view.body.as_ref()).ok_or("its header or body is missing")?;
+    let body = decode_exact(body).ok_or("body: this is not base64")?;
+    let signature = view.signature.as_deref().map(parse_signature).transpose()?;
+
+    let record =
+        Record::new(parse_exact("author", &view.author)?, [header.as_bytes(), b"\n", &body].concat(), signature);
+    if record.digest() != parse_exact("digest", &view.digest)? {
         return Err("its author, header and body do not match its digest".into());
     }
+    Ok(record)
+}
+
+fn check_whole(record: &Record, header: &str, cluster: &str) -> Result<(), String> {
     if record.signature.is_some() && !record.is_signed() {
         return Err("its author's signature is invalid".into());
     }

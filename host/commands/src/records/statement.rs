@@ -42,7 +42,7 @@ impl StatementCommand {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward statement get follower-1
-  pingward statement get follower-1 --round 720 --output json > statement.json")]
+  pingward statement get follower-1 --round 720 --json > round.new && mv round.new statement.json")]
 pub struct GetStatement {
     /// The node's key, at least 8 digits of it, or its name; or the key of a wallet. The default is the follower of
     /// --config

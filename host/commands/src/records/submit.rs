@@ -24,6 +24,7 @@ use super::resume::ResumeId;
 use super::submission::{Submission, WaitFor, receipt_text};
 use crate::client::{ApiClient, SigningContext, unless_private};
 use crate::failure::Failure;
+use crate::files;
 use crate::options::connection::ConnectionOptions;
 use crate::signed::{Request, SignOptions};
 use crate::text::note;
@@ -161,7 +162,7 @@ impl Submit {
             repeat.push_str(" --wait ordered");
         }
 
-        let needs_input = self.file.as_os_str() == "-";
+        let needs_input = files::is_standard(&self.file);
         Submission { digest, wait: self.wait, repeat, needs_input, key_option, connection: self.connection.as_typed() }
     }
 
@@ -188,17 +189,12 @@ async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, 
 }
 
 pub(super) fn read_body(file: &Path) -> Result<Vec<u8>, Failure> {
-    let read = if file.as_os_str() == "-" {
-        input::Limited::new(std::io::stdin(), "the body", RECORD_BODY as u64).into_bytes()
-    } else {
-        input::read_bytes(file, RECORD_BODY as u64)
-    };
-
+    let read = files::open_limited(file, RECORD_BODY as u64).and_then(input::Limited::into_bytes);
     read.map_err(|error| {
         if input::is_too_large(&error) {
             let hint = "split it into several records, or record its digest and store the data elsewhere";
             return Failure::new(format!("the body has more than {RECORD_BODY} bytes"), hint);
         }
-        Failure::new(format!("{} cannot be read: {error}", file.display()), "name a file, or `-` for standard input")
+        files::read_failure(&error, &files::input_name(file), "name a file, or `-` for standard input")
     })
 }

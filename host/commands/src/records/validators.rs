@@ -119,7 +119,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
 /// from a super that you trust. A follower or validator sends its own copy, without the signature.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward validators keys > keys.json")]
+  pingward validators keys > keys.new && mv keys.new keys.json")]
 pub struct Keys {
     #[command(flatten)]
     reader: ReaderOptions,

@@ -18,7 +18,7 @@ use super::saved::rebuild;
 use super::statement::holding_text;
 use super::submit::read_body;
 use crate::failure::Failure;
-use crate::options::output::Format;
+use crate::options::output::{Format, indented};
 use crate::text::{pluralize, print};
 
 #[cfg(test)]
@@ -42,18 +42,18 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
 /// A gap is no failure; a damaged line is.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward validators keys > keys.json
+  pingward validators keys > keys.new && mv keys.new keys.json
   pingward verify record.json --keys keys.json
   pingward verify receipt.json --file reading.json --keys keys.json
   pingward statement verify statement.json --keys keys.json")]
 pub struct Verify {
     /// One or more records or statements, as JSON; `-` reads standard input
-    #[arg(value_name = "FILE")]
+    #[arg(value_name = "FILE|-")]
     file: PathBuf,
     /// The file with the validators' keys: the output of `pingward validators keys`
     #[arg(long, value_name = "FILE")]
     keys: Option<PathBuf>,
-    /// Check that this file is the record's body; a receipt of `record submit` needs it
+    /// Check that the validators have signed this file, and not refused it; a receipt of `record submit` needs it
     #[arg(long = "file", value_name = "FILE|-")]
     body: Option<PathBuf>,
     #[command(flatten)]
@@ -62,9 +62,6 @@ pub struct Verify {
 
 impl Verify {
     pub fn run(self) -> Result<(), Failure> {
-        if self.file.as_os_str() == "-" && self.body.as_ref() == Some(&self.file) {
-            return Err(Failure::usage("FILE and --file cannot both be standard input", "name a file for one of them"));
-        }
         let mut file = SavedFile::open(&self.file, FILE_HINT)?;
         let keys = self.keys.as_deref().map(read_keys).transpose()?.map(|(directory, _)| directory);
 
@@ -106,6 +103,9 @@ impl Verify {
             return Err(with_other_records(failure, summary));
         }
         let summary = summary.ok_or_else(unknown_signers)?;
+        if self.body.is_some() && summary.refused > 0 {
+            return Err(refused_file(&summary));
+        }
         if is_json { print_json(&summary, digests, times) } else { print(&summary.text()) }
     }
 
@@ -159,10 +159,6 @@ fn print_json(summary: &Summary, digests: Spool, times: Spool) -> Result<(), Fai
     print(&format!("\n  }},\n  \"valid\": {}\n}}\n", summary.count))
 }
 
-fn indented(value: &Value, indent: &str) -> String {
-    format!("{value:#}").replace('\n', &format!("\n{indent}"))
-}
-
 /// Lists the bad entries of a file, with the hint for the first one.
 fn faults(file: &SavedFile) -> Option<Failure> {
     let failure = Failure { message: file.fault_lines().join("\n  "), ..file.first_fault()?.clone() };
@@ -180,6 +176,17 @@ fn with_other_records(mut failure: Failure, summary: Option<Summary>) -> Failure
     let others = pluralize(&summary.count, "other record is", "other records are");
     failure.message.push_str(&format!("\n  {others} intact\n  {}", summary.range_lines().join("\n  ")));
     summary.fields().into_iter().fold(failure, |failure, (name, value)| failure.with(name, value))
+}
+
+/// The proof is valid, but it does not vouch for the file.
+fn refused_file(summary: &Summary) -> Failure {
+    let message = format!("the validators have refused this file: {}", crate::client::printable(&summary.refusal));
+    let failure =
+        Failure::new(message, "do not use it as a signed file; `pingward policy list` shows the signing policy");
+    summary
+        .fields()
+        .into_iter()
+        .fold(failure.with("cause", "refused"), |failure, (name, value)| failure.with(name, value))
 }
 
 fn unknown_signers() -> Failure {

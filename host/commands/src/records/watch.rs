@@ -8,6 +8,7 @@ use api::view::RecordView;
 use clap::Args;
 use kernel::IdPrefix;
 use kernel::base::plain;
+use rest::paging::START;
 use serde_json::{Value, json};
 
 use super::record::{body_of, reason_of, without_body};
@@ -29,12 +30,12 @@ const MAX_FAULTS: usize = 8;
 /// in the order in which records were sealed. To continue later, pass the last `place` to --after. `pingward record import`
 /// reads such lines.
 ///
-/// With --after and --once, exit code 0 means that the output has every record that was sealed when the command began.
+/// With --once, exit code 0 means that the output has every record that was sealed when the command began.
 /// Records that were deleted by storage limits or given up are named, and do not count.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record watch --api http://127.0.0.1:8081
-  pingward record watch --after 0 --once --output json > all.jsonl     all records that this node stores
+  pingward record watch --once --output json > all.new && mv all.new all.jsonl
   pingward record watch --author 8a88e3dd…")]
 pub struct Watch {
     /// Start after this `place` of --output json, which is not a sequence number; 0 starts with the oldest record that the node stores
@@ -43,7 +44,7 @@ pub struct Watch {
     /// Show only records of this author: its key, or at least 8 digits of it
     #[arg(long, value_name = "KEY", value_parser = author)]
     author: Option<IdPrefix>,
-    /// Exit after the existing records
+    /// Exit after the existing records; without --after, these are all that the node stores
     #[arg(long, alias = "no-follow")]
     once: bool,
     #[command(flatten)]
@@ -56,7 +57,7 @@ impl Watch {
         let mut printer = Printer {
             watch: &self,
             api: &api,
-            place: self.after.clone(),
+            place: self.after.clone().or_else(|| self.once.then(|| START.into())),
             printed: 0,
             lacks_bodies: false,
             has_end_mark: None,

@@ -101,8 +101,8 @@ pub(super) fn check_node(program: &Program, config: &Config) -> Result<(), Failu
     program.require_role(config.role).map_err(at_file)?;
     block_on(async { Ok(server::check_start(config).await?) }).map_err(at_file)?;
 
-    for remark in &config.warnings {
-        note(&format!("note: {remark}"));
+    for warning in &config.warnings {
+        note(&format!("warning: {warning}"));
     }
 
     if let Some(files) = &config.tls {

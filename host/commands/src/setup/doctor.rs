@@ -108,9 +108,8 @@ impl Doctor {
 
         let mut findings =
             vec![Finding::ok("config", format!("{}, a {} of `{}`", config.name, config.role, config.cluster_id))];
-        findings.extend(
-            config.warnings.iter().map(|warning| Finding::warning("config", warning, "correct or remove the key")),
-        );
+        findings
+            .extend(config.warnings.iter().map(|warning| Finding::warning("config", warning, "correct or remove it")));
         findings.extend(files::check(&config));
 
         // A problem with these files would be reported twice.

@@ -60,7 +60,18 @@ impl Health {
             Probe::Live => ("live", "/livez"),
             Probe::Ready => ("ready", "/readyz"),
         };
-        api.download(route, &mut |_| Ok(())).await?;
+        let mut first_sign = None;
+        let mut keep_first = |piece: &[u8]| {
+            first_sign = first_sign.or(piece.trim_ascii_start().first().copied());
+            Ok(())
+        };
+        api.download(route, &mut keep_first).await?;
+
+        // Many web servers answer every path with a page.
+        if first_sign == Some(b'<') {
+            let hint = "check the address: the API is the node's `listen.rest`, or a proxy's URL with its path";
+            return Err(Failure::new("a web page answers, and not a node", hint).at(api.address()));
+        }
         self.connection.output.print(&json!({ word: true }), |_| format!("{word}\n"))
     }
 }

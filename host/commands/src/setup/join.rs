@@ -52,7 +52,7 @@ pub struct Join {
     #[arg(env = "PINGWARD_JOIN_TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// Read the token from a file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE|-")]
     from_file: Option<PathBuf>,
     /// Only write the files; the node joins when `pingward run` or a service starts it
     #[arg(long)]

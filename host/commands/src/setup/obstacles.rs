@@ -22,7 +22,8 @@ pub(super) fn find(program: &Program, config: &Config) -> Vec<Failure> {
         obstacles.push(Failure::new(&problem.message, &problem.hint));
     }
     for (slot, source) in &config.policies {
-        let is_missing = matches!(&source.component, Component::File(file) if !file.is_file());
+        let is_missing =
+            matches!(&source.component, Component::File(file) if !config::paths::may_exist(file) || file.is_dir());
         // The defaults are valid, and compiling them would take seconds.
         if !is_missing && !config.default_policies.contains_key(slot) {
             obstacles.extend(check_policy(program, config, *slot, source).err());

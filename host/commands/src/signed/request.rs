@@ -2,8 +2,6 @@
 //!
 //! The file is the DSSE envelope that the API accepts, or a list of such envelopes.
 
-use std::fs::File;
-use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use api::envelope::{Envelope, EnvelopeSignature};
@@ -26,7 +24,7 @@ use super::Signer;
 use super::summary::Summary;
 use crate::client::{ApiClient, printable};
 use crate::failure::Failure;
-use crate::files::read_text;
+use crate::files::{Destination, Existing, read_text};
 use crate::text::pluralize;
 
 /// Maximum size of a file, which holds the claims for about 20,000 nodes.
@@ -207,6 +205,17 @@ impl Request {
 
     /// Sends the request to its route. `reason` is for the change log, and only a list of approvers has one.
     pub fn submit<'a>(&'a self, api: &'a ApiClient, reason: Option<String>) -> BoxFuture<'a, Result<Value, Failure>> {
+        self.send(api, reason, true)
+    }
+
+    /// Unless it may repeat an earlier request, it gets a new idempotency key. Two commands that have chosen the same
+    /// sequence then cannot both succeed.
+    pub(super) fn send<'a>(
+        &'a self,
+        api: &'a ApiClient,
+        reason: Option<String>,
+        may_repeat: bool,
+    ) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move {
             self.check_complete()?;
             let method = self.kind.method.clone();
@@ -214,7 +223,8 @@ impl Request {
             let envelope = self.envelope();
             match reason {
                 Some(reason) if self.needs_admin() => api.send(method, route, &SetApprovers { envelope, reason }).await,
-                Some(_) | None => api.send(method, route, &envelope).await,
+                _ if may_repeat && !self.needs_admin() => api.send_without_key(method, route, &envelope).await,
+                _ => api.send(method, route, &envelope).await,
             }
         })
     }
@@ -254,20 +264,11 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<Request>, Failure> {
     Request::parse_file(&text).map_err(|failure| failure.at(path.display().to_string()))
 }
 
-/// Never overwrites a file, because a slip could name a key. It makes no hard link, which USB sticks do not support.
+/// Never overwrites a file, because a slip could name a key.
 pub(super) fn create_file(path: &Path, requests: &[Request]) -> Result<(), Failure> {
-    let written = File::create_new(path)
-        .and_then(|mut file| file.write_all(file_text(requests).as_bytes()).and_then(|()| file.sync_all()));
-    written.map_err(|error| write_failure(path, &error))
+    Destination::find(path, Existing::Keep)?.shared().write(file_text(requests).as_bytes())
 }
 
 pub(super) fn replace_file(path: &Path, requests: &[Request]) -> Result<(), Failure> {
-    net::files::replace_file(path, file_text(requests).as_bytes()).map_err(|error| write_failure(path, &error))
-}
-
-fn write_failure(path: &Path, error: &std::io::Error) -> Failure {
-    if error.kind() == ErrorKind::AlreadyExists {
-        return Failure::new(format!("{} exists", path.display()), "delete it, or name another file");
-    }
-    Failure::new(format!("cannot write {}: {error}", path.display()), "check the folder and its free space")
+    Destination::find(path, Existing::Replace)?.write(file_text(requests).as_bytes())
 }

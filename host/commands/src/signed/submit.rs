@@ -39,7 +39,7 @@ const NAMED_NODES: usize = 10;
   pingward submit approval-anna.json approval-ben.json")]
 pub struct Submit {
     /// The files; their requests are sent in this order
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required = true, value_name = "FILE|-")]
     files: Vec<PathBuf>,
     /// For a list of approvers: the reason, stored in the change log
     #[arg(long, value_parser = reason)]
@@ -122,7 +122,7 @@ impl Submit {
             digest: request.record_digest(),
             wait: WaitFor::Sealed,
             repeat: format!("pingward submit {} --yes", files.join(" ")),
-            needs_input: false,
+            needs_input: self.files.iter().any(|file| crate::files::is_standard(file)),
             key_option: String::new(),
             connection: self.connection.as_typed(),
         };

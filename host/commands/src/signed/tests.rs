@@ -18,7 +18,7 @@ fn key(seed: u8) -> NodeKey {
 }
 
 fn signing() -> SigningContext {
-    SigningContext { cluster: ClusterId { id: "lab".into(), genesis: Genesis([5; 16]) }, now_ms: 0 }
+    SigningContext { cluster: ClusterId { id: "lab".into(), genesis: Genesis([5; 16]) }, now_ms: 0, may_repeat: false }
 }
 
 fn sign_only(valid: Option<u64>) -> SignOptions {
@@ -157,7 +157,7 @@ fn copies_of_a_request_are_combined_and_no_file_is_overwritten() {
     let counts: Vec<_> = read_requests(&files).unwrap().iter().map(|request| request.signers().count()).collect();
     assert_eq!(counts, [2, 1]);
 
-    assert!(write("a", signed(1, 3)).unwrap_err().message.ends_with("exists"));
+    assert!(write("a", signed(1, 3)).unwrap_err().message.ends_with("exists already"));
     let unsigned = write("d", Request::new(&approval(3), &[]).unwrap()).unwrap();
     assert_eq!(
         read_requests(std::slice::from_ref(&unsigned)).unwrap_err().location,

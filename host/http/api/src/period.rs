@@ -19,8 +19,8 @@ impl Period {
     /// All time.
     pub const ALL: Self = Self { from_ms: 0, to_ms: u64::MAX };
 
-    /// Parses the parameters `from` and `to`. Each is a time as in RFC 3339, or a day or month in UTC. As `to`, the
-    /// whole day or month is included.
+    /// Parses the parameters `from` and `to`. Each is a time in ms or as in RFC 3339, or a day or month in UTC. As
+    /// `to`, the whole day or month is included.
     ///
     /// # Errors
     /// `bad_query` if a time is invalid, or if the period is empty.
@@ -60,7 +60,7 @@ pub fn parse_time(parameter: &str, text: &str, zone: &TimeZone, is_end: bool) ->
         .map(|time| u64::try_from(time.as_millisecond()).unwrap_or(0))
         .ok_or_else(|| {
             Problem::new(Code::BadQuery, format!("{parameter}: `{text}` is not a time"))
-                .hint("use a day such as 2026-01-31, a month such as 2026-01, or a time such as 2026-01-31T12:00:00Z")
+                .hint("use a day such as 2026-01-31, a month such as 2026-01, a time such as 2026-01-31T12:00:00Z, or ms since 1970")
         })
 }
 
@@ -86,11 +86,18 @@ mod tests {
         assert_eq!(period(Some("1970-01-02"), Some("1970-01-03")).unwrap(), (day, 3 * day), "with the whole last day");
         assert_eq!(period(Some("1970-02"), Some("1970-02")).unwrap(), (31 * day, 59 * day), "a month");
         assert_eq!(period(Some("1970-01-01T01:00:00Z"), None).unwrap(), (3_600_000, u64::MAX));
+        assert_eq!(
+            period(Some("1767225600123"), Some("1767225600124")).unwrap(),
+            (1_767_225_600_123, 1_767_225_600_124)
+        );
         assert_eq!(period(Some("1970-01-01T02:00:00+01:00"), None).unwrap().0, 3_600_000);
         assert_eq!(period(Some("1970-01-01T02:00:00 01:00"), None).unwrap().0, 3_600_000, "a `+` in a URL");
 
         for (from, to) in [
             (Some("yesterday"), None),
+            (Some("1767225600"), None),
+            (Some("20260131"), None),
+            (Some("202601311200"), None),
             (Some("2026-13-01"), None),
             (Some("2026-01-01T10:00:00"), None),
             (Some("2026-01-02"), Some("2026-01-01")),

@@ -154,6 +154,7 @@ pub struct AddBody {
 
 /// The reason for a removal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 pub struct RemoveBody {
     /// Reason for the change log and the removed super, at most 200 characters.
     #[serde(default)]

@@ -59,8 +59,23 @@ pub fn by_name<T>(items: impl IntoIterator<Item = T>, name: impl Fn(&T) -> Optio
     items
 }
 
-/// Reads a time with its offset: RFC 3339, or with a space before the offset, or with `UTC` or `GMT` as the offset.
+/// Reads a time in any form that answers and commands print: ms since 1970, or with its offset.
 pub fn parse_time(text: &str) -> Option<Timestamp> {
+    parse_ms(text).or_else(|| parse_with_offset(text))
+}
+
+/// Smaller numbers are before 1973. They are rounds, seconds or dates without separators, and must not pass as ms.
+fn parse_ms(text: &str) -> Option<Timestamp> {
+    const EARLIEST_MS: i64 = 100_000_000_000;
+    // 202601311200 would be in 1976, and 20260131120000 in the year 2612.
+    let is_compact_date = matches!(text.len(), 12 | 14) && text.starts_with("20");
+
+    let ms = text.parse().ok().filter(|ms| *ms >= EARLIEST_MS && !is_compact_date)?;
+    Timestamp::from_millisecond(ms).ok()
+}
+
+/// Reads RFC 3339, also with a space before the offset, or with `UTC` or `GMT` as the offset.
+pub fn parse_with_offset(text: &str) -> Option<Timestamp> {
     text.parse().ok().or_else(|| {
         let in_utc = ["UTC", "utc", "GMT", "Z"].into_iter().find_map(|name| text.strip_suffix(name));
         let (time, offset) = match in_utc {

@@ -40,8 +40,9 @@ pub enum SocketError {
     #[error("{path} is not a socket; move it away")]
     NotASocket { path: PathBuf },
     /// Another process serves the socket.
-    #[error("this node is running already, and serves {path}; stop it first, or use another node.data_dir")]
-    InUse { path: PathBuf },
+    #[error("this node is running already{}, and serves {path}; stop it first, or use another node.data_dir",
+        process.map(|id| format!(" as process {id}")).unwrap_or_default())]
+    InUse { path: PathBuf, process: Option<i32> },
     /// The socket cannot be created.
     #[error("the admin socket {path} cannot be created")]
     Io {
@@ -55,19 +56,30 @@ pub enum SocketError {
 /// Fails if a process serves the admin socket of a data folder.
 pub fn check_unused(data_dir: &Path) -> Result<(), SocketError> {
     let path = data_dir.join(SOCKET_FILE);
-    if std::os::unix::net::UnixStream::connect(&path).is_ok() { Err(SocketError::InUse { path }) } else { Ok(()) }
+    let Ok(socket) = std::os::unix::net::UnixStream::connect(&path) else { return Ok(()) };
+    Err(SocketError::InUse { path, process: serving_process(socket) })
+}
+
+/// `None` outside of a runtime, and for a process in another container.
+fn serving_process(socket: std::os::unix::net::UnixStream) -> Option<i32> {
+    tokio::runtime::Handle::try_current().ok()?;
+    socket.set_nonblocking(true).ok()?;
+    tokio::net::UnixStream::from_std(socket).ok()?.peer_cred().ok()?.pid().filter(|id| *id > 0)
+}
+
+/// Fails if the path of a data folder is too long for its admin socket.
+pub fn check_length(data_dir: &Path) -> Result<(), SocketError> {
+    let path = data_dir.join(SOCKET_FILE);
+    let bytes = path.as_os_str().as_bytes().len();
+    if bytes > PATH_BYTES { Err(SocketError::TooLong { path, bytes }) } else { Ok(()) }
 }
 
 /// Creates the admin socket of a data folder, with mode 0600. A socket that an earlier run left is replaced.
 pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
     check_unused(data_dir)?;
+    check_length(data_dir)?;
 
     let path = data_dir.join(SOCKET_FILE);
-    let bytes = path.as_os_str().as_bytes().len();
-    if bytes > PATH_BYTES {
-        return Err(SocketError::TooLong { path, bytes });
-    }
-
     let failed = |source| SocketError::Io { path: path.clone(), source };
     match std::fs::symlink_metadata(&path) {
         Ok(metadata) if !metadata.file_type().is_socket() => return Err(SocketError::NotASocket { path }),

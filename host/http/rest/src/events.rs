@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::App;
+use crate::bus::STORED_EVENTS;
 use crate::bus::{EventId, Gap, Start, Subscription, Update};
+use crate::paging::START;
 use api::events::{EventKind, LaggedEvent};
 use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
@@ -32,11 +34,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Parameters of the stream.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct EventsQuery {
-    /// Continue after the event with this id. The header `Last-Event-ID`, which browsers send when they reconnect, does
-    /// the same and takes precedence.
+    /// Continue after the event with this id; 0 starts with the oldest stored one. The header `Last-Event-ID`, which
+    /// browsers send when they reconnect, does the same and takes precedence.
     pub after: Option<String>,
     /// Send only these kinds, separated by commas: `round`, `standing`, `ban`, `claim`, `record`, `policy`, `shadow`,
     /// `leader`, `settings`, `change`, `suspect`, `clock`, `warning`, `owner`.
@@ -50,8 +51,9 @@ pub struct EventsQuery {
 /// Streams events as they happen (server-sent events).
 ///
 /// The stream begins with its position: an `id` without data, which browsers remember. Each event has an `id` too. A
-/// client that reconnects with the last id receives the events that it missed. If one of them is no longer stored, it
-/// receives an event `lagged` and must reload its data.
+/// node keeps its latest 4,096 events, and only in memory. A client that reconnects with the last id receives those that
+/// it missed. After a restart, at another node, or if one is no longer stored, it receives an event `lagged` and must
+/// reload its data.
 #[utoipa::path(get, path = "/v1/events", tag = "read", params(EventsQuery),
     responses((status = 200, description = "Events with JSON data; EventData describes the data by the name of the event",
         content_type = "text/event-stream", body = String)))]
@@ -65,13 +67,13 @@ pub async fn events(
         text.parse::<EventId>()
             .map_err(|()| Problem::new(Code::BadQuery, format!("after: `{text}` is not the id of an event")))
     };
-    let after = query.after.as_deref().map(parse).transpose()?;
 
-    let start = match (event_stream::last_event_id(&headers), after, query.recent) {
+    let start = match (event_stream::last_event_id(&headers), query.after.as_deref(), query.recent) {
         (_, Some(_), Some(_)) => return Err(Problem::new(Code::BadQuery, "recent: not valid with `after`")),
         // An id in another format matches no event, so the client receives `lagged`.
         (Some(id), ..) => Start::After(id.parse().unwrap_or(UNKNOWN_EVENT_ID)),
-        (None, Some(after), None) => Start::After(after),
+        (None, Some(START), None) => Start::Recent(STORED_EVENTS),
+        (None, Some(after), None) => Start::After(parse(after)?),
         (None, None, Some(recent)) => Start::Recent(recent.into()),
         (None, None, None) => Start::Now,
     };

@@ -7,6 +7,7 @@
 
 use api::problem::{Code, Problem};
 use axum::http::HeaderMap;
+use axum::http::header::{ACCEPT, USER_AGENT};
 use kernel::Digest;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::Type;
@@ -40,6 +41,17 @@ impl IdempotencyKey {
         }
     }
 
+    /// Whether the key tells a signed request from others with its sequence. Commands up to release 0.11.0 send a random
+    /// one each time, also when their user repeats a request with `--sequence`. That repeat must not become a conflict.
+    pub fn is_distinctive(headers: &HeaderMap) -> Result<bool, Problem> {
+        let has_their_headers =
+            !headers.contains_key(USER_AGENT) && headers.get(ACCEPT).is_some_and(|accept| accept == "application/json");
+        let has_their_form =
+            |key: &Self| key.0.len() == 32 && key.0.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+
+        Ok(Self::read(headers)?.is_some_and(|key| !(has_their_headers && has_their_form(&key))))
+    }
+
     /// The digest by which the cluster stores the key.
     pub fn digest(&self) -> Digest {
         Digest::of(self.0.as_bytes())
@@ -63,8 +75,8 @@ pub fn describe(operation: &mut Operation) {
     }
 
     let schema = ObjectBuilder::new().schema_type(Type::String).min_length(Some(1)).max_length(Some(KEY_CHARS)).build();
-    let description =
-        "A repeated request with the same key gets the first answer and has no second effect, for 24 hours";
+    let description = "For 24 hours, a repeat with the same key gets the first answer with the header `Pingward-Repeated: true`, and has \
+         no second effect";
     let parameter = ParameterBuilder::new()
         .name("Idempotency-Key")
         .parameter_in(ParameterIn::Header)

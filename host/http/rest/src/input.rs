@@ -1,4 +1,4 @@
-//! Parsing of client input: size-limited bodies, queries without unknown parameters, and ids.
+//! Parsing of client input: size-limited bodies, queries and ids.
 
 use std::error::Error as _;
 use std::str::FromStr;
@@ -40,14 +40,12 @@ impl<S: Sync, T: DeserializeOwned, const LIMIT: usize> FromRequest<S> for JsonBo
     type Rejection = Problem;
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
         let bytes = body(request, LIMIT).await?;
-        json_input::parse_object(&bytes).map(Self).map_err(|error| {
-            let problem = Problem::new(Code::BadJson, error.message);
-            match error.hint {
-                Some(hint) => problem.hint(hint),
-                None => problem,
-            }
-        })
+        json_input::parse_object(&bytes).map(Self).map_err(json_problem)
     }
+}
+
+pub(crate) fn json_problem(error: json_input::JsonInputError) -> Problem {
+    Problem { hint: error.hint, ..Problem::new(Code::BadJson, error.message) }
 }
 
 /// Reads a JSON object, such as an envelope or its payload.
@@ -94,7 +92,7 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
     Ok(bytes.into())
 }
 
-/// The parameters of a query; unknown parameters are rejected.
+/// The parameters of a query. [`crate::parameters`] has refused the unknown ones.
 #[derive(Clone, Debug)]
 pub struct QueryParams<T>(pub T);
 
@@ -121,7 +119,6 @@ pub enum ReadLevel {
 
 /// Parameters of a read.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ReadQuery {
     /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level

@@ -27,6 +27,7 @@ use super::capacity::RequestPermit;
 use super::compression;
 use super::cors::SubmissionOfAllowedPage;
 use super::end_mark;
+use super::repeats::RepeatMark;
 use super::unsent::Client;
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
@@ -65,7 +66,14 @@ async fn unknown_route(request: Request) -> Problem {
 }
 
 async fn wrong_method(request: Request) -> Problem {
-    Problem::new(Code::WrongMethod, format!("{} does not support {}", request.uri().path(), request.method()))
+    let problem =
+        Problem::new(Code::WrongMethod, format!("{} does not support {}", request.uri().path(), request.method()));
+    let is_slot = request.extensions().get::<MatchedPath>().is_some_and(|route| route.as_str() == STAGE_ROUTE);
+    if is_slot && request.method().is_safe() {
+        problem.hint("GET /v1/policies has the policies of all slots")
+    } else {
+        problem
+    }
 }
 
 /// Assigns an id to the request, counts the request, and adds the id to an error response. All layers that can reject a
@@ -79,6 +87,8 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
     let client = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(client)| client.ip());
     let may_have_password = leaves_authorization_to_proxy(request.headers());
 
+    let repeat = RepeatMark::default();
+    request.extensions_mut().insert(repeat.clone());
     compression::adapt_request(&mut request);
     let mut response = next.run(request).await;
 
@@ -107,6 +117,7 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
     }
 
     let headers = response.headers_mut();
+    repeat.write(headers);
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     if let Ok(id) = HeaderValue::from_str(&id) {

@@ -8,7 +8,7 @@
 //! [`input`] and [`access`], and do slow work within the [`capacity`]. Every error is an [`api::problem::Problem`].
 //!
 //! Invariants: no client input causes a panic. Every route declares its [`access::Right`], which is checked before its
-//! handler runs. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
+//! handler runs, and its [`parameters`]. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
 //! unsigned records.
 #![forbid(unsafe_code)]
 #![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
@@ -34,8 +34,10 @@ pub mod layers;
 pub mod metrics;
 mod other_roles;
 pub mod paging;
+pub mod parameters;
 pub mod profiling;
 pub mod records;
+pub mod repeats;
 mod route_table;
 pub mod short_ids;
 mod short_names;

@@ -55,7 +55,7 @@ pub(crate) fn add_refusals(served: Routes, app: &App) -> Routes {
 
             if !served.operations.iter().any(|served| (&served.path, &served.method) == (path, &method)) {
                 router = router.route(path, on(filter, refuse));
-                operations.push(Operation { path: path.clone(), method, right: *right });
+                operations.push(Operation { path: path.clone(), method, right: *right, parameters: None });
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Pages of lists. Every list has the same parameters, and the same links to the neighbouring pages.
 //!
-//! A client reads a list to its end with `after` and `next`, and to its start with `before` and `previous`. Without a
+//! A client reads a whole list from `after=0` on, with `next`, and goes back with `before` and `previous`. Without a
 //! position, a list of the past returns its newest page, and every other list its first one. Within a page, the order
 //! is always that of the list.
 
@@ -19,9 +19,12 @@ pub const MAX_PAGE_ITEMS: u16 = 1_000;
 /// Default number of items per page of history.
 pub const HISTORY_PAGE: u16 = 100;
 
+/// The value of `after` that begins every list. No page has it as its `next`.
+pub const START: &str = "0";
+
 /// Declares the query of a list. `..page` stands for `limit`, `after` and `before`, and `read` is added at the end.
 ///
-/// A flattened struct cannot do this: serde would neither parse its numbers nor reject unknown parameters.
+/// A flattened struct cannot do this: serde would not parse its numbers.
 #[macro_export]
 macro_rules! list_query {
     (
@@ -34,15 +37,13 @@ macro_rules! list_query {
     ) => {
         $(#[$($about)*])*
         #[derive(Clone, Debug, Default, ::serde::Deserialize, ::utoipa::IntoParams)]
-        #[serde(deny_unknown_fields)]
         #[into_params(parameter_in = Query)]
         pub struct $name {
             $($(#[$($first_about)*])* pub $first: Option<$first_type>,)*
             /// Maximum number of items per page, 1 to 1000.
             #[param(minimum = 1, maximum = 1000)]
             pub limit: Option<u16>,
-            /// Continue after this position, the `next` of the previous page. For lists of history, 0 starts with the oldest
-            /// item.
+            /// Continue after this position, the `next` of the previous page. 0 starts with the first item.
             pub after: Option<String>,
             /// Return the items before this position, the `previous` of the page that follows.
             pub before: Option<String>,
@@ -100,6 +101,7 @@ pub fn seek<T: Cursor>(after: Option<&str>, before: Option<&str>) -> Result<Opti
 
     match (after, before) {
         (None, None) => Ok(None),
+        (Some(START), None) => Ok(T::before_first().map(Seek::After)),
         (Some(after), None) => Ok(Some(Seek::After(read("after", after)?))),
         (None, Some(before)) => Ok(Some(Seek::Before(read("before", before)?))),
         (Some(_), Some(_)) => Err(Problem::new(Code::BadQuery, "`after` and `before` cannot be used together")
@@ -205,6 +207,8 @@ type KeyRange<K> = (Bound<K>, Bound<K>);
 
 /// A position in a list, as text that clients send back.
 pub trait Cursor: Sized {
+    /// The position before the first item; `None` if a page without a position begins with that item.
+    fn before_first() -> Option<Self>;
     /// Parses a position.
     fn read(text: &str) -> Option<Self>;
     /// Formats the position.
@@ -212,6 +216,9 @@ pub trait Cursor: Sized {
 }
 
 impl Cursor for NodeId {
+    fn before_first() -> Option<Self> {
+        None
+    }
     fn read(text: &str) -> Option<Self> {
         Self::parse(text).ok()
     }
@@ -220,7 +227,23 @@ impl Cursor for NodeId {
     }
 }
 
+impl Cursor for MemberNumber {
+    fn before_first() -> Option<Self> {
+        None
+    }
+    fn read(text: &str) -> Option<Self> {
+        text.parse::<u64>().ok().map(|number| Self(number.try_into().unwrap_or(u32::MAX)))
+    }
+    /// The first member has the number 0, whose position must differ from [`START`].
+    fn write(&self) -> String {
+        if self.0 == 0 { "00".into() } else { self.0.to_string() }
+    }
+}
+
 impl Cursor for RoundId {
+    fn before_first() -> Option<Self> {
+        Some(Self(0))
+    }
     fn read(text: &str) -> Option<Self> {
         text.parse().ok().map(Self)
     }
@@ -231,6 +254,9 @@ impl Cursor for RoundId {
 
 /// A sequence number.
 impl Cursor for u64 {
+    fn before_first() -> Option<Self> {
+        Some(0)
+    }
     fn read(text: &str) -> Option<Self> {
         text.parse().ok()
     }
@@ -240,8 +266,11 @@ impl Cursor for u64 {
 }
 
 impl Cursor for LineKey {
+    fn before_first() -> Option<Self> {
+        Self::read(START)
+    }
     fn read(text: &str) -> Option<Self> {
-        let (index, part) = if text == "0" { ("0", "0") } else { text.split_once('-')? };
+        let (index, part) = if text == START { ("0", "0") } else { text.split_once('-')? };
         Some(Self { index: LogIndex(index.parse().ok()?), part: part.parse().ok()? })
     }
     fn write(&self) -> String {
@@ -250,6 +279,9 @@ impl Cursor for LineKey {
 }
 
 impl Cursor for OutageKey {
+    fn before_first() -> Option<Self> {
+        Self::read(START)
+    }
     fn read(text: &str) -> Option<Self> {
         LineKey::read(text).map(|LineKey { index, part }| Self { index, number: MemberNumber(part) })
     }
@@ -260,8 +292,11 @@ impl Cursor for OutageKey {
 }
 
 impl Cursor for MoveKey {
+    fn before_first() -> Option<Self> {
+        Self::read(START)
+    }
     fn read(text: &str) -> Option<Self> {
-        if text == "0" {
+        if text == START {
             return Some(Self { round: RoundId(0), index: LogIndex(0), node: NodeId([0; 32]) });
         }
 

@@ -28,7 +28,6 @@ pub enum ProfileKind {
 
 /// The parameters of a recording.
 #[derive(Clone, Copy, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ProfileQuery {
     /// What to sample; the default is `cpu`.

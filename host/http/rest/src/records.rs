@@ -63,6 +63,10 @@ impl<T: fmt::Display> fmt::Display for InIncarnation<T> {
 }
 
 impl<T: FromStr + fmt::Display> Cursor for InIncarnation<T> {
+    fn before_first() -> Option<Self> {
+        Self::read(paging::START)
+    }
+
     fn read(text: &str) -> Option<Self> {
         match text.split_once(':') {
             Some((genesis, position)) => {
@@ -134,7 +138,6 @@ async fn find_record(records: &dyn RecordReader, text: &str, author: Option<Node
 
 /// Parameters of the list of records.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct RecordsQuery {
     /// Maximum number of items per page, 1 to 1000.

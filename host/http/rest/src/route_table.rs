@@ -99,6 +99,8 @@ pub(crate) struct Operation {
     pub(crate) path: String,
     pub(crate) method: Method,
     pub(crate) right: Right,
+    /// The parameters of its query; `None` for a route of another role, which is refused in any case.
+    pub(crate) parameters: Option<Vec<String>>,
 }
 
 /// Handlers that still need their state. The listeners and the nodes of a process share one table.
@@ -111,13 +113,14 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn new(routes: &[Route<S>]) -> Self {
         let mut router = Router::new();
         let mut operations = Vec::new();
-        for &Route { right, handler, path, methods, .. } in routes {
+        for &Route { right, handler, path, methods, description, .. } in routes {
+            let parameters = Some(query_parameters(description()));
             for (_, method, filter) in METHODS.into_iter().filter(|(method, ..)| methods().contains(method)) {
                 router = router.route(
                     &path(),
                     on(filter, move |State(state): State<S>, request: Request| handler(request, state)),
                 );
-                operations.push(Operation { path: path(), method, right });
+                operations.push(Operation { path: path(), method, right, parameters: parameters.clone() });
             }
         }
 
@@ -127,6 +130,14 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn with_state(&self, state: S) -> Routes {
         Routes { router: self.router.clone().with_state(state), operations: self.operations.clone() }
     }
+}
+
+fn query_parameters(operation: path::Operation) -> Vec<String> {
+    let name = |parameter: RefOr<path::Parameter>| match parameter {
+        RefOr::T(parameter) if parameter.parameter_in == path::ParameterIn::Query => Some(parameter.name),
+        RefOr::T(_) | RefOr::Ref(_) => None,
+    };
+    operation.parameters.into_iter().flatten().filter_map(name).collect()
 }
 
 /// The description of these routes, from which `openapi.json` is generated.

@@ -7,6 +7,7 @@ use kernel::{NodeId, Signature};
 use serde_json::{Map, Value};
 
 use super::input::parse_object;
+use super::parameters::reject_dry_run;
 
 /// The content of an envelope. The signature is not verified yet.
 #[derive(Clone, Debug)]
@@ -27,7 +28,7 @@ fn open_envelope(envelope: &Envelope) -> Result<UnverifiedPayload, Problem> {
 /// node would be its author. A body that is nearly an envelope is an error: its author surely meant to sign it.
 pub fn read_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload, Problem>> {
     match parse_object::<Envelope>(body) {
-        Ok(envelope) => Some(open_envelope(&envelope)),
+        Ok(envelope) => Some(reject_dry_run(body).and_then(|()| open_envelope(&envelope))),
         Err(reason) if resembles_envelope(body) => {
             let detail = format!("the body resembles an envelope, but is not valid: {reason}");
             Some(Err(Problem::new(Code::BadEnvelope, detail)))

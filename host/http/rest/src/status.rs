@@ -16,7 +16,6 @@ use crate::{App, Context};
 
 /// Parameters of the status.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct StatusQuery {
     /// Has no effect on this route: the response contains what this node knows at the moment.

@@ -46,7 +46,6 @@ const ABORT_DELAY: Duration = Duration::from_secs(1);
 
 /// Parameters of the stream.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct WatchQuery {
     /// Continue after the event with this id. The header `Last-Event-ID`, which browsers send when they reconnect, does

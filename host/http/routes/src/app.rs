@@ -10,6 +10,7 @@ use api::problem::{Code, Problem};
 use kernel::{Feature, State};
 use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
 use rest::input::ReadLevel;
+use rest::repeats::InFlight;
 use rest::{Answer, store_failed};
 use store::{Store, StoreError};
 use supernode::SuperPart;
@@ -37,6 +38,7 @@ pub struct Caches {
     pub rewards: RewardCache,
     pub queue_orders: QueueOrders,
     pub statement_trees: StatementTrees,
+    pub in_flight: InFlight,
 }
 
 /// The state of a super's routes, for one listener.

@@ -18,6 +18,7 @@ use kernel::members::is_printable;
 use kernel::{Command, Digest, NodeId, OperateOnce, Operation, Rejection, Reply};
 use raft::{ChangeError, GroupError, RefusalCode};
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
+use rest::parameters::NoBody;
 use rest::tag::Tag;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -88,6 +89,7 @@ pub async fn promote(
     by: ChangeAuthor,
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
+    _: NoBody,
 ) -> Result<ChangeResponse<MemberChanged>, Problem> {
     change_group(&app, by, StatusCode::OK, node, MembershipChange::Promote(node).into()).await
 }
@@ -186,6 +188,7 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
         if answered.request != request {
             return Err(Rejection::KeyUsed { now_ms: answered.now_ms }.into());
         }
+        by.repeat.set();
         return stored_replica(&answered.reply);
     }
 

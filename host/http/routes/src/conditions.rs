@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use kernel::{Digest, Feature, LogIndex, NodeId, Operate, Operation};
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
+use rest::repeats::RepeatMark;
 use rest::tag::{IfNoneMatch, Tag, TagList};
 
 use crate::App;
@@ -110,6 +111,7 @@ pub struct ChangeAuthor {
     pub request: Option<Digest>,
     /// The nodes that must be members.
     pub members: Vec<NodeId>,
+    pub repeat: RepeatMark,
 }
 
 impl ChangeAuthor {
@@ -129,7 +131,8 @@ impl FromRequestParts<App> for ChangeAuthor {
         let by = OperatorAuth::from_request_parts(parts, app).await?;
         let key = IdempotencyKey::read(&parts.headers)?.map(|key| by.key_digest(&key));
         let if_match = IfMatch::from_request_parts(parts, app).await?;
-        Ok(Self { operator: by, if_match, key, request: None, members: Vec::new() })
+        let repeat = RepeatMark::of(&parts.extensions);
+        Ok(Self { operator: by, if_match, key, request: None, members: Vec::new(), repeat })
     }
 }
 

@@ -29,24 +29,47 @@ pub async fn propose_operation(
     let group = &app.part.group;
     let tag = by.if_match.tag_for(app, &operation).await?;
     let is_about_policies = operation.slot().is_some();
-    let operate = by.decide(operation, reason, group.now_ms());
+    let operate = by.decide(operation.clone(), reason, group.now_ms());
 
+    let mut _exclusive = None;
     let command = match (by.key, tag) {
         (Some(key), tag) => {
             require_key_support(app).await?;
+            _exclusive = Some(app.caches.in_flight.enter(key).await);
+
             let request = by.request.unwrap_or_else(|| request_digest(&operate.operation, &operate.reason));
+            let first = app.answer_from_state(move |state| state.first_reply(&key, request).ok().flatten()).await?;
+            if let Some(first) = first {
+                compare_terms(app, &first, operation).await?;
+                by.repeat.set();
+                return Ok(first);
+            }
             Command::OperateOnce(Box::new(OperateOnce { key, request, tag, operate }))
         }
         (None, Some(tag)) => Command::OperateIf(OperateIf { tag, operate }),
         (None, None) => Command::Operate(operate),
     };
 
-    match group.propose(command).await? {
+    let reply = match group.propose(command).await? {
         Err(Rejection::Changed { tag }) if is_about_policies => {
-            Err(app.read(Freshness::LOCAL, move |state| etag(tag, state)).await?.body.changed_problem("the resource"))
+            let tag = app.read(Freshness::LOCAL, move |state| etag(tag, state)).await?.body;
+            return Err(tag.changed_problem("the resource"));
         }
-        reply => Ok(reply?),
+        reply => reply?,
+    };
+
+    if compare_terms(app, &reply, operation).await? {
+        by.repeat.set();
     }
+    Ok(reply)
+}
+
+/// Whether an operation had no effect because it repeats an earlier one by name. Fails if that one had other terms.
+async fn compare_terms(app: &App, reply: &Reply, operation: Operation) -> Result<bool, Problem> {
+    if !matches!(reply, Reply::Changed { count: 0 } | Reply::Payout { is_new: false, .. }) {
+        return Ok(false);
+    }
+    Ok(app.read_changed(move |state| state.repeats_operation(&operation)).await??)
 }
 
 /// The last settled round when a request with this key was applied; `None` without a key.

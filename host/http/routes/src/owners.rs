@@ -20,12 +20,12 @@ use kernel::{Command, NodeId, Rejection};
 use crate::App;
 use crate::nodes::no_member;
 use crate::response::ChangeResponse;
-use crate::signed::{read_command, unexpected_command};
+use crate::signed::{Sequenced, unexpected_command};
 
 /// Verifies a request and applies it. Returns the member that it is about.
 pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<NodeId, Problem> {
-    let command = read_command(app, request, kind).await?;
-    let Command::Owner(request) = command else { return Err(unexpected_command(&command)) };
+    let signed = Sequenced::read(app, request, kind).await?;
+    let Command::Owner(request) = signed.command.clone() else { return Err(unexpected_command(&signed.command)) };
     let node = request.node;
 
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
@@ -33,10 +33,13 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
         Ok(change) => Ok(change.map(|_| request)),
         Err(rejection) => Err(explain(rejection, &request, state)),
     };
-    if let Some(request) = app.read(app.await_linearizable().await?, check).await?.body? {
+    let new = app.read(app.await_linearizable().await?, check).await?.body?;
+    let is_repeat = new.is_none();
+    if let Some(request) = new {
         app.part.group.propose(Command::Owner(request)).await??;
     }
 
+    signed.confirm(app, is_repeat).await?;
     Ok(node)
 }
 

@@ -41,7 +41,12 @@ impl PlannedChange {
 
     /// The reply that this request has got before, if it is a repeat.
     pub fn first_reply(&self, state: &State) -> Result<Option<Reply>, Rejection> {
-        self.by.key.zip(self.by.request).map_or(Ok(None), |(key, request)| state.first_reply(&key, request))
+        let first =
+            self.by.key.zip(self.by.request).map_or(Ok(None), |(key, request)| state.first_reply(&key, request))?;
+        if first.is_some() {
+            self.by.repeat.set();
+        }
+        Ok(first)
     }
 
     /// Proposes the operations in order, and returns the last reply.

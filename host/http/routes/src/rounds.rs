@@ -10,7 +10,7 @@ use api::request::Reason;
 use api::view::{Accepted, PageLinks, RoundMember, RoundSummary, RoundView, Rounds};
 use axum::extract::State;
 use kernel::State as Cluster;
-use kernel::{Operation, RoundId};
+use kernel::{MemberNumber, Operation, RoundId};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
 use serde::Serialize;
@@ -92,9 +92,8 @@ pub async fn members(
     PathParam(round): PathParam<RoundId>,
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<RoundMembers>, Problem> {
-    // The position in this list is a member's number. `RoundId` parses any whole number.
     let limit = query.limit(MAX_PAGE_ITEMS)?;
-    let seek = query.seek::<RoundId>()?;
+    let seek = query.seek::<MemberNumber>()?;
 
     let group = app.part.group.clone();
     let read_round = move |store: &Store| {
@@ -108,11 +107,11 @@ pub async fn members(
         let (range, has_others) = match seek {
             None => (0..numbers.len(), false),
             Some(Seek::After(last)) => {
-                let start = numbers.partition_point(|number| u64::from(number.0) <= last.0);
+                let start = numbers.partition_point(|number| *number <= last);
                 (start..numbers.len(), start > 0)
             }
             Some(Seek::Before(first)) => {
-                let end = numbers.partition_point(|number| u64::from(number.0) < first.0);
+                let end = numbers.partition_point(|number| *number < first);
                 (0..end, end < numbers.len())
             }
         };
@@ -120,7 +119,7 @@ pub async fn members(
         let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
         let member = |at| RoundMember::at(&record, at, checks.as_ref().and_then(|checks| checks.of(at, state)), state);
         let members = direction.take(range.filter_map(member), limit + 1);
-        let number = |member: &RoundMember| RoundId(member.number.into());
+        let number = |member: &RoundMember| MemberNumber(member.number);
         let page = Page::new(members, limit, direction, has_others, number);
         Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
     });

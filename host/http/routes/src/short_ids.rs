@@ -9,7 +9,7 @@ use api::problem::{Code, Problem};
 use kernel::members::Member;
 use kernel::members::list::is_member_name;
 use kernel::members::list::locator::Locator;
-use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State};
+use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State, nearest};
 use rest::short_ids::single;
 
 use crate::App;
@@ -82,7 +82,42 @@ pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec
         })
     };
 
-    texts.iter().zip(parsed).enumerate().map(complete).collect()
+    let mut nodes = Vec::with_capacity(texts.len());
+    for (at, (text, key)) in texts.iter().zip(parsed).enumerate() {
+        match complete((at, (text, key))) {
+            Ok(node) => nodes.push(node),
+            Err(problem) => return Err(suggest_name(app, text, problem).await),
+        }
+    }
+    Ok(nodes)
+}
+
+/// Adds the name that was probably meant to the error about an unknown one.
+async fn suggest_name(app: &App, text: &str, problem: Problem) -> Problem {
+    let typed = text.trim().to_owned();
+    if problem.code != Code::UnknownNode || !is_member_name(&typed) || IdPrefix::parse(&typed).is_some() {
+        return problem;
+    }
+
+    let add = |names: &mut Vec<String>, _: &NodeId, member: &Member, _: &State| names.push(member.profile.name.clone());
+    let add_others = |mut names: Vec<String>, state: &State| {
+        names.extend(state.meta.seats.iter().map(|row| row.holder.name.clone()));
+        names.extend(state.validators.set.iter().map(|validator| validator.name.clone()));
+        names
+    };
+    let Ok(names) = app.fold_members(Freshness::LOCAL, Vec::new(), add, add_others).await else { return problem };
+
+    // The comparison takes too long to hold the lock on the state.
+    let compare = move || {
+        nearest(&typed, names.body.iter().map(String::as_str).filter(|name| !name.is_empty())).map(String::from)
+    };
+    match app.capacity.lists.run(app.capacity_timeout(), compare).await {
+        Ok(Some(similar)) => {
+            let hint = format!("did you mean `{similar}`? If not: {}", Code::UnknownNode.row().hint);
+            problem.hint(hint).with("similar", similar)
+        }
+        Ok(None) | Err(_) => problem,
+    }
 }
 
 /// Like [`NodeId::parse`], but skips the costly check for a member's key, which was checked when the member joined.

@@ -5,17 +5,18 @@ use api::payload::PayloadKind;
 use api::problem::{Code, Problem};
 use axum::extract::Request;
 use kernel::signed::{Proof, ProofError};
-use kernel::{ClusterId, Command, State};
+use kernel::{ClusterId, Command, Digest, State};
 use rest::idempotency::IdempotencyKey;
-use rest::input::{BODY_BYTES, body, parse_object};
+use rest::input::BODY_BYTES;
+use rest::parameters::envelope_body;
+use rest::repeats::{Exclusive, RepeatMark};
 
 use crate::App;
 
 /// Verifies the envelope in a request, and returns the command that its payload asks for, if all supers know it.
 pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Result<Command, Problem> {
     let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
-    let body = body(request, BODY_BYTES).await?;
-    let envelope: Envelope = parse_object(&body).map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
+    let envelope: Envelope = envelope_body(request, BODY_BYTES, Code::BadEnvelope).await?;
 
     let payload_type = kind.payload_type;
     let now_ms = app.part.group.now_ms();
@@ -23,6 +24,51 @@ pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Res
         verify(app, &envelope, kind, |proof, cluster| proof.command(payload_type, cluster, now_ms, key)).await?;
     app.require(command.feature()).await?;
     Ok(command)
+}
+
+/// A claim, a transfer or an owner's request, while this super handles no other one with its key and sequence.
+pub struct Sequenced {
+    pub command: Command,
+    pub repeat: RepeatMark,
+    has_key: bool,
+    _exclusive: Exclusive,
+}
+
+impl Sequenced {
+    pub async fn read(app: &App, request: Request, kind: PayloadKind) -> Result<Self, Problem> {
+        let repeat = RepeatMark::of(request.extensions());
+        let has_key = IdempotencyKey::is_distinctive(request.headers())?;
+        let command = read_command(app, request, kind).await?;
+        let (node, sequence) = match &command {
+            Command::Claim(claim) => (claim.node, claim.sequence),
+            Command::Transfer(transfer) => (transfer.from, transfer.sequence),
+            Command::Owner(request) => (request.node, request.sequence),
+            other => return Err(unexpected_command(other)),
+        };
+
+        let identity = Digest::of(&[node.0.as_slice(), &sequence.to_be_bytes()].concat());
+        let exclusive = app.caches.in_flight.enter(identity).await;
+        Ok(Self { command, repeat, has_key, _exclusive: exclusive })
+    }
+
+    /// Ends a request that the kernel has answered. Fails if that answer belongs to another request, which may also have
+    /// reached another super at the same time.
+    pub async fn confirm(&self, app: &App, is_repeat: bool) -> Result<(), Problem> {
+        if self.has_key {
+            let command = self.command.clone();
+            app.read_changed(move |state| state.check_own_sequence(&command)).await?.map_err(|rejection| {
+                let problem = Problem::from(rejection);
+                let detail =
+                    format!("a request without this Idempotency-Key has used the sequence; {}", problem.detail);
+                Problem { detail, ..problem }
+            })?;
+        }
+
+        if is_repeat {
+            self.repeat.set();
+        }
+        Ok(())
+    }
 }
 
 /// Returns the proof in an envelope, with what the kernel's function `read` finds in it.

@@ -95,6 +95,10 @@ impl SortedPosition {
 
 /// The value is `none`, a number, or `x` with the text in base64url. The key follows after a `-`.
 impl Cursor for SortedPosition {
+    fn before_first() -> Option<Self> {
+        None
+    }
+
     fn read(text: &str) -> Option<Self> {
         let (value, node) = text.rsplit_once('-')?;
         let value = if value == "none" {

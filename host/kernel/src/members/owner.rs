@@ -64,7 +64,7 @@ impl OwnerRequest {
         self.proof.as_ref().and_then(|proof| proof.author(self.action.cosigner()).ok()).unwrap_or(self.node)
     }
 
-    fn signed(&self) -> SignedRequest {
+    pub(crate) fn signed(&self) -> SignedRequest {
         let content = content_digest(&self.action);
         SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
     }
@@ -183,7 +183,7 @@ pub struct RequestSequence {
     #[n(2)]
     requests: (RoundId, u32),
     #[n(3)]
-    receipts: Option<Receipts<()>>,
+    pub(crate) receipts: Option<Receipts<()>>,
 }
 
 impl RequestSequence {

@@ -91,14 +91,14 @@ pub struct LastTransfer {
 }
 
 impl Claim {
-    fn request(&self) -> SignedRequest {
+    pub(crate) fn request(&self) -> SignedRequest {
         let content = content_digest(&(self.amount, self.to));
         SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
     }
 }
 
 impl Transfer {
-    fn request(&self) -> SignedRequest {
+    pub(crate) fn request(&self) -> SignedRequest {
         let content = content_digest(&(self.amount, self.to));
         SignedRequest { sequence: self.sequence, expires_ms: self.expires_ms, key: self.key, content }
     }

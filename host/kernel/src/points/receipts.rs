@@ -133,6 +133,13 @@ impl SignedRequest {
         })
     }
 
+    /// Whether this request has an idempotency key, and another request with the same content has used its sequence.
+    pub(crate) fn has_lost_sequence<A>(&self, receipts: &Receipts<A>) -> bool {
+        let alike = || receipts.latest.iter().filter(|receipt| receipt.content == self.content);
+        let is_taken = alike().any(|receipt| receipt.sequence == self.sequence);
+        self.key.is_some() && is_taken && !alike().any(|receipt| receipt.key == self.key)
+    }
+
     /// Checks the expiry of a new request, and that its sequence is not too high. `last_sequence` is 0 for the first
     /// request of a key.
     pub(crate) fn check_validity<A>(

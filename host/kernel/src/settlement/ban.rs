@@ -65,6 +65,17 @@ impl Member {
         Some(Ban { until, reason: &self.profile.reason, is_over: settled >= until })
     }
 
+    /// Whether a ban is in force. Every filter and every count of banned members asks this.
+    pub fn is_banned(&self, settled: RoundId) -> bool {
+        self.imposed_ban(settled).is_some_and(|ban| !ban.is_over)
+    }
+
+    /// The standing by which lists select it and sums count it. After its ban, it returns on probation.
+    pub fn standing_in_force(&self, settled: RoundId) -> Standing {
+        let has_served = self.imposed_ban(settled).is_some_and(|ban| ban.is_over);
+        if has_served { Standing::Probation } else { self.imposed_standing() }
+    }
+
     /// The standing that its moves name.
     pub(crate) fn recorded_standing(&self, level: FeatureLevel) -> Standing {
         if level.has(Feature::ListedBanMoves) { self.imposed_standing() } else { self.hot.standing }

@@ -51,6 +51,12 @@ impl Language {
 
     /// The language of a source folder.
     pub fn of(dir: &Path) -> Result<Self, BuildError> {
+        if let Err(source) = dir.read_dir()
+            && source.kind() == io::ErrorKind::PermissionDenied
+        {
+            return Err(BuildError::File { path: dir.to_path_buf(), source });
+        }
+
         let mut languages = Self::ALL.into_iter().filter(|language| dir.join(language.manifest()).is_file());
         match (languages.next(), languages.next()) {
             (Some(language), None) => Ok(language),

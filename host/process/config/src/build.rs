@@ -16,6 +16,7 @@ use crate::read::Values;
 use crate::schema::{Scope, schema};
 use crate::{
     Component, Config, ConfigError, ConfigProblem, PeerAddress, PolicySource, Role, Storage, TlsFiles, parse_address,
+    paths, warnings,
 };
 
 impl Config {
@@ -99,7 +100,7 @@ fn derive(values: &mut Values) -> Config {
     config.service = service(values);
     config.tls = tls(values);
 
-    config.warnings = unused_keys(values, role).collect();
+    config.warnings = [warnings::of_keys(values, role), values.warnings.clone()].concat();
     if role == Role::Super {
         config.warnings.extend(mode_without_component(values, &config));
         config.missing_components = missing_components(values, &config);
@@ -210,13 +211,6 @@ fn report_missing<G, M>(values: &mut Values, given: &Key<G>, missing: &Key<M>, h
     }
 }
 
-fn unused_keys(values: &Values, role: Role) -> impl Iterator<Item = String> {
-    schema().iter().filter(move |entry| !entry.roles.contains(&role)).filter_map(move |entry| {
-        let (_, location) = values.configured(&entry.name)?;
-        Some(format!("{location}`{}` is not read by a {role}", entry.name))
-    })
-}
-
 /// This is no error, because a running cluster can get its component from a command.
 fn mode_without_component(values: &Values, config: &Config) -> Option<String> {
     let mode = config.settings.check_mode();
@@ -235,7 +229,7 @@ fn missing_components(values: &Values, config: &Config) -> Vec<ConfigProblem> {
         Component::Builtin(_) => None,
     });
 
-    let missing = files.filter(|(_, path)| !path.is_file()).map(|(key, path)| ConfigProblem {
+    let missing = files.filter(|(_, path)| !paths::may_exist(path) || path.is_dir()).map(|(key, path)| ConfigProblem {
         location: values.location(key.name),
         message: format!("{key}: there is no file {}", path.display()),
         hint: "paths are relative to the folder of this file; the default is a `builtin:` component".into(),

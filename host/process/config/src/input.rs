@@ -89,7 +89,12 @@ pub fn text_hint(error: &io::Error) -> Option<&'static str> {
 
 /// Opens a file, pipe or device. A file over the limit is rejected without reading it.
 pub fn open(path: &Path, max_bytes: u64) -> io::Result<Limited<File>> {
-    let file = Limited::new(File::open(path)?, "the file", max_bytes);
+    limit_file(File::open(path)?, max_bytes)
+}
+
+/// Like [`open`], for a file that is open.
+pub fn limit_file(file: File, max_bytes: u64) -> io::Result<Limited<File>> {
+    let file = Limited::new(file, "the file", max_bytes);
     let metadata = file.source.metadata()?;
     file.check(if metadata.is_file() { metadata.len() } else { 0 })?;
     Ok(file)

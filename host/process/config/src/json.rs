@@ -4,8 +4,11 @@
 
 use kernel::base::limits::CONFIG_BYTES;
 use serde_json::Value;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 use crate::json_input::JsonInputError;
+use crate::value::json_value;
 
 /// Why a text is not a valid policy config.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -13,6 +16,11 @@ pub enum JsonError {
     /// Invalid JSON.
     #[error("this is not JSON: {0}")]
     Syntax(String),
+    #[error("this is not TOML: {0}")]
+    Toml(String),
+    /// A value of TOML that policies do not get, in words.
+    #[error("the config {0}")]
+    TomlValue(String),
     #[error("a policy's config is a JSON object, such as {{\"warn\":2}}")]
     NotAnObject,
     /// A fraction, a null, or a number beyond 64 bits.
@@ -28,8 +36,40 @@ pub enum JsonError {
     TooLong(usize),
 }
 
-/// Converts a config from JSON to its canonical form.
-pub fn canonical(json: &str) -> Result<String, JsonError> {
+/// Converts a config to its canonical form. It is JSON, or TOML as in `node.toml`: a table in braces, or its lines.
+pub fn canonical(text: &str) -> Result<String, JsonError> {
+    match from_json(text) {
+        Err(JsonError::Syntax(why)) => from_json(&toml_as_json(text).ok_or(JsonError::Syntax(why))??),
+        read => read,
+    }
+}
+
+/// `None` if the text is not meant as TOML. An empty file is valid TOML, but more likely a mistake.
+fn toml_as_json(text: &str) -> Option<Result<String, JsonError>> {
+    let text = text.trim();
+    let first_sign = text.find(['=', ':']).and_then(|at| text.get(at..=at));
+    let parsed = if text.starts_with('{') {
+        DeValue::parse(text)
+    } else {
+        DeTable::parse(text).map(|table| Spanned::new(table.span(), DeValue::Table(table.into_inner())))
+    };
+
+    let table = match parsed {
+        Ok(table) if text.contains('=') => table,
+        Err(error) if first_sign == Some("=") => return Some(Err(JsonError::Toml(error.message().into()))),
+        Ok(_) | Err(_) => return None,
+    };
+
+    let mut problems = Vec::new();
+    let json = json_value(&table, &mut problems).to_string();
+    Some(match problems.first() {
+        Some((_, why)) => Err(JsonError::TomlValue(format!("{}; {}", why.message, why.hint))),
+        None => Ok(json),
+    })
+}
+
+/// Like [`canonical`], for JSON only.
+pub fn from_json(json: &str) -> Result<String, JsonError> {
     // The input may be longer than the canonical form, because it can have spaces and escaped characters.
     if json.len() > 4 * CONFIG_BYTES {
         return Err(JsonError::TooLong(json.len()));
@@ -50,7 +90,9 @@ fn check(path: &str, value: &Value) -> Result<(), JsonError> {
     let unsupported = |found| Err(JsonError::UnsupportedValue { path: path.trim_start_matches('.').into(), found });
     match value {
         Value::Null => unsupported("null"),
-        Value::Number(number) if number.as_i64().is_none() => unsupported("a fraction or beyond 64 bits"),
+        Value::Number(number) if number.as_i64().is_none() => {
+            unsupported("written with a point or an exponent, or beyond 64 bits")
+        }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
         Value::Array(list) => list.iter().enumerate().try_for_each(|(i, item)| check(&format!("{path}[{i}]"), item)),
         Value::Object(map) => map.iter().try_for_each(|(key, item)| check(&format!("{path}.{key}"), item)),

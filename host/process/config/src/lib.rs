@@ -5,7 +5,7 @@
 //! checks them against each other. The file that `init` writes comes from the same table.
 //!
 //! `PINGWARD_SECTION__KEY` overrides a key, for example `PINGWARD_ROUND__INTERVAL_MS=1000`. Variables without the
-//! double underscore are ignored, because container platforms set such variables automatically.
+//! double underscore are no error, because container platforms set such variables automatically; see `warnings.rs`.
 //!
 //! The crate also has what a config refers to and what its messages need: the [`builtin`] policies, programs
 //! ([`CommandLine`]), JSON as people write it ([`json_input`]), times and amounts as [`text`], and the limited reading of
@@ -18,6 +18,7 @@ pub mod builtin;
 pub mod input;
 pub mod json;
 pub mod json_input;
+pub mod paths;
 pub mod problem;
 pub mod schema;
 pub mod template;
@@ -37,6 +38,7 @@ mod role;
 mod secret;
 mod types;
 mod value;
+mod warnings;
 mod web;
 
 pub use address::{AddressError, PeerAddress, parse_address};

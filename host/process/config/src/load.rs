@@ -6,11 +6,11 @@ use crate::read::{self, Values};
 use crate::schema::schema;
 use crate::{Config, ConfigError, ConfigProblem, SourceLocation, build, input};
 
-/// The environment variables of this process that override config keys.
+/// The environment variables of this process that override config keys, or may be meant to.
 pub fn environment() -> Vec<(String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
-        .filter(|(name, _)| read::is_override(name))
+        .filter(|(name, _)| name.to_ascii_uppercase().starts_with(read::PREFIX))
         .collect()
 }
 
@@ -37,6 +37,8 @@ fn read_source(path: &Path) -> Result<String, ConfigError> {
             format!("name the file: {}", path.join("node.toml").display())
         } else if kind == std::io::ErrorKind::NotFound {
             "write one with `pingward init --role super`, or name it with --config FILE".into()
+        } else if kind == std::io::ErrorKind::PermissionDenied {
+            crate::paths::FORBIDDEN_HINT.into()
         } else {
             "check the path and its permissions".into()
         };

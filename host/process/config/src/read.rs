@@ -13,7 +13,7 @@ use super::problem::{ConfigProblem, SourceLocation};
 use super::schema::{ConfigKey, SECTIONS, schema};
 use super::value::{Invalid, Value, from_text, from_toml};
 
-const PREFIX: &str = "PINGWARD_";
+pub const PREFIX: &str = "PINGWARD_";
 
 /// Whether an environment variable overrides a key.
 pub fn is_override(name: &str) -> bool {
@@ -29,6 +29,8 @@ pub struct Values {
     /// The keys whose value was rejected.
     rejected: BTreeSet<&'static str>,
     pub has_syntax_error: bool,
+    /// About variables that override nothing.
+    pub warnings: Vec<String>,
     /// The problems, in the order in which they were found.
     pub problems: Vec<ConfigProblem>,
 }
@@ -38,6 +40,7 @@ impl Values {
         let mut values = Self { file: path.into(), ..Self::default() };
         values.read_file(path, source);
         values.read_environment(env);
+        values.warnings = crate::warnings::of_variables(env);
         values
     }
 

@@ -158,10 +158,9 @@ pub fn from_text(kind: Kind, text: &str) -> Result<Value, Invalid> {
             let entries = entries.map(|entry| read_entry(kind, entry, |what| format!("`{entry}` is not {what}")));
             entries.collect::<Result<_, _>>().map(Value::Texts)
         }
-        // The text may also be a TOML table. If it is neither, report the JSON error.
-        Kind::Json => json::canonical(text).map(Value::Json).or_else(|error| {
-            as_toml().map_err(|_| invalid(error.to_string(), format!("expected {} as JSON", kind.expected())))
-        }),
+        Kind::Json => json::canonical(text)
+            .map(Value::Json)
+            .map_err(|error| invalid(error.to_string(), format!("expected {}, as JSON or TOML", kind.expected()))),
         Kind::List(_) | Kind::Port | Kind::Switch | Kind::Number { .. } | Kind::Setting(_) => as_toml(),
     }
 }
@@ -275,7 +274,7 @@ fn read_text(kind: TextKind, text: &str) -> Result<Value, Invalid> {
     }
 }
 
-fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> serde_json::Value {
+pub fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> serde_json::Value {
     let mut reject = |message: &str, hint: &str| {
         problems.push((value.span(), invalid(message, hint)));
         serde_json::Value::Null

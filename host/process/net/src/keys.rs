@@ -19,6 +19,7 @@ use api::view::to_json_text;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use config::input::{Limited, is_too_large};
+use config::paths::{FORBIDDEN_HINT, check_expanded, may_exist};
 use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
@@ -167,18 +168,19 @@ impl NodeKey {
 
     /// Reads a node's key file; `None` if the node's start may create it.
     pub fn load_for(path: &Path, data_dir: &Path) -> Result<Option<Self>, KeyError> {
-        if path.exists() {
+        if may_exist(path) {
             Self::load(path).map(Some)
         } else if has_node_data(data_dir) {
             Err(KeyError::KeyMissing { path: path_text(path), data_dir: path_text(data_dir) })
         } else {
+            check_expanded(path).map_err(|source| KeyError::Disk { what: "write", path: path_text(path), source })?;
             Ok(None)
         }
     }
 
     /// Writes a new key file atomically, with mode 0600. Never overwrites a file.
     pub fn save(&self, path: &Path) -> Result<(), KeyError> {
-        write_new(path, self.to_pem().as_bytes()).map_err(|source| {
+        check_expanded(path).and_then(|()| write_new(path, self.to_pem().as_bytes())).map_err(|source| {
             let path = path_text(path);
             if source.kind() == io::ErrorKind::AlreadyExists {
                 KeyError::Exists { path }
@@ -276,7 +278,9 @@ fn io_hint(error: &io::Error) -> &'static str {
     if kind == io::ErrorKind::NotFound {
         "check the path, or create a key with `pingward key new`"
     } else if kind == io::ErrorKind::PermissionDenied {
-        "run as the user that owns it, or change its owner with `chown`"
+        FORBIDDEN_HINT
+    } else if kind == io::ErrorKind::InvalidFilename {
+        "correct the path"
     } else {
         "check the path and the free disk space"
     }
@@ -287,7 +291,7 @@ fn io_hint(error: &io::Error) -> &'static str {
 /// Kubernetes grant it at each mount. Any other folder keeps its mode, which may be intended, and is rejected.
 pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
     let disk = |source| KeyError::Disk { what: "create", path: path_text(dir), source };
-    create_private_dir(dir).map_err(disk)?;
+    check_expanded(dir).and_then(|()| create_private_dir(dir)).map_err(disk)?;
     let metadata = std::fs::metadata(dir).map_err(disk)?;
     let mode = metadata.mode() & 0o777;
     if mode & 0o077 == 0 {
@@ -311,9 +315,21 @@ pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
 
 /// Refuses a data folder that [`create_data_dir`] would not make private, whichever user calls it.
 pub fn check_data_dir(dir: &Path) -> Result<(), KeyError> {
+    check_expanded(dir).map_err(|source| KeyError::Disk { what: "create", path: path_text(dir), source })?;
+
     let mode = dir.metadata().map_or(0, |metadata| metadata.mode() & 0o777);
     let has_files = dir.read_dir().is_ok_and(|mut entries| entries.next().is_some());
     if mode & 0o007 != 0 && has_files { Err(KeyError::FolderNotPrivate { path: path_text(dir), mode }) } else { Ok(()) }
+}
+
+/// Fails if this user may not open a data folder. Its files would otherwise seem to be missing.
+pub fn check_data_access(dir: &Path) -> Result<(), KeyError> {
+    match dir.read_dir() {
+        Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
+            Err(KeyError::Disk { what: "read", path: path_text(dir), source })
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Changes the contents before their folder, so that the next start continues an interrupted change.

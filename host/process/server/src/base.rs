@@ -16,7 +16,7 @@ use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible, run_until};
 use notify::Sink;
-use rest::admin_socket::{SocketError, bind_socket};
+use rest::admin_socket::{SocketError, bind_socket, check_length};
 use rest::bus::Events;
 use rest::hook_test::{self, HookTest};
 use rest::metrics::Metrics;
@@ -79,6 +79,10 @@ impl Base {
     /// Creates the data folder and the key, and binds the REST listener.
     pub async fn open(config: Config, options: Options) -> anyhow::Result<(Self, TcpListener)> {
         let started = Instant::now();
+        for note in &config.warnings {
+            tracing::warn!(note, "config warning");
+        }
+
         // The library gathers entropy for tens of milliseconds at its first use. That must not delay a handshake or check.
         net::tls::provider()
             .secure_random
@@ -88,8 +92,14 @@ impl Base {
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;
         if has_folder {
             check_role(&config)?;
+            // The socket comes last in a start, when a super has created its cluster in the wrong folder.
+            check_length(&config.data_dir)?;
+            let has_key_elsewhere = options.key.is_some() || config.key_file.is_file();
+            let is_unusable = |error: &std::io::Error| {
+                is_unwritable(error) || error.kind() == std::io::ErrorKind::InvalidFilename && has_key_elsewhere
+            };
             match keys::create_data_dir(&config.data_dir) {
-                Err(KeyError::Disk { source, .. }) if config.role == Role::Follower && is_unwritable(&source) => {
+                Err(KeyError::Disk { source, .. }) if config.role == Role::Follower && is_unusable(&source) => {
                     tracing::warn!(folder = %config.data_dir.display(), error = %source, "running without a data folder");
                 }
                 created => created?,

@@ -20,11 +20,17 @@ use crate::ClusterMarker;
 pub fn check_start(config: &Config) -> BoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
         check_role(config)?;
+        rest::admin_socket::check_length(&config.data_dir)?;
         keys::check_data_dir(&config.data_dir)?;
         let node = match NodeKey::load_for(&config.key_file, &config.data_dir) {
             Err(KeyError::Disk { source, .. }) if source.kind() == ErrorKind::PermissionDenied => None,
             key => key?.map(|key| key.id()),
         };
+
+        // Only the node's own user can read its key, and that user needs the folder too.
+        if node.is_some() {
+            keys::check_data_access(&config.data_dir)?;
+        }
 
         // A node that has never run here may be meant for another machine.
         if keys::has_node_data(&config.data_dir) {

@@ -27,9 +27,6 @@ pub fn start(base: Base) -> Starting {
 
 async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     let config = &base.config;
-    for note in &config.warnings {
-        tracing::warn!(note, "config warning");
-    }
     if config.supers.is_empty() {
         bail!("cluster.supers is empty: a bootstrap node needs the address of a super, such as [\"10.0.0.1:7001\"]");
     }

@@ -43,9 +43,6 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
         "this is the config of a {}; run it with the program `pingward`",
         config.role
     );
-    for note in &config.warnings {
-        tracing::warn!(note, "config warning");
-    }
     if config.supers.is_empty() && config.bootstrap.is_empty() {
         bail!("cluster.supers is empty: a follower needs the address of a super, such as [\"10.0.0.1:7001\"]");
     }

@@ -15,7 +15,8 @@ use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{LogIndex, NodeId};
 use rest::capacity::blocking;
-use rest::input::{JsonBody, body};
+use rest::input::body;
+use rest::parameters::envelope_body;
 use rest::store_failed;
 use store::{Records, SealResult, StoreError};
 use wire::records::{MESSAGE_BYTES, read_import};
@@ -58,10 +59,8 @@ pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> 
 #[utoipa::path(post, path = "/v1/records/import/keys", tag = "records", request_body = Envelope,
     responses((status = 200, body = Changed), (status = 403, description = "ask_a_node: supers store no records"),
         (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
-pub async fn import_keys(
-    State(app): State<RecordsApp>,
-    JsonBody(envelope): JsonBody<Envelope, { directory::BYTES }>,
-) -> Result<Json<Changed>, Problem> {
+pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Result<Json<Changed>, Problem> {
+    let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let sync = storing_sync(&app)?;
     let before = directory_after(&app, &sync, |_| true).await?;
     let keys = SavedKeys::open(&envelope, &before)?;

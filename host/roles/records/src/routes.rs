@@ -64,7 +64,6 @@ impl RecordsPart {
 
 /// Parameters of a submission.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct SubmitQuery {
     /// `sealed`: respond when a quorum has signed or refused the record, with the certificate, but after at most 25 s.
@@ -188,9 +187,9 @@ fn with_size_hint(problem: Problem) -> Problem {
 
 /// Reads a record that its author has signed; `None` if the body is not an envelope.
 fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>, Problem> {
+    let signed = read_envelope(body).transpose()?;
     let cluster = known_cluster(part)?;
-    let Some(signed) = read_envelope(body) else { return Ok(None) };
-    let UnverifiedPayload { signer, payload, signature } = signed?;
+    let Some(UnverifiedPayload { signer, payload, signature }) = signed else { return Ok(None) };
     let record = Record::new(signer, payload, Some(signature));
 
     header::read(&record, &cluster).map_err(|why| match why {

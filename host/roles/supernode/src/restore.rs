@@ -137,7 +137,11 @@ async fn check_group_is_down(config: &Config, backup: &Backup, previous: Previou
     supers.extend(known_supers(previous, &config.data_dir));
     supers.extend(backup.members().replicas.iter().filter_map(|(_, it)| other_supers::pinned(it.key, &it.address)));
 
-    let key = if config.key_file.exists() { NodeKey::load(&config.key_file)? } else { NodeKey::generate()? };
+    let key = if config::paths::may_exist(&config.key_file) {
+        NodeKey::load(&config.key_file)?
+    } else {
+        NodeKey::generate()?
+    };
     match other_supers::find_working(config, &key, backup.cluster(), supers).await {
         Some((address, cluster)) => Err(RestoreError::GroupWorks { address, cluster }),
         None => Ok(()),

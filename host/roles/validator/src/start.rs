@@ -58,9 +58,6 @@ pub fn start(base: Base, options: ValidatorOptions) -> Starting {
 
 async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Result<Node> {
     let config = &base.config;
-    for note in &config.warnings {
-        tracing::warn!(note, "config warning");
-    }
 
     let listener = bind(config.grpc, "listen.grpc").await?;
     let grpc = listener.local_addr()?;

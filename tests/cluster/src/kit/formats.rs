@@ -76,7 +76,8 @@ fn start(format: &Path, site: &Site) -> Process {
 fn check_payout(format: &Path, site: &Site) {
     let was = expected(format, "payout");
     let name = was["payout"]["name"].as_str().unwrap();
-    site.run_ok(&["payout", "close", name, "--yes"]);
+    let other_terms = super::run_err(&site.folder, &["payout", "close", name, "--minimum", "987654", "--yes"]).1;
+    assert!(other_terms.contains("[other_terms]"), "{other_terms}");
     let now = get(&site.api, &format!("/v1/payouts/{name}/rows"));
     assert!(!was["rows"].as_array().unwrap().is_empty());
     assert!(["payout", "rows"].iter().all(|part| contains_fields(&now[*part], &was[*part])), "{now}, was {was}");

@@ -21,7 +21,7 @@ use candidates::{Candidate, Library};
 use clap::Args;
 use commands::client::printable;
 use commands::failure::Failure;
-use commands::files::write_failure;
+use commands::files::{Destination, Existing};
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::assignment;
@@ -34,7 +34,6 @@ use kernel::Command;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Run, Score, Step};
 use kernel::replay::simulation::Rules;
-use net::files;
 pub use period::PeriodOptions;
 use report::{Report, Source};
 use serde_json::Value;
@@ -78,7 +77,7 @@ pub struct Backtest {
     /// Also write a report with plots to this file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Most nodes, authors or records to list for each policy; the default is 5, in HTML 100, and in JSON 1000
+    /// Most nodes, authors or records to list for each policy; the default is 5, in HTML 100, and in JSON all
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
     /// Number of threads; the default is one for each core
@@ -119,12 +118,12 @@ impl Backtest {
             None => Ok(()),
         };
         let text = |_: &Value| results.document(self.limit.unwrap_or(5)).text();
-        written.and(self.connection.output.print(&results.json(self.limit.unwrap_or(1_000)), text))
+        written.and(self.connection.output.print(&results.json(self.limit.unwrap_or(usize::MAX)), text))
     }
 
     fn write_html(&self, file: &Path, results: &dyn Results) -> Result<(), Failure> {
         let page = html::page(&results.document(self.limit.unwrap_or(100)));
-        files::replace_file(file, page.as_bytes()).map_err(|error| write_failure(file, &error))?;
+        Destination::find(file, Existing::Replace)?.write(page.as_bytes())?;
         note(&format!("wrote {}", file.display()));
         Ok(())
     }
@@ -266,12 +265,11 @@ fn note_missing_checks(policies: &[Option<Candidate>], unchecked_rounds: u64, ad
 
 /// Checks before the long work that the report can be written, and that it replaces only an earlier report.
 fn check_report_file(file: &Path) -> Result<(), Failure> {
-    if file.exists() && !html::is_report(file) {
+    let destination = Destination::find(file, Existing::Replace)?;
+    if destination.is_file() && file.exists() && !html::is_report(file) {
         let failure =
             Failure::new("the file exists, and is not the report of a backtest", "name another file in --html");
         return Err(failure.at(file.display().to_string()));
     }
-    files::create_draft(file)
-        .and_then(|(draft, _)| std::fs::remove_file(draft))
-        .map_err(|error| write_failure(file, &error))
+    destination.check_writable()
 }

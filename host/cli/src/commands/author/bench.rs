@@ -35,8 +35,8 @@ pub struct Bench {
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
-    /// The policy's config: JSON, or a file with JSON
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
+    /// The policy's config: JSON or TOML, or a file with it
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     /// Number of members; repeat for more measurements. The default is 100, 10000 and 100000
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use commands::failure::Failure;
+use commands::files::{Destination, Existing};
 use commands::options::output::OutputOptions;
 use commands::text::{note, pairs};
 
@@ -35,10 +36,15 @@ pub struct Build {
 
 impl Build {
     pub fn run(self) -> Result<(), Failure> {
+        // The build renames its result, so that a node that watches the file never reads a part of it.
+        let destination = self.out.as_deref().map(|out| Destination::find(out, Existing::Replace)).transpose()?;
+        let no_file =
+            || Failure::usage("a component cannot be written to a pipe or a device", "name a file in --out-file");
+        let out = destination.as_ref().map(|destination| destination.file().ok_or_else(no_file)).transpose()?;
+
         note(&format!("building {}", self.dir.display()));
         let options = authoring::BuildOptions { locked: self.locked, target_dir: self.target_dir };
-        let built = authoring::build(&self.dir, self.out.as_deref(), &options)
-            .map_err(|error| Failure::plain(error.to_string()))?;
+        let built = authoring::build(&self.dir, out, &options).map_err(|error| Failure::plain(error.to_string()))?;
 
         let file = built.path.display().to_string();
         let digest = built.digest.to_string();

@@ -7,6 +7,7 @@ use api::view::{InputsView, RowAnswer};
 use authoring::{CaseWriter, Expected, FailedCall, unhex};
 use clap::Args;
 use commands::failure::Failure;
+use commands::files::{Destination, Existing, write_failure};
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
@@ -51,7 +52,7 @@ pub struct Capture {
     nodes: Vec<String>,
     /// The file to write, or `-` for standard output; existing files are never overwritten. The default is
     /// SLOT-round-N.toml
-    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
+    #[arg(long = "out-file", alias = "out", value_name = "FILE|-")]
     out: Option<PathBuf>,
     /// Also run the case with this component file or builtin:NAME, and reduce a fault to the fewest members that cause it
     #[arg(long, value_name = "FILE")]
@@ -73,9 +74,7 @@ struct CapturedCase {
 impl Capture {
     pub async fn run(self) -> Result<(), Failure> {
         require_round_slot(self.slot)?;
-        if let Some(out) = self.out.as_ref().filter(|out| out.exists()) {
-            return Err(already_exists(out));
-        }
+        let destination = self.out.as_deref().map(|out| Destination::find(out, Existing::Keep)).transpose()?;
 
         let component = match self.component.as_deref() {
             Some(file) => Some((file, read_component(file)?)),
@@ -91,12 +90,11 @@ impl Capture {
             return Err(Failure::new(message, "choose fewer rounds, or some members with --nodes"));
         }
 
-        if self.out.as_deref() == Some(Path::new("-")) {
-            print(&text)?;
-            return outcome.unwrap_or(Ok(()));
-        }
-
-        let path = self.write(&text)?;
+        let path = match destination.map(Destination::shared) {
+            Some(stream) if stream.is_standard_output() => return print(&text).and(outcome.unwrap_or(Ok(()))),
+            Some(destination) => destination.write(text.as_bytes()).map(|()| destination.path().to_owned())?,
+            None => self.write_new(&text)?,
+        };
         let answer = json!({ "file": path.display().to_string(), "cases": cases.len() });
         self.connection.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
         outcome.unwrap_or(Ok(()))
@@ -132,38 +130,15 @@ impl Capture {
         Ok(cases)
     }
 
-    fn write(&self, text: &str) -> Result<PathBuf, Failure> {
-        let failed = |path: &Path, error: std::io::Error| {
-            Failure::new(format!("the case cannot be written: {error}"), "name another file with --out-file FILE")
-                .at(path.display().to_string())
+    /// Writes a file whose name says what it has.
+    fn write_new(&self, text: &str) -> Result<PathBuf, Failure> {
+        let last = self.round.saturating_add(self.rounds - 1);
+        let stem = match self.rounds {
+            1 => format!("{}-round-{}", self.slot, self.round),
+            _ => format!("{}-rounds-{}-{last}", self.slot, self.round),
         };
-
-        match &self.out {
-            None => {
-                let last = self.round.saturating_add(self.rounds - 1);
-                let stem = match self.rounds {
-                    1 => format!("{}-round-{}", self.slot, self.round),
-                    _ => format!("{}-rounds-{}-{last}", self.slot, self.round),
-                };
-                write_new_file(Path::new(""), &stem, text).map_err(|error| failed(Path::new(&stem), error))
-            }
-            Some(out) => {
-                let mut options = std::fs::OpenOptions::new();
-                let file = options.write(true).create_new(true).open(out);
-                let written = file.and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()));
-                match written {
-                    Ok(()) => Ok(out.clone()),
-                    Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => Err(already_exists(out)),
-                    Err(error) => Err(failed(out, error)),
-                }
-            }
-        }
+        write_new_file(Path::new(""), &stem, text).map_err(|error| write_failure(Path::new(&stem), &error))
     }
-}
-
-fn already_exists(out: &Path) -> Failure {
-    Failure::new("the file exists already, and nothing is overwritten", "name another file with --out-file FILE")
-        .at(out.display().to_string())
 }
 
 fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> String {

@@ -32,8 +32,8 @@ pub struct Check {
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
-    /// The policy's config: JSON, or a file with JSON
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
+    /// The policy's config: JSON or TOML, or a file with it
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     #[command(flatten)]
     under: SettingOverrides,

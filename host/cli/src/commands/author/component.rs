@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use commands::failure::Failure;
-use commands::files::{read_failure, read_text};
+use commands::files::{input_name, read_failure, read_text};
 use commands::options::connection::ConnectionOptions;
 use commands::text::note;
 use config::{builtin, input, json};
@@ -75,6 +75,8 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
             "build it in release mode without debug information, as `pingward policy build` does"
         } else if error.kind() == ErrorKind::NotFound {
             similar.as_deref().unwrap_or("`pingward policy build DIR` creates one")
+        } else if error.kind() == ErrorKind::IsADirectory {
+            &component_hint(file)
         } else {
             "check the path and its permissions"
         };
@@ -82,21 +84,37 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
     })
 }
 
+/// What to name instead of a policy's folder.
+fn component_hint(folder: &Path) -> String {
+    let files = folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    match files.filter(|file| file.extension().is_some_and(|ending| ending == "wasm")).min() {
+        Some(component) => format!("name the component in this folder: {}", component.display()),
+        None => format!("name the .wasm file that `pingward policy build {}` creates", folder.display()),
+    }
+}
+
 /// Maximum size of a file with a policy's config. Spaces and line ends do not count towards the config's own limit.
 const CONFIG_FILE_BYTES: u64 = 1 << 20;
 
-/// Reads a config that is given as JSON, as `FILE` or as `@FILE`, and returns its canonical form.
+/// Reads a config that is given as JSON or TOML, as `FILE`, `@FILE` or `-`, and returns its canonical form.
 pub fn read_config(text: &str) -> Result<String, Failure> {
-    let (json, location) = if text.trim_start().starts_with('{') {
+    read_config_as(text, json::canonical)
+}
+
+fn read_config_as(text: &str, parse: fn(&str) -> Result<String, json::JsonError>) -> Result<String, Failure> {
+    let is_file = Path::new(text).exists();
+    let is_inline = text.trim_start().starts_with('{') || text.contains('=') && !text.starts_with('@') && !is_file;
+
+    let (config, location) = if is_inline {
         (text.to_string(), "--policy-config".to_string())
     } else {
-        let hint = "--policy-config takes JSON that begins with { or the path of a file";
-        let file = text.strip_prefix('@').filter(|_| !Path::new(text).exists()).unwrap_or(text);
-        (read_text(Path::new(file), "the config", CONFIG_FILE_BYTES, hint)?, file.to_string())
+        let hint = "--policy-config takes JSON or TOML in braces, or the path of a file";
+        let file = Path::new(text.strip_prefix('@').filter(|_| !is_file).unwrap_or(text));
+        (read_text(file, "the config", CONFIG_FILE_BYTES, hint)?, input_name(file))
     };
 
-    json::canonical(&json)
-        .map_err(|error| Failure::new(error.to_string(), "write it as JSON, such as {\"warn\":2}").at(location))
+    let hint = "write it as JSON, such as {\"warn\":2}, or as TOML, such as { warn = 2 }";
+    parse(&config).map_err(|error| Failure::new(error.to_string(), hint).at(location))
 }
 
 /// The policy's config for a command that also asks a node. Older scripts give it in `--config`, from which it is removed.
@@ -107,11 +125,12 @@ pub fn take_policy_config(option: Option<&str>, connection: &mut ConnectionOptio
 
     let file = connection.config_file().filter(|file| file.extension().is_none_or(|ending| ending != "toml"));
     let Some(file) = file else { return Ok(None) };
-    let config = match read_config(&file.to_string_lossy()) {
+
+    // Only JSON counts here. As TOML, a node's config would pass as that of a policy, and become public.
+    let config = match read_config_as(&file.to_string_lossy(), json::from_json) {
         Err(_) if config::load(file, &config::environment()).is_ok() => return Ok(None),
         config => config?,
     };
-
     connection.set_config_file(None);
     Ok(Some(config))
 }
@@ -158,7 +177,7 @@ mod tests {
         std::fs::write(&file, "\u{feff}{ \"a\": 2 }\r\n").unwrap();
         assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
 
-        assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("a fraction"));
+        assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("with a point"));
         assert!(read_config("nowhere.json").unwrap_err().message.starts_with("the config cannot be read"));
     }
 }

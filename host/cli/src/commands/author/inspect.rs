@@ -20,8 +20,8 @@ use crate::commands::author::component::{create_engine_for, read_component, read
 pub struct Inspect {
     /// The component file, or builtin:NAME
     file: PathBuf,
-    /// The policy's config, which its description may depend on: JSON, or a file with JSON
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
+    /// The policy's config, which its description may depend on: JSON or TOML, or a file with it
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     #[command(flatten)]
     output: OutputOptions,

@@ -40,8 +40,8 @@ pub struct Test {
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
-    /// Use this config instead of the cases' own: JSON, or a file with JSON
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE")]
+    /// Use this config instead of the cases' own: JSON or TOML, or a file with it
+    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-")]
     config: Option<String>,
     #[command(flatten)]
     output: OutputOptions,

@@ -35,8 +35,8 @@ pub struct Approve {
     /// The component file, `builtin:NAME`, or the policy's complete digest
     #[arg(value_name = "FILE|DIGEST")]
     policy: PathBuf,
-    /// The policy's config: JSON, or a file with JSON; the default is {}
-    #[arg(long, value_name = "JSON|FILE")]
+    /// The policy's config: JSON or TOML, or a file with it; the default is {}
+    #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
     /// An approver's key file; repeat it for several
     #[arg(long, value_name = "FILE", required_unless_present = "sign_only")]

@@ -9,9 +9,9 @@ use std::time::Duration;
 use api::problem::Code;
 use api::request::StoredBackup;
 use clap::Args;
-use commands::client::ApiClient;
+use commands::client::{ApiClient, SigningContext};
 use commands::failure::Failure;
-use commands::files;
+use commands::files::{Destination, Existing, is_standard};
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{field, note};
@@ -30,16 +30,19 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Write the cluster's state, settings and history to a file
 ///
 /// The file appears only after it is complete, on disk and verified. It contains everything except private keys, so it
-/// reveals all that the cluster knows about its nodes. `pingward cluster restore` creates a cluster from it.
+/// reveals all that the cluster knows about its nodes. `pingward cluster restore` creates a cluster from it. A pipe gets
+/// the bytes as they arrive, so only the exit code says that they are complete; `pingward audit FILE` verifies them.
 ///
 /// The cluster records the time for `pingward doctor` and the metrics, except with `--read local`, whose state may be old.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster backup lab.backup
+  set -o pipefail; pingward cluster backup - | gzip > lab.new && mv lab.new lab.gz
   pingward cluster backup /var/backups/lab --keep 7
   pingward cluster backup lab.backup --force --read local       works without a leader")]
 pub struct Backup {
-    /// The file to write; with --keep, a folder
+    /// The file to write, or `-` for standard output; with --keep, a folder
+    #[arg(value_name = "FILE|-")]
     file: PathBuf,
     /// Replace an existing file
     #[arg(long)]
@@ -60,6 +63,10 @@ impl Backup {
             Some(level) => format!("/v1/cluster/backup?read={}", level.name()),
             None => "/v1/cluster/backup".into(),
         };
+        if self.keep.is_some() && is_standard(&self.file) {
+            return Err(Failure::usage("--keep needs a folder", "name one instead of `-`"));
+        }
+
         let api = self.connection.operator_api()?;
         let folder = self.keep.map(|keep| BackupFolder::open(&self.file, keep)).transpose()?;
         let file = match &folder {
@@ -67,28 +74,46 @@ impl Backup {
             None => self.file.clone(),
         };
 
+        let destination = Destination::find(&file, Existing::ReplaceIf(self.force))?;
+        if destination.is_terminal() {
+            return Err(Failure::usage("a backup is not text", "name a file, or pipe it into another program"));
+        }
+
         let verify = |draft: &Path| open_backup(draft).map_err(restore_failure);
-        let (_, backup) = files::download(&api, &route, &file, self.force, verify).await?;
-        if !matches!(self.read, Some(ReadLevel::Local)) {
-            report(&api, &StoredBackup { cluster: backup.cluster().to_string() }).await;
+        let (bytes, backup) = destination.download(&api, &route, verify).await.map_err(closed_pipe_fails)?;
+        let cluster = match &backup {
+            Some(backup) => backup.cluster().to_string(),
+            None => SigningContext::fetch(&api).await?.cluster.to_string(),
+        };
+
+        if !matches!(self.read, Some(ReadLevel::Local)) && !destination.is_device() {
+            report(&api, &StoredBackup { cluster: cluster.clone() }).await;
         }
         if let Some(folder) = folder {
             folder.delete_oldest()?;
         }
 
         let location = file.display().to_string();
-        let applied = backup.applied().map(|applied| applied.index);
+        let applied = backup.as_ref().and_then(|backup| backup.applied()).map(|applied| applied.index);
         let summary = json!({
-            "file": location, "bytes": backup.len(), "cluster": backup.cluster().to_string(), "applied": applied,
-            "release": backup.release(),
+            "file": location, "bytes": bytes, "cluster": cluster, "applied": applied,
+            "release": backup.as_ref().map(|backup| backup.release()),
         });
-        self.connection.output.print(&summary, |_| {
-            let bytes = backup.len();
-            let cluster = backup.cluster();
-            let applied = field(&applied);
-            format!("wrote {location}: {bytes} bytes, cluster {cluster}, up to log index {applied}\n")
-        })
+        let end = backup.map(|_| format!(", up to log index {}", field(&applied))).unwrap_or_default();
+        destination.report(
+            self.connection.output,
+            &summary,
+            format!("wrote {location}: {bytes} bytes, cluster {cluster}{end}\n"),
+        )
     }
+}
+
+/// Other commands succeed if their reader has had enough, but a part of a backup is worthless.
+fn closed_pipe_fails(failure: Failure) -> Failure {
+    if !failure.output_closed {
+        return failure;
+    }
+    Failure::new("the backup is incomplete, because standard output was closed", "check the program that reads it")
 }
 
 /// Renews the age of the last backup. The file is good even if that fails, so a failure is only a warning.

@@ -6,12 +6,15 @@ use api::request::{BanBody, LiftBody};
 use api::view::{self, BanView, Banned, Changed, Unit};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
+use commands::client::pages::List;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
+use commands::options::pages::{Listing, PageOptions};
 use commands::options::resolve;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::source::ReadOptions;
 use commands::options::values::reason;
+use commands::options::values::time_ms;
 use commands::text::{Columns, field, name_or_key, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
@@ -50,10 +53,11 @@ impl Bans {
             None => {
                 let mut notes = Vec::new();
                 let text = |answer: &view::Bans| {
-                    notes = cures(answer);
+                    notes.extend(cures(answer));
                     bans_text(answer)
                 };
-                self.source.show(&self.page.route("/v1/bans")?, text).await?;
+                let api = self.source.api()?;
+                self.page.show(Listing::new(List::new(&api, "/v1/bans", "bans"), self.source.output()), text).await?;
                 notes.iter().for_each(|cure| note(cure));
                 Ok(())
             }
@@ -169,8 +173,8 @@ pub struct BanLift {
     /// Lift the decisions of this policy: its digest, at least 8 digits of it, or a name, which means the one staged last
     #[arg(long, value_name = "DIGEST", requires = "since")]
     policy: Option<String>,
-    /// Lift decisions from this round on, or those of the last minutes, hours or days, such as 2h
-    #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION", value_parser = start, requires = "policy")]
+    /// Lift decisions from this round or time on, or those of the last minutes, hours or days, such as 2h
+    #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION|TIME", value_parser = start, requires = "policy")]
     since: Option<Start>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason)]
@@ -184,9 +188,13 @@ pub struct BanLift {
 enum Start {
     Round(u64),
     AgoMs(u64),
+    AtMs(u64),
 }
 
 fn start(text: &str) -> Result<Start, &'static str> {
+    if let Ok(ms) = time_ms(text) {
+        return Ok(Start::AtMs(ms));
+    }
     text.parse().map(Start::Round).or_else(|_| duration_ms(text).map(Start::AgoMs))
 }
 
@@ -201,6 +209,7 @@ impl BanLift {
             None => None,
             Some(Start::Round(round)) => Some(round),
             Some(Start::AgoMs(ms)) => Some(settled_round(&api).await?.saturating_sub(rounds_for(&api, ms).await?)),
+            Some(Start::AtMs(ms)) => Some(first_round_since(&api, ms).await?),
         };
 
         let body = LiftBody { node, nodes: None, policy, since, reason: self.reason };
@@ -214,6 +223,27 @@ impl BanLift {
         };
         self.connection.send_change(&api, (Method::POST, "/v1/bans/lift"), &body, message).await
     }
+}
+
+/// The first stored round that was settled at or after a time. Rounds may have paused, or had another length.
+async fn first_round_since(api: &ApiClient, time_ms: u64) -> Result<u64, Failure> {
+    let mut earlier = 0;
+    let mut upper = settled_round(api).await?;
+    let mut found = None;
+
+    while earlier < upper {
+        let middle = earlier.midpoint(upper);
+        let page: view::Rounds = api.read(&format!("/v1/rounds?limit=1&after={middle}")).await?;
+        match page.rounds.first() {
+            Some(round) if round.time_ms < time_ms => earlier = round.round,
+            next => {
+                found = next.map(|round| round.round).or(found);
+                upper = middle;
+            }
+        }
+    }
+
+    found.ok_or_else(|| Failure::usage("no round has ended since --from", "name a time at which the policy was active"))
 }
 
 /// Finds a policy's digest by the digest, by at least 8 digits of it as tables show them, or by the policy's name. A

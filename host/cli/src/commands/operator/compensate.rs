@@ -43,6 +43,7 @@ Example of a TOML file:
   reason = \"banned by mistake\"")]
 pub struct Compensate {
     /// The file: TOML if its name ends in .toml, otherwise CSV
+    #[arg(value_name = "FILE|-")]
     file: PathBuf,
     /// Reason for the change log; each line also has its own reason
     #[arg(long, value_parser = reason, default_value = "compensation")]

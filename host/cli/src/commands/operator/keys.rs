@@ -4,13 +4,12 @@ use api::request::{AdmitBody, ExpelBody};
 use api::view::{self, Changed, KeyView, TermsView};
 use clap::{Args, Subcommand};
 use commands::block_on;
-use commands::client::decode;
+use commands::client::pages::List;
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
-use commands::options::output::{Format, print_list_notes};
+use commands::options::pages::{Listing, PageOptions};
 use commands::options::resolve;
-use commands::options::source::PageOptions;
 use commands::options::terms::TermsOptions;
 use commands::options::values::{public_key, reason};
 use commands::read::nodes::Nodes;
@@ -146,12 +145,9 @@ struct Keys {
 impl Keys {
     async fn run(self) -> Result<(), Failure> {
         let filter = self.status.as_ref().map(|status| format!("&status={status}")).unwrap_or_default();
-        let answer = self.connection.operator_api()?.get(&(self.page.route("/v1/keys")? + &filter)).await?;
-        self.connection.output.show(&answer, |answer| keys_text(answer, self.status.as_deref()))?;
-        if self.connection.output.output == Format::Table {
-            print_list_notes(&decode(&answer)?);
-        }
-        Ok(())
+        let api = self.connection.operator_api()?;
+        let listing = Listing::new(List::new(&api, "/v1/keys", "keys").with(&filter), self.connection.output);
+        self.page.show(listing, |answer| keys_text(answer, self.status.as_deref())).await.map(drop)
     }
 }
 
@@ -175,6 +171,7 @@ pub fn terms_list(terms: &TermsView) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use commands::client::decode;
     use serde_json::json;
 
     use super::*;

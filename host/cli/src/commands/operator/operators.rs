@@ -54,7 +54,7 @@ impl Operators {
 /// and invitations. An admin does the rest.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  (umask 077; pingward operators add alice --role admin > alice.token)
+  (umask 077; pingward operators add alice --role admin > alice.new && mv alice.new alice.token)
   pingward operators add contractor --role auditor --valid-for 30d --reason \"yearly audit\"")]
 pub struct Add {
     /// The name for the change log: at most 32 characters of a-z, 0-9 and -

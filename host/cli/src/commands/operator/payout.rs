@@ -10,9 +10,11 @@ mod sheet;
 use api::problem::Problem;
 use api::view::{PayoutRowView, PayoutRows, PayoutTerms, PayoutView, PayoutWarning, Payouts};
 use clap::{Args, Subcommand};
+use commands::client::pages;
 use commands::client::{is_outcome_unknown, query_parameters};
 use commands::failure::Failure;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::pages::{Listing, PageOptions};
+use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, name_or_key, pairs, pluralize, sentence, time};
 use kernel::points::payout::check_name;
 
@@ -38,11 +40,17 @@ impl Payout {
         match self {
             Self::Close(command) => command.run().await,
             Self::Export(command) => command.run().await,
-            Self::List(List { source, page }) => source.show(&page.route(ROUTE)?, list_text).await,
+            Self::List(List { source, page }) => {
+                let api = source.api()?;
+                let list = pages::List::new(&api, ROUTE, "payouts");
+                page.show(Listing::new(list, source.output()), list_text).await.map(drop)
+            }
             Self::Return(command) => command.run().await,
             Self::Show(Show { name, search, sort, source, page }) => {
-                let route = page.route(&format!("{ROUTE}/{name}/rows"))? + &query_parameters(&[("search", &search)]);
-                source.show_sorted(&route, (&page, sort.as_deref()), show_text).await
+                let api = source.api()?;
+                let list = pages::List::new(&api, format!("{ROUTE}/{name}/rows"), "rows");
+                let listing = Listing::new(list.with(&query_parameters(&[("search", &search)])), source.output());
+                page.show(listing.sorted(sort.as_deref(), &["name"]), show_text).await.map(drop)
             }
         }
     }

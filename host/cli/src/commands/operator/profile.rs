@@ -6,10 +6,10 @@ use api::view::Status;
 use clap::{Args, ValueEnum};
 use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
+use commands::files::{Destination, Existing};
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::seconds;
 use commands::text::{field, format_duration, note};
-use net::files;
 use profile::{Measure, flame_graph, pprof};
 use rest::profiling::MAX_PROFILE_SECONDS;
 use serde_json::{Value, json};
@@ -62,8 +62,7 @@ impl Profile {
         let pprof_file = with_ending(&name, ".pprof");
 
         // A wrong folder must not cost a recording of several minutes.
-        let writable = files::create_draft(&pprof_file).and_then(|(draft, _)| std::fs::remove_file(draft));
-        writable.map_err(|error| not_writable(&pprof_file, &error))?;
+        Destination::find(&pprof_file, Existing::Replace)?.check_writable()?;
 
         let api = self.connection.node_operator_api()?;
         let node = field(&api.read::<Status>("/v1/status").await?.name);
@@ -140,10 +139,5 @@ fn with_ending(name: &Path, ending: &str) -> PathBuf {
 }
 
 fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    std::fs::write(file, bytes).map_err(|error| not_writable(file, &error))
-}
-
-fn not_writable(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("the profile cannot be written: {error}"), "name a file in a writable folder with --out-file")
-        .at(file.display().to_string())
+    Destination::find(file, Existing::Replace)?.shared().write(bytes)
 }

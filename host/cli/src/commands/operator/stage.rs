@@ -52,8 +52,8 @@ pub struct Stage {
     slot: Slot,
     /// The component file, or builtin:NAME; the default is the component of the active policy
     file: Option<PathBuf>,
-    /// The policy's whole config, which is public: JSON, or a file with JSON; the default is {}
-    #[arg(long, value_name = "JSON|FILE")]
+    /// The policy's whole config, which is public: JSON or TOML, or a file with it; the default is {}
+    #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
     /// Stage nothing: run the policy on the stored history and show which decisions would differ
     #[arg(long)]

@@ -41,6 +41,7 @@ Example of a CSV file:
   http://ftp.example.net/pub/debian/,FR,1")]
 pub struct SyncList {
     /// The list: CSV, JSON, or lines of URLs
+    #[arg(value_name = "FILE|-")]
     file: PathBuf,
     /// The list's name; a cluster can have several lists
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = name)]

@@ -7,14 +7,12 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use config::input;
-use net::files::{create_draft, move_over, replace_file};
+use net::files::{create_draft, follow_links, move_over, replace_file};
 
 /// The pool is public, and DNS servers read their files after they have dropped their privileges.
 const NEW_FILE_MODE: u32 = 0o644;
 /// More than the list from the largest answer of a super.
 const FILE_BYTES: u64 = 64 << 20;
-/// As many symbolic links as Linux follows.
-const MAX_LINKS: usize = 40;
 
 /// The file behind a path that may be a symbolic link.
 pub struct PoolFile {
@@ -26,18 +24,14 @@ pub struct PoolFile {
 impl PoolFile {
     /// Follows symbolic links, also one whose target does not exist yet.
     pub fn find(path: &Path) -> io::Result<Self> {
-        let mut path = std::path::absolute(path)?;
-        for _ in 0..MAX_LINKS {
-            match path.symlink_metadata() {
-                Ok(link) if link.is_symlink() => path = path.with_file_name(path.read_link()?),
-                Ok(file) if file.is_file() => return Ok(Self { path, metadata: Some(file) }),
-                Ok(_) => return Err(io::Error::other("it is not a regular file")),
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-                Err(_) if path.parent().is_some_and(Path::is_dir) => return Ok(Self { path, metadata: None }),
-                Err(_) => return Err(io::Error::other("its folder does not exist")),
-            }
+        let path = follow_links(&std::path::absolute(path)?)?;
+        match path.metadata() {
+            Ok(file) if file.is_file() => Ok(Self { path, metadata: Some(file) }),
+            Ok(_) => Err(io::Error::other("it is not a regular file")),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            Err(_) if path.parent().is_some_and(Path::is_dir) => Ok(Self { path, metadata: None }),
+            Err(_) => Err(io::Error::other("its folder does not exist")),
         }
-        Err(io::Error::other("its symbolic links form a loop"))
     }
 
     /// `None` if the file is missing, or is no list.
@@ -58,9 +52,13 @@ impl PoolFile {
         let mark = |()| if needs_reload { replace_file(&self.reload_marker(), b"") } else { Ok(()) };
         let replaced = self.fill(&file, text).and_then(mark).and_then(|()| move_over(&draft, &self.path));
 
-        // If the draft is still there, the old file is too, and it needs no reload.
-        if replaced.is_err() && std::fs::remove_file(&draft).is_ok() && !was_due {
-            let _best_effort = self.confirm_reload();
+        // Only the last step, the sync of the folder, fails with the new file in place. The old one needs no reload.
+        let inode = |metadata: io::Result<Metadata>| metadata.ok().map(|metadata| metadata.ino());
+        if replaced.is_err() && inode(self.path.metadata()) != inode(file.metadata()) {
+            let _best_effort = std::fs::remove_file(&draft);
+            if !was_due {
+                let _best_effort = self.confirm_reload();
+            }
         }
         replaced
     }

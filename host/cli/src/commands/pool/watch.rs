@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
@@ -60,7 +59,7 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
   pingward pool watch --out-file mirrorlist --format urls --label country=DE --line 'Server = {url}$repo/os/$arch'")]
 pub struct Watch {
     /// The file to replace; for a symbolic link, its target is replaced
-    #[arg(long = "out-file", alias = "out", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(file_path))]
+    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
     layout: Layout,
@@ -82,13 +81,6 @@ pub struct Watch {
     /// The program that reloads the file, and its arguments; no shell is involved
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
-}
-
-fn file_path(path: PathBuf) -> Result<PathBuf, &'static str> {
-    if path == Path::new("-") {
-        return Err("name a file; `pingward pool` prints the pool, and /v1/pool?format=urls serves a mirror list");
-    }
-    Ok(path)
 }
 
 impl Watch {

@@ -2,11 +2,13 @@
 
 use api::view::{self, CHANGE_TOPICS};
 use clap::Args;
-use commands::client::{ApiClient, is_bad_request, query_parameters};
+use commands::client::pages::List;
+use commands::client::{is_bad_request, query_parameters};
 use commands::failure::Failure;
 use commands::options::output::Format;
+use commands::options::pages::{Listing, PageOptions};
 use commands::options::resolve;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::source::ReadOptions;
 use commands::read::events::{author, change_text};
 use commands::text::{Columns, name_or_key, time};
 
@@ -59,20 +61,21 @@ impl Changes {
 
         // In a super's folder, this shows the cluster that an operator's commands change.
         let api = self.source.api()?;
-        let route = self.page.route("/v1/changes")? + &filters;
-        let Err(failure) = self.show(&api, &route, text).await else { return Ok(()) };
+        let list = List::new(&api, "/v1/changes", "changes").with(&filters);
+        let Err(failure) = self.show(list, text).await else { return Ok(()) };
         Err(resolve::suggest_name(&api, self.node.as_deref().as_slice(), failure).await)
     }
 
-    async fn show(&self, api: &ApiClient, route: &str, text: impl Fn(&view::Changes) -> String) -> Result<(), Failure> {
-        if !self.all && self.kind.is_none() && self.source.output().output == Format::Table {
-            match self.source.show_from(api, &format!("{route}&routine=false"), &text).await {
+    async fn show(&self, list: List<'_>, text: impl Fn(&view::Changes) -> String + Sync) -> Result<(), Failure> {
+        let output = self.source.output();
+        if !self.all && self.kind.is_none() && output.output == Format::Table {
+            match self.page.show(Listing::new(list.clone().with("&routine=false"), output), &text).await {
                 // Older supers have no filters.
                 Err(failure) if is_bad_request(&failure) => {}
-                shown => return shown,
+                shown => return shown.map(drop),
             }
         }
-        self.source.show_from(api, route, &text).await
+        self.page.show(Listing::new(list, output), &text).await.map(drop)
     }
 }
 

@@ -29,7 +29,7 @@ pub struct Explain {
     #[arg(long, value_name = "FILE")]
     reproduce: Option<Option<PathBuf>>,
     /// Run the policies of such a file offline, and compare their decisions with the recorded ones
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["node", "round", "reproduce"])]
+    #[arg(long, value_name = "FILE|-", conflicts_with_all = ["node", "round", "reproduce"])]
     replay: Option<PathBuf>,
     #[command(flatten)]
     source: ReadOptions,

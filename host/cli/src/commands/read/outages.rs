@@ -4,9 +4,12 @@ use api::view::{NodeOutage, OutageList};
 use clap::Args;
 use kernel::members::labels::LabelFilter;
 
+use commands::client::pages::List;
 use commands::client::query_parameters;
 use commands::failure::Failure;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::pages::{Listing, PageOptions};
+use commands::options::source::ReadOptions;
+use commands::options::values::time_text;
 use commands::text::{Columns, duration_text, name_or_key, time};
 
 /// Show when nodes did not serve in the last 90 days, and why
@@ -31,10 +34,10 @@ pub struct Outages {
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<LabelFilter>,
     /// Show only outages that lasted beyond this time, such as 2027-01-31 (UTC) or 2027-01-31T22:00:00+01:00
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     from: Option<String>,
     /// Show only outages that began before this time; a day is included
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     to: Option<String>,
 }
 
@@ -47,7 +50,10 @@ impl Outages {
             ("from", &self.from),
             ("to", &self.to),
         ]);
-        self.source.show(&format!("{}{query}", self.page.route("/v1/outages")?), outages_text).await
+
+        let api = self.source.api()?;
+        let list = List::new(&api, "/v1/outages", "outages").with(&query);
+        self.page.show(Listing::new(list, self.source.output()), outages_text).await.map(drop)
     }
 }
 

@@ -2,8 +2,10 @@
 
 use api::view;
 use clap::Args;
+use commands::client::pages::List;
 use commands::failure::Failure;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::pages::{Listing, PageOptions};
+use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, pluralize, short};
 
 /// Show the order in which the last round pinged the followers
@@ -22,7 +24,9 @@ pub struct Queue {
 
 impl Queue {
     pub async fn run(self) -> Result<(), Failure> {
-        self.source.show(&self.page.route("/v1/followers/queue")?, queue_text).await
+        let api = self.source.api()?;
+        let list = List::new(&api, "/v1/followers/queue", "queue");
+        self.page.show(Listing::new(list, self.source.output()), queue_text).await.map(drop)
     }
 }
 

@@ -5,19 +5,18 @@ use std::path::Path;
 
 use api::problem::Code;
 use api::view::explanation::Explanation;
-use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView};
+use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, to_json_text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
-use commands::files::read_text;
+use commands::files::{Destination, Existing, read_text};
 use commands::options::output::OutputOptions;
 use commands::text::pluralize;
 use kernel::base::format::hex;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
 use kernel::{Digest, Standing};
-use net::files;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -47,11 +46,7 @@ struct RecordedCall {
 /// Fetches the calls of an explained round, and writes them to a new file.
 pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> Result<(), Failure> {
     let round = explanation.round;
-    let failed =
-        |message: String| Failure::new(message, "name another file after --reproduce").at(file.display().to_string());
-    if file.exists() {
-        return Err(failed("the file exists already, and nothing is overwritten".into()));
-    }
+    let destination = Destination::find(file, Existing::Keep)?;
 
     let mut calls = Vec::new();
     for slot in [Slot::Ban, Slot::Reward] {
@@ -67,9 +62,7 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
         return Err(Failure::new(message, "choose another round with --round"));
     }
 
-    let store =
-        || -> std::io::Result<()> { files::write_new(file, &serde_json::to_vec(&DecisionFile { node, calls })?) };
-    store().map_err(|error| failed(format!("the file cannot be written: {error}")))
+    destination.write(to_json_text(&DecisionFile { node, calls }).as_bytes())
 }
 
 async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, Failure> {

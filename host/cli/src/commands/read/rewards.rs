@@ -2,8 +2,10 @@
 
 use api::view;
 use clap::Args;
+use commands::client::pages::List;
 use commands::failure::Failure;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::pages::{Listing, PageOptions};
+use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, short};
 
 /// Show each node's balance, claims, payouts and penalties
@@ -26,9 +28,9 @@ pub struct Rewards {
 
 impl Rewards {
     pub async fn run(self) -> Result<(), Failure> {
-        self.source
-            .show_sorted(&self.page.route("/v1/rewards")?, (&self.page, self.sort.as_deref()), rewards_text)
-            .await
+        let api = self.source.api()?;
+        let listing = Listing::new(List::new(&api, "/v1/rewards", "rewards"), self.source.output());
+        self.page.show(listing.sorted(self.sort.as_deref(), &["name"]), rewards_text).await.map(drop)
     }
 }
 

@@ -3,9 +3,11 @@
 use api::request::Reason;
 use api::view::{self, Accepted, RoundChecks, RoundView};
 use clap::{Args, Subcommand};
+use commands::client::pages::List;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
-use commands::options::source::{PageOptions, ReadOptions};
+use commands::options::pages::{Listing, PageOptions};
+use commands::options::source::ReadOptions;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pairs, pluralize, short, time};
 use http::Method;
@@ -24,15 +26,8 @@ pub struct Rounds {
     round: Option<u64>,
     #[command(flatten)]
     source: ReadOptions,
-    /// Show at most N rounds
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
-    limit: u32,
-    /// Start after this round; the default is the newest rounds
-    #[arg(long, value_name = "ROUND")]
-    after: Option<u64>,
-    /// Show the rounds before this one
-    #[arg(long, value_name = "ROUND", conflicts_with = "after")]
-    before: Option<u64>,
+    #[command(flatten)]
+    page: PageOptions,
     #[command(subcommand)]
     change: Option<RoundsChange>,
 }
@@ -43,10 +38,9 @@ impl Rounds {
             (Some(RoundsChange::Accept(accept)), _) => accept.run().await,
             (None, Some(round)) => self.source.show(&format!("/v1/rounds/{round}"), round_text).await,
             (None, None) => {
-                let position = |round: Option<u64>| round.map(|round| round.to_string());
-                let page =
-                    PageOptions { limit: self.limit, after: position(self.after), before: position(self.before) };
-                self.source.show(&page.route("/v1/rounds")?, rounds_text).await
+                let api = self.source.api()?;
+                let listing = Listing::new(List::new(&api, "/v1/rounds", "rounds"), self.source.output());
+                self.page.show(listing.terminal_rows(20), rounds_text).await.map(drop)
             }
         }
     }

@@ -111,7 +111,7 @@ impl Cluster {
 
     pub(super) async fn claim_as_owner(&self, node: NodeId, amount: Amount) -> Result<(), Failure> {
         let api = ApiClient::url(&self.rest_url())?;
-        let SigningContext { cluster, now_ms } = SigningContext::fetch(&api).await?;
+        let SigningContext { cluster, now_ms, .. } = SigningContext::fetch(&api).await?;
 
         let payload = ClaimPayload {
             cluster: cluster.to_string(),

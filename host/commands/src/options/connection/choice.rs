@@ -110,7 +110,7 @@ impl ConnectionOptions {
     /// The config that gives an operator without a token the rights.
     fn operators_config(&self, env: &Environment) -> Result<PathBuf, Failure> {
         let file = self.config.as_ref().unwrap_or(&env.default_config);
-        if file.exists() {
+        if config::paths::may_exist(file) {
             return Ok(file.clone());
         }
         Err(Failure::usage(

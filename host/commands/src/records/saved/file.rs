@@ -1,7 +1,6 @@
 //! The one reader of `verify` and `record import`. It continues past bad entries, and remembers their lines.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io::Read;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -12,7 +11,7 @@ use serde_json::{Value, json};
 use super::entries::{Entries, Entry};
 use crate::client::printable;
 use crate::failure::Failure;
-use crate::files::read_failure;
+use crate::files::{self, read_failure};
 use crate::text::pluralize;
 
 /// A pipe or device may never end, so it is given up after this many bytes without an entry.
@@ -35,13 +34,9 @@ pub struct SavedFile {
 impl SavedFile {
     /// `-` is standard input.
     pub fn open(path: &Path, hint: &'static str) -> Result<Self, Failure> {
-        if path.as_os_str() == "-" {
-            return Ok(Self::new("standard input".into(), Box::new(io::stdin()), SKIPPED_PIPE_BYTES, hint));
-        }
-
-        let name = path.display().to_string();
-        let file = File::open(path).map_err(|error| read_failure(&error, "the file", hint).at(&name))?;
-        let max_skipped = if path.is_file() { u64::MAX } else { SKIPPED_PIPE_BYTES };
+        let name = files::input_name(path);
+        let file = files::open(path).map_err(|error| read_failure(&error, "the file", hint).at(&name))?;
+        let max_skipped = if file.metadata().is_ok_and(|file| file.is_file()) { u64::MAX } else { SKIPPED_PIPE_BYTES };
         Ok(Self::new(name, Box::new(file), max_skipped, hint))
     }
 

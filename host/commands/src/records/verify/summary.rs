@@ -3,10 +3,11 @@
 use api::directory::Directory;
 use api::view::{RecordRange, RecordView, to_json};
 use kernel::Genesis;
+use kernel::records::certificate::Verdict;
 use kernel::records::record_set::RecordSet;
 use serde_json::Value;
 
-use crate::records::record::signers;
+use crate::records::record::{reason_of, signers};
 use crate::records::saved::file::SavedRecord;
 use crate::records::saved::ranges::{sequences_text, span};
 use crate::text::{pluralize, time};
@@ -27,6 +28,10 @@ pub(super) struct ProvenFacts {
 pub(super) struct Summary {
     /// A record counts as often as the file has it.
     pub count: u64,
+    /// The part of `count` that the validators have refused.
+    pub refused: u64,
+    /// The reason of the last refusal.
+    pub refusal: String,
     first: Option<RecordView>,
     timed: u64,
     seen_by_ms: Option<u64>,
@@ -51,6 +56,10 @@ impl Summary {
 
     pub(super) fn add(&mut self, saved: SavedRecord, facts: ProvenFacts) {
         self.count += 1;
+        if saved.record.state != Verdict::Signed.name() {
+            self.refused += 1;
+            self.refusal = reason_of(saved.record.certificate.as_ref()).into();
+        }
         self.timed += u64::from(facts.seen_by_ms.is_some());
         self.seen_by_ms = self.seen_by_ms.max(facts.seen_by_ms);
         self.is_export |= saved.place.is_some();
@@ -73,8 +82,10 @@ impl Summary {
     }
 
     /// The fields for programs. `gaps` is null if they are too many.
-    pub(super) fn fields(&self) -> [(&'static str, Value); 3] {
+    pub(super) fn fields(&self) -> [(&'static str, Value); 5] {
         [
+            ("signed", (self.count - self.refused).into()),
+            ("refused", self.refused.into()),
             ("ranges", to_json(&RecordRange::all_of(&span(&self.present)))),
             ("gaps", to_json(&self.gaps().as_ref().map(RecordRange::all_of))),
             ("sealed_outside", to_json(&RecordRange::all_of(&self.sealed_outside()))),
@@ -96,7 +107,9 @@ impl Summary {
     }
 
     fn count_lines(&self, seen: Option<String>) -> Vec<String> {
-        let mut lines = vec![format!("valid: {}", pluralize(&self.count, "record", "records"))];
+        let records = pluralize(&self.count, "record", "records");
+        let mut lines =
+            vec![format!("valid: {records}, {} signed and {} refused", self.count - self.refused, self.refused)];
         if let Some(seen) = seen {
             lines.push(format!("a quorum had seen {} of them by {seen}", self.timed));
         }

@@ -199,6 +199,9 @@ codes! {
     KeyUsed "key_used" 422 "the Idempotency-Key belongs to another request",
         "a request with this key, but another route or body, was applied before: this request had no effect",
         "use a new key for each change, and the same one only to repeat a request unchanged";
+    OtherTerms "other_terms" 409 "the name is taken by a request with other terms",
+        "an earlier request has the same name and other terms: this request had no effect",
+        "use another name, or repeat the earlier request unchanged";
     KeysUnsupported "keys_unsupported" 503 "the cluster does not support Idempotency-Key yet",
         "a super runs an older release, or the cluster was just created: nothing was done",
         "retry in a minute, or upgrade all supers; without the header, the request works, but repeat it only after a look at the change log";
@@ -231,7 +234,7 @@ codes! {
         "`pingward status` of this node shows why; the same request can be sent again";
     UnknownRecord "unknown_record" 404 "there is no such record",
         "no record with this digest was ordered, or it is not sealed yet",
-        "check the digest; if the record may not be sealed yet, ask a super: other nodes know only sealed records";
+        "check the digest. Only supers know a record before its seal: ask one, or submit with `?wait=sealed`";
     UnknownRecordHere "unknown_record_here" 404 "this node cannot tell whether the record exists",
         "the node knows only some of the records, and cannot ask the validators; a super forgets a record when it expires",
         "ask a validator or a follower, with all 64 digits of the digest";
@@ -325,7 +328,7 @@ codes! {
         "look at the current list with `pingward policy approvers`, then make and sign the new one again";
     BadForm "bad_form" 400 "the form is invalid",
         "the body is not multipart/form-data, or a part is unknown, missing or of the wrong type",
-        "send a component file or the name of a built-in one, a config as JSON, or both";
+        "send a component file or the name of a built-in one, a config as JSON or TOML, or both";
     TooEarly "too_early" 409 "the round is too early",
         "a policy change applies after its notice period, which has at least two rounds",
         "choose a later round, or leave the round out to get the earliest";

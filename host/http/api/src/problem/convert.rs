@@ -4,6 +4,7 @@ use crate::text::format_utc;
 use kernel::base::format::pluralize;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
+use kernel::operator::repeats::OtherTerms;
 use kernel::points::payout::PayoutError;
 use kernel::supers::permits::PermitError;
 use kernel::{Points, Rejection};
@@ -20,6 +21,34 @@ fn describe_permit_error(error: PermitError) -> String {
         PermitError::AddressTaken(node) => {
             format!("this address belongs to the key {node}; put that key back, or remove that node from the cluster")
         }
+    }
+}
+
+impl From<OtherTerms> for Problem {
+    fn from(first: OtherTerms) -> Self {
+        let (detail, hint) = match first {
+            OtherTerms::Payout(payout) => (
+                format!(
+                    "the payout {} was closed at {} with another price, minimum or cut-off; nothing was changed",
+                    payout.name,
+                    format_utc(payout.time_ms)
+                ),
+                format!(
+                    "`pingward payout show {0}` shows its terms. To correct them, run `pingward payout return {0}`, and \
+                     close a payout with another name",
+                    payout.name
+                ),
+            ),
+            OtherTerms::Operator(name) => (
+                format!("the operator {name} has this token already, with another validity; nothing was changed"),
+                "revoke the operator, and add it again".into(),
+            ),
+            OtherTerms::Permit(digest) => (
+                format!("the join token {digest} exists with other terms; nothing was changed"),
+                "create another secret for these terms".into(),
+            ),
+        };
+        Self::new(Code::OtherTerms, detail).hint(hint)
     }
 }
 

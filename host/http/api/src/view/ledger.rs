@@ -22,8 +22,12 @@ pub struct RewardView {
     pub address: Option<String>,
     /// Points that are neither claimed nor paid out.
     pub earned: i64,
-    /// Total of points ever claimed or paid out.
+    /// Total of points ever claimed or paid out: `claimed_to_wallets` plus `paid_out`.
     pub claimed: i64,
+    /// The part of `claimed` that went to wallets.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub claimed_to_wallets: i64,
     /// The part of `claimed` that payouts took and did not return.
     #[serde(default)]
     #[schema(required = true)]
@@ -41,6 +45,7 @@ impl RewardView {
             address: member.profile.address.clone().filter(|_| shows_addresses),
             earned: member.hot.earned.0,
             claimed: member.hot.claimed.0,
+            claimed_to_wallets: member.claimed().0,
             paid_out: member.paid_out().0,
             penalties: member.hot.penalties.0,
         }
@@ -62,6 +67,8 @@ pub struct AccountView {
     pub balance: Option<i64>,
     /// Total of points ever claimed or paid out; null if the key is not a member.
     pub claimed: Option<i64>,
+    /// The part of `claimed` that went to wallets; null if the key is not a member.
+    pub claimed_to_wallets: Option<i64>,
     /// The part of `claimed` that payouts took and did not return; null if the key is not a member.
     pub paid_out: Option<i64>,
     /// Total of penalties ever paid; null if the key is not a member.
@@ -96,6 +103,7 @@ impl AccountView {
             wallet: Some(wallet.map_or(0, |wallet| wallet.balance.0)),
             balance: None,
             claimed: member.map(|member| member.hot.claimed.0),
+            claimed_to_wallets: member.map(|member| member.claimed().0),
             paid_out: member.map(|member| member.paid_out().0),
             penalties: member.map(|member| member.hot.penalties.0),
             next_sequence: member.map(next),
@@ -114,6 +122,7 @@ impl AccountView {
             wallet: None,
             balance: Some(state.meta.treasury.0),
             claimed: None,
+            claimed_to_wallets: None,
             paid_out: None,
             penalties: None,
             next_sequence: None,
@@ -212,6 +221,9 @@ pub struct Rewards {
     pub rewards: Vec<RewardView>,
     /// Total of all points ever issued.
     pub total_issued: i64,
+    /// Number of members on all pages; only with `sort`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,
@@ -220,7 +232,7 @@ pub struct Rewards {
 /// A claim that was paid.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Paid {
-    /// SHA-256 of the payload. A repeated claim gets the same response.
+    /// SHA-256 of the payload. A repeat has that of the first claim.
     pub claim: String,
     /// Points credited to the wallet.
     pub paid: i64,
@@ -228,12 +240,16 @@ pub struct Paid {
     pub earned: i64,
     /// Balance of the wallet after the claim.
     pub wallet: i64,
+    /// Whether an earlier request has moved these points, so that this one has moved none.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub repeated: bool,
 }
 
 /// A completed transfer.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct TransferDone {
-    /// SHA-256 of the payload. A repeated transfer gets the same response.
+    /// SHA-256 of the payload. A repeat has that of the first transfer.
     pub transfer: String,
     /// Points debited from the signer's wallet.
     pub amount: i64,
@@ -241,4 +257,8 @@ pub struct TransferDone {
     pub credited: i64,
     /// Balance of the signer's wallet after the transfer.
     pub wallet: i64,
+    /// Whether an earlier request has moved these points, so that this one has moved none.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub repeated: bool,
 }

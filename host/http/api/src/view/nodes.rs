@@ -215,7 +215,7 @@ impl NodeView {
             version: has_said_hello.then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
             standing: Some(hot.standing.name().into()),
-            banned: member.imposed_ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
+            banned: member.is_banned(state.meta.settled),
             ban_ended: member.ban(state.meta.settled).is_some_and(|ban| ban.is_over),
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
@@ -319,6 +319,9 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
 pub struct Nodes {
     /// Nodes of all roles, including members outside of the queue.
     pub nodes: Vec<NodeView>,
+    /// Number of nodes on all pages; only with `sort`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,

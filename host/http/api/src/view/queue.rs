@@ -48,6 +48,9 @@ pub struct Queue {
     /// The members that are excluded because of their protocol version; null if there are none, or if the queue is not
     /// empty.
     pub outdated: Option<Outdated>,
+    /// Number of members on all pages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,

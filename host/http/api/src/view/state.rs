@@ -66,7 +66,7 @@ impl NodeState {
         // After the last round of a ban, the standing stays `banned` until the member connects again. A listed member is
         // still checked during its ban, and its failure matters more.
         let is_failing = member.hot.serves_ban && cluster.facts_of(member).condition != Condition::Up;
-        if member.imposed_ban(cluster.meta.settled).is_some_and(|ban| !ban.is_over) && !is_failing {
+        if member.is_banned(cluster.meta.settled) && !is_failing {
             return Self::Banned;
         }
         if matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated) {
@@ -81,6 +81,13 @@ impl NodeState {
             Condition::Out if member.is_listed() => Self::Unknown,
             condition => Self::of_condition(condition),
         }
+    }
+
+    /// The state under which a member is counted. Each ban in force counts, also that of a listed member that still fails.
+    pub fn counted(node: &NodeId, member: &Member, cluster: &State) -> Self {
+        let state = Self::of(node, member, cluster);
+        let is_final = matches!(state, Self::Expelled | Self::Retired);
+        if member.is_banned(cluster.meta.settled) && !is_final { Self::Banned } else { state }
     }
 
     /// The state in an answer. A super of an earlier release sends none, so its other fields give the nearest one.
@@ -155,7 +162,7 @@ impl NodeState {
 pub enum StateFilter {
     /// The members that belong to the network and did not serve, for any reason.
     NotUp,
-    /// The members in this state.
+    /// The members in this state. `banned` selects every member whose ban is in force, whatever its state.
     Is(NodeState),
 }
 
@@ -183,6 +190,7 @@ impl StateFilter {
                 let has_failed = !matches!(cluster.facts_of(member).condition, Condition::Up | Condition::Unobserved);
                 has_failed && cluster.may_return(node, member)
             }
+            Self::Is(NodeState::Banned) => member.is_banned(cluster.meta.settled),
             Self::Is(wanted) => NodeState::of(node, member, cluster) == wanted,
         }
     }

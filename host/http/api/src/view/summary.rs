@@ -6,7 +6,7 @@ use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::round::Presence;
 use kernel::round::facts::ConditionCounts;
-use kernel::{NodeId, RoundRecord, Standing, State};
+use kernel::{NodeId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,7 +15,8 @@ use super::{NetworkHealth, NodeState};
 /// Counts over all members.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct MemberSummary {
-    /// Number of members by standing, including those outside of the queue.
+    /// Number of members by standing, including those outside of the queue. `banned` has the bans in force; a member
+    /// whose ban is over counts under `probation`.
     pub standings: BTreeMap<String, u64>,
     /// Like `standings`, but `retired` and `expelled` members count under these two words.
     #[serde(default)]
@@ -23,7 +24,7 @@ pub struct MemberSummary {
     pub shown_standings: BTreeMap<String, u64>,
     /// Up to 100 members whose suspension or ban was held last; empty if no moves wait for an operator.
     pub held: Vec<HeldMember>,
-    /// Number of members by their `state`. States without a member are left out.
+    /// Number of members by their `state`; each ban in force counts as `banned`. States without a member are left out.
     #[serde(default)]
     #[schema(required = true, value_type = BTreeMap<String, u64>)]
     pub states: BTreeMap<NodeState, u64>,
@@ -139,7 +140,7 @@ pub struct MemberCounts {
     pub down: u64,
     /// In the queue, and excused in the last settled round; or not observed yet.
     pub unknown: u64,
-    /// Banned, even if the last round of the ban is over.
+    /// Their ban is in force.
     pub banned: u64,
     /// Retired by the owner, whatever their standing is.
     pub retired: u64,
@@ -164,7 +165,7 @@ impl MemberCounts {
             return "retired";
         }
 
-        let count = if member.hot.standing == Standing::Banned {
+        let count = if member.is_banned(state.meta.settled) {
             &mut self.banned
         } else {
             match (member.hot.queue_state, member.hot.presence) {
@@ -178,6 +179,6 @@ impl MemberCounts {
         };
         *count += 1;
 
-        member.hot.standing.name()
+        member.standing_in_force(state.meta.settled).name()
     }
 }

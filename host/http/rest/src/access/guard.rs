@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Caller, OperatorAuth, Right};
 use crate::input::ReadLevel;
+use crate::parameters::reject_undeclared;
 use crate::route_table::Operation;
 use crate::tag::reject_unused_if_match;
 use crate::{App, Routes};
@@ -33,7 +34,7 @@ struct Guard {
     by_path: BTreeMap<String, Vec<Operation>>,
 }
 
-/// Lets only those requests through to the routes that have the declared right.
+/// Lets only those requests through to the routes that have the declared right and parameters.
 pub(crate) fn protect(Routes { router, operations }: Routes, app: &App) -> Router {
     let mut by_path = BTreeMap::<_, Vec<_>>::new();
     for operation in operations {
@@ -43,12 +44,10 @@ pub(crate) fn protect(Routes { router, operations }: Routes, app: &App) -> Route
 }
 
 impl Guard {
-    /// A handler that no operation describes is for admins only.
-    fn right_of(&self, request: &Request) -> Right {
+    fn operation_of(&self, request: &Request) -> Option<&Operation> {
         let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
         let operations = request.extensions().get::<MatchedPath>().and_then(|path| self.by_path.get(path.as_str()));
-        let operation = operations.into_iter().flatten().find(|operation| operation.method == method);
-        operation.map_or(Right::Admin, |operation| operation.right)
+        operations.into_iter().flatten().find(|operation| operation.method == method)
     }
 }
 
@@ -56,14 +55,21 @@ async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Ne
     reject_unused_if_match(&request)?;
 
     let app = &guard.app;
-    let right = guard.right_of(&request);
+    let operation = guard.operation_of(&request);
+    // A handler that no operation describes is for admins only.
+    let right = operation.map_or(Right::Admin, |operation| operation.right);
+    let run = |request: Request| async move {
+        operation.map_or(Ok(()), |operation| reject_undeclared(operation, request.uri()))?;
+        Ok::<_, Problem>(next.run(request).await)
+    };
+
     if right.role(app.context.public_reads).is_none() {
-        return Ok(next.run(request).await);
+        return run(request).await;
     }
 
     let (mut parts, body) = request.into_parts();
     if right == Right::Own && Caller::of(app, &mut parts).await?.key().is_some() {
-        return Ok(next.run(Request::from_parts(parts, body)).await);
+        return run(Request::from_parts(parts, body)).await;
     }
     let operator = require(OperatorAuth::of(app, &mut parts).await?, right).map_err(|problem| {
         // Only supers know named operators, so the command line must not advise their tokens elsewhere.
@@ -71,7 +77,7 @@ async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Ne
     })?;
 
     let is_read = parts.method.is_safe();
-    let response = next.run(Request::from_parts(parts, body)).await;
+    let response = run(Request::from_parts(parts, body)).await?;
 
     // The state may have advanced since the check, for example on a super that catches up. For a change, `apply` checks
     // the token again.

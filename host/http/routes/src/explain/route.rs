@@ -25,7 +25,6 @@ const OUTLOOK_MS: u64 = 40;
 
 /// Parameters of an explanation.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ExplainQuery {
     /// The round. The default is the one in which the member was warned, suspended or banned. For other members it is

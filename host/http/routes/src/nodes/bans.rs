@@ -9,6 +9,7 @@ use kernel::State as Cluster;
 use kernel::{Move, MoveCause, Operation, Rejection, RoundId, Standing};
 use rest::input::{COMPENSATION_BYTES, JsonBody, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
+use rest::parameters::{DryRunQuery, PreviewBody};
 use store::MoveKey;
 use supernode::incident::read_ban_cause;
 
@@ -52,12 +53,12 @@ pub async fn bans(
 }
 
 /// Bans a member for a number of rounds.
-#[utoipa::path(post, path = "/v1/bans", tag = "operator", request_body = BanBody,
+#[utoipa::path(post, path = "/v1/bans", tag = "operator", params(DryRunQuery), request_body = BanBody,
     responses((status = 201, body = Banned), (status = 200, description = "`dry_run`: nobody was banned", body = Banned)))]
 pub async fn ban(
     by: ChangeAuthor,
     State(app): State<App>,
-    JsonBody(body): JsonBody<BanBody>,
+    PreviewBody(body): PreviewBody<BanBody>,
 ) -> Result<ChangeResponse<Banned>, Problem> {
     let node = find_node(&app, Origin::Body("node"), &body.node).await?;
     require_text("reason", &body.reason)?;

@@ -8,6 +8,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::checks::report::CheckedRound;
 use kernel::{Feature, NodeId, State as Cluster};
+use rest::parameters::NoBody;
 use supernode::checks::spot::SpotError;
 
 use super::no_member;
@@ -27,6 +28,7 @@ use crate::response::ChangeResponse;
 pub async fn check_node(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
+    _: NoBody,
 ) -> Result<ChangeResponse<NodeChecked>, Problem> {
     app.require(Feature::SpotChecks).await?;
     app.await_linearizable().await?;

@@ -14,6 +14,7 @@ use kernel::members::labels::{LABELS, LabelFilter};
 use kernel::members::list::is_member_name;
 use kernel::{Feature, NodeId, Operation, Reply};
 use rest::input::JsonBody;
+use rest::parameters::{DryRunQuery, PreviewBody};
 use serde::Deserialize;
 
 use crate::App;
@@ -78,12 +79,12 @@ pub async fn set_labels(
 ///
 /// It suits a job that reports work or stakes, which policies read as numbers. Members without a row keep their labels,
 /// unless `remove_others` is set. The change log gets one line.
-#[utoipa::path(put, path = "/v1/labels", tag = "operator", request_body = LabelTableBody,
+#[utoipa::path(put, path = "/v1/labels", tag = "operator", params(DryRunQuery), request_body = LabelTableBody,
     responses((status = 200, body = LabelsSet), (status = 412, description = "changed")))]
 pub async fn set_label_table(
     by: ChangeAuthor,
     State(app): State<App>,
-    JsonBody(body): JsonBody<LabelTableBody, TABLE_BYTES>,
+    PreviewBody(body): PreviewBody<LabelTableBody, TABLE_BYTES>,
 ) -> Result<ChangeResponse<LabelsSet>, Problem> {
     app.require(Feature::Quantities).await?;
     let change = Arc::new(PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, body.clone()).await?);
@@ -127,7 +128,7 @@ fn plan(
     };
     let plan = state.plan_labels(&body.rows.iter().map(row).collect::<Vec<_>>(), body.remove_others)?;
     let table = plan.table();
-    let answer = LabelsSet::of(&plan, state);
+    let answer = LabelsSet { preview_digest: table.digest().to_string(), ..LabelsSet::of(&plan, state) };
 
     if let Some(Reply::Changed { count }) = change.first_reply(state)? {
         let unchanged = (answer.unchanged + answer.changed).saturating_sub(count);
@@ -137,7 +138,7 @@ fn plan(
         ));
     }
 
-    let answer = LabelsSet { dry_run: body.dry_run, preview_digest: table.digest().to_string(), ..answer };
+    let answer = LabelsSet { dry_run: body.dry_run, ..answer };
     if plan.is_refused && !body.dry_run {
         let reasons: Vec<&str> = answer.skipped.iter().map(|rows| rows.text.as_str()).collect();
         let problem = Problem::new(Code::Malformed, format!("no label was set: {}", reasons.join(". ")));

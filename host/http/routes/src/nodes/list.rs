@@ -45,9 +45,11 @@ list_query! {
         pub label: Option<LabelFilters>,
         /// Only the nodes of the list with this name, also the dropped ones.
         pub list: Option<String>,
-        /// Only members in this state, such as `up`, `no_traffic` or `down`. `not_up` selects all that do not serve.
+        /// Only members in this state, such as `up`, `no_traffic` or `down`. `not_up` selects all that do not serve,
+        /// and `banned` all whose field `banned` is true.
         pub state: Option<String>,
-        /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
+        /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`. `banned` selects the same
+        /// nodes as in `state`. A node whose ban is over is under `probation`.
         pub standing: Option<String>,
         /// Only nodes with this role: `super`, `follower`, `validator` or `bootstrap`.
         pub role: Option<String>,
@@ -57,7 +59,7 @@ list_query! {
         pub open: Option<bool>,
         /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, `points`,
         /// or a field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
-        /// reverses the order: `-connected` lists connected nodes first. Nodes without a value come last. The default
+        /// reverses the order. `connected_first` sorts the connected nodes by name, and then the others. Nodes without a value come last. The default
         /// is the order of the public keys. With `sort`, a node whose value changes meanwhile can be missing from the
         /// pages or occur twice.
         pub sort: Option<String>,
@@ -186,7 +188,7 @@ impl NodesQuery {
         }
 
         let (standing, owner) = match row {
-            Row::Member(member) => (Some(member.hot.standing.name()), member.owner_key()),
+            Row::Member(member) => (Some(member.standing_in_force(state.meta.settled).name()), member.owner_key()),
             Row::Other(_) => (None, None),
         };
         let member = if let Row::Member(member) = row { Some(member) } else { None };
@@ -236,7 +238,7 @@ pub const MAX_ROWS_READ: usize = 20_000;
 
 /// Lists the nodes of all roles that the cluster knows.
 ///
-/// `/node_info` is a short name for this route. Members stay in the list after they have left. Use `connected=true` to leave them out, or `sort=-connected` to list
+/// `/node_info` is a short name for this route. Members stay in the list after they have left. Use `connected=true` to leave them out, or `sort=connected_first` to list
 /// them last.
 #[utoipa::path(get, path = "/v1/nodes", tag = "read", params(NodesQuery), responses((status = 200, body = Nodes)))]
 pub async fn nodes(
@@ -275,7 +277,7 @@ pub async fn nodes(
         for (node, other) in observations.others(state) {
             add_other(&mut page, &node, Row::Other(other), state);
         }
-        view_sorted(&page.into_page(), &observations, state)
+        view_sorted(page, &observations, state)
     };
 
     app.fold_members(
@@ -287,14 +289,17 @@ pub async fn nodes(
     .await
 }
 
-fn view_sorted(page: &Page<SortedPosition, SortedPosition>, observations: &Observations, state: &Cluster) -> Nodes {
+fn view_sorted(page: SortedPage, observations: &Observations, state: &Cluster) -> Nodes {
+    let total = Some(page.total);
+    let page = page.into_page();
+
     let others = observations.others(state);
     let view = |position: &SortedPosition| {
         let node = &position.node;
         let row = state.members.get(node).map(Row::Member).or_else(|| others.get(node).copied().map(Row::Other));
         row.map(|row| row.view(node, observations, state))
     };
-    Nodes { nodes: page.items.iter().filter_map(view).collect(), links: page_links(page) }
+    Nodes { nodes: page.items.iter().filter_map(view).collect(), total, links: page_links(&page) }
 }
 
 /// Creates a page in the order of the public keys, from at most `max_rows` members.
@@ -349,6 +354,7 @@ pub fn page(
 
     Nodes {
         links: page_links(&page),
+        total: None,
         nodes: page.items.iter().map(|(node, row)| row.view(node, observations, state)).collect(),
     }
 }

@@ -13,6 +13,7 @@ use kernel::members::list::rows::{InputRow, prepare};
 use kernel::members::list::sync::{RowEffect, SyncPlan};
 use kernel::{Feature, NodeId, Operation, Reply};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
+use rest::parameters::{DryRunQuery, PreviewBody};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -42,13 +43,13 @@ pub async fn lists(
 /// Every super checks a listed member in every round; it needs no follower. A member whose row is missing leaves the queue without
 /// a strike, and gets its history back if the row returns. A sync makes all of its changes or none.
 #[utoipa::path(put, path = "/v1/lists/{list}", tag = "operator", request_body = SyncListBody,
-    params(("list" = String, Path, description = "The name of the list: 1 to 32 of a-z, 0-9 and -")),
+    params(("list" = String, Path, description = "The name of the list: 1 to 32 of a-z, 0-9 and -"), DryRunQuery),
     responses((status = 200, body = ListSynced), (status = 409, description = "list_shrinks"), (status = 412, description = "changed")))]
 pub async fn sync_list(
     by: ChangeAuthor,
     State(app): State<App>,
     PathParam(list): PathParam<String>,
-    JsonBody(body): JsonBody<SyncListBody, LIST_BYTES>,
+    PreviewBody(body): PreviewBody<SyncListBody, LIST_BYTES>,
 ) -> Result<ChangeResponse<ListSynced>, Problem> {
     app.require(Feature::Lists).await?;
     let request = (list.clone(), body.clone());

@@ -1,6 +1,7 @@
 //! Orders of the list of nodes other than that of the public keys.
 
 use api::problem::Problem;
+use api::text::sort_text;
 use api::view::{last_answer_ms, points_of};
 use kernel::NodeId;
 use kernel::State as Cluster;
@@ -23,6 +24,7 @@ enum SortField {
     Role,
     Standing,
     Connected,
+    ConnectedFirst,
     JoinedRound,
     LastAnswer,
     /// The uptime in the period with this index.
@@ -34,11 +36,12 @@ enum SortField {
 }
 
 /// The fields, with their names in the list.
-const FIELDS: [(&str, SortField); 14] = [
+const FIELDS: [(&str, SortField); 15] = [
     ("name", SortField::Name),
     ("role", SortField::Role),
     ("standing", SortField::Standing),
     ("connected", SortField::Connected),
+    ("connected_first", SortField::ConnectedFirst),
     ("joined_round", SortField::JoinedRound),
     ("last_answer_ago_ms", SortField::LastAnswer),
     ("uptime_hour_percent", SortField::Uptime(0)),
@@ -68,11 +71,16 @@ impl Order {
             SortField::Name => SortValue::of_name(row.name()),
             SortField::Role => Some(SortValue::Text(row.role().name().into())),
             SortField::Standing => {
-                let rank = member
-                    .and_then(|member| STANDINGS.iter().position(|standing| *standing == member.hot.standing.name()));
+                let own = member?.standing_in_force(state.meta.settled).name();
+                let rank = STANDINGS.iter().position(|standing| *standing == own);
                 rank.map(|rank| SortValue::Number(rank as u64))
             }
             SortField::Connected => Some(SortValue::Number(row.is_connected(node, observations, state).into())),
+            SortField::ConnectedFirst => {
+                let is_away = u8::from(!row.is_connected(node, observations, state));
+                let is_nameless = u8::from(row.name().is_empty());
+                Some(SortValue::Text(format!("{is_away}{is_nameless}{}", sort_text(row.name()))))
+            }
             SortField::JoinedRound => {
                 member.map(|member| member.profile.joined.0).filter(|round| *round != 0).map(SortValue::Number)
             }

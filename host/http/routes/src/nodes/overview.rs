@@ -247,7 +247,7 @@ impl Tally {
                 name: non_empty(&member.profile.name),
                 state: StateView::of(node, member, checks.as_ref(), state),
                 condition: state.facts_of(member).condition.name().into(),
-                banned: member.imposed_ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
+                banned: member.is_banned(state.meta.settled),
                 cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
                 last_served_ms: state.last_served_ms(member),
                 group: group_key(state).and_then(|key| member.label(key)).map(str::to_owned),

@@ -163,7 +163,6 @@ pub enum PoolFormat {
 
 /// Parameters of the pool.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct PoolQuery {
     /// Only members with this class.

@@ -30,6 +30,9 @@ struct QueueCursor {
 }
 
 impl Cursor for QueueCursor {
+    fn before_first() -> Option<Self> {
+        None
+    }
     fn read(text: &str) -> Option<Self> {
         let (round, node) = text.split_once('-')?;
         Some(Self { round: RoundId::read(round)?, node: NodeId::read(node)? })
@@ -115,6 +118,7 @@ fn page(
         round: state.meta.settled.0,
         queue: page.items.iter().filter_map(entry).collect(),
         outdated: excluded,
+        total: Some(queue.len() as u64),
         links: page_links(&page),
     }
 }

@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::{NodeId, Operation};
 use rest::input::JsonBody;
+use rest::parameters::{DryRunQuery, PreviewBody};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -35,12 +36,12 @@ pub async fn remove(
 /// Removes all members that have been absent for some days.
 ///
 /// Members that are suspended or banned stay. Unclaimed points go to the wallets of the removed members.
-#[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", request_body = RemoveAbsentBody,
+#[utoipa::path(post, path = "/v1/nodes/remove", tag = "operator", params(DryRunQuery), request_body = RemoveAbsentBody,
     responses((status = 200, body = Removed)))]
 pub async fn remove_absent(
     by: ChangeAuthor,
     State(app): State<App>,
-    JsonBody(body): JsonBody<RemoveAbsentBody>,
+    PreviewBody(body): PreviewBody<RemoveAbsentBody>,
 ) -> Result<ChangeResponse<Removed>, Problem> {
     let days = body.absent_days;
     let count = move |state: &Cluster| {

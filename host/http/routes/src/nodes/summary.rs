@@ -102,13 +102,13 @@ impl Tally {
 fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
     let Tally { summary, members, held_at, .. } = tally;
     members.add(node, member, state);
-    *summary.states.entry(NodeState::of(node, member, state)).or_default() += 1;
+    *summary.states.entry(NodeState::counted(node, member, state)).or_default() += 1;
 
     let hot = &member.hot;
     if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
         *count += 1;
     }
-    if let Some(count) = summary.standings.get_mut(hot.standing.name()) {
+    if let Some(count) = summary.standings.get_mut(member.standing_in_force(state.meta.settled).name()) {
         *count += 1;
     }
 

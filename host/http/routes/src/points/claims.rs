@@ -13,14 +13,15 @@ use kernel::{Claim, Claimed, Command, Rejection, Reply};
 use crate::App;
 use crate::operate::unexpected_reply;
 use crate::response::ChangeResponse;
-use crate::signed::{read_command, unexpected_command};
+use crate::signed::{Sequenced, unexpected_command};
 
 /// Moves earned points to a wallet.
 ///
 /// If the node has an owner key, only that key may sign, and the payload names the `node`.
 ///
-/// Repeating a claim is safe: it is paid only once, and the response is the first one, even after later claims. This
-/// also applies if the claim is signed again, with the same sequence or the same `Idempotency-Key`.
+/// Repeating a claim is safe: it is paid only once, and the response is the first one with `repeated`, even after later
+/// claims. This also applies if the claim is signed again, with the same sequence or the same `Idempotency-Key`. Another
+/// key under the same sequence gets `stale_sequence`.
 #[utoipa::path(post, path = "/v1/claims", tag = "signed", request_body(content = Envelope,
         description = "The payload is a ClaimPayload, type application/vnd.pingward.claim+json"),
     responses((status = 200, body = Paid), (status = 403, description = "wrong_signer"),
@@ -50,8 +51,8 @@ struct ClaimOutcome {
 
 async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Problem> {
     let part = &app.part;
-    let command = read_command(app, request, ClaimPayload::KIND).await?;
-    let Command::Claim(claim) = command else { return Err(unexpected_command(&command)) };
+    let signed = Sequenced::read(app, request, ClaimPayload::KIND).await?;
+    let Command::Claim(claim) = signed.command.clone() else { return Err(unexpected_command(&signed.command)) };
 
     // A claim that changes nothing is answered from the state, so that clients cannot fill the log.
     let Claim { node, digest: own_digest, expires_ms, .. } = claim;
@@ -66,9 +67,13 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
         None => (part.group.propose(Command::Claim(claim)).await?, own_digest),
     };
 
+    if matches!(reply, Ok(_) | Err(Rejection::Overclaim { .. })) {
+        signed.confirm(app, repeated).await?;
+    }
+
     match reply {
         Ok(Reply::Claimed(Claimed { paid, earned, wallet, .. })) => {
-            let paid = Paid { claim: digest.to_string(), paid: paid.0, earned: earned.0, wallet: wallet.0 };
+            let paid = Paid { claim: digest.to_string(), paid: paid.0, earned: earned.0, wallet: wallet.0, repeated };
             Ok(ClaimOutcome { result: Ok(paid), repeated })
         }
         Ok(reply) => Err(unexpected_reply(&reply)),

@@ -9,7 +9,8 @@ use kernel::State as Cluster;
 use kernel::base::limits::REASON_BYTES;
 use kernel::points::compensate::CompensationPreview;
 use kernel::{Compensation, Digest, Feature, Operation, Points, Rejection, RoundId};
-use rest::input::{COMPENSATION_BYTES, JsonBody};
+use rest::input::COMPENSATION_BYTES;
+use rest::parameters::{DryRunQuery, PreviewBody};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -49,12 +50,12 @@ fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Dig
 }
 
 /// Pays members from the treasury, either all lines or none.
-#[utoipa::path(post, path = "/v1/compensations", tag = "operator", request_body = CompensateBody,
+#[utoipa::path(post, path = "/v1/compensations", tag = "operator", params(DryRunQuery), request_body = CompensateBody,
     responses((status = 200, body = CompensateAnswer, description = "Paid; with `dry_run`, what would be paid")))]
 pub async fn compensate(
     by: ChangeAuthor,
     State(app): State<App>,
-    JsonBody(body): JsonBody<CompensateBody, COMPENSATION_BYTES>,
+    PreviewBody(body): PreviewBody<CompensateBody, COMPENSATION_BYTES>,
 ) -> Result<ChangeResponse<CompensateAnswer>, Problem> {
     require_text("reason", &body.reason)?;
 

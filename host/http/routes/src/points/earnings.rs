@@ -45,7 +45,6 @@ type Times = Vec<Range<u64>>;
 
 /// Parameters of earnings.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct EarningsQuery {
     /// Up to 1000 nodes, separated by commas: keys, their first digits, or names. A replaced key stands for the node's

@@ -57,9 +57,9 @@ pub async fn rewards(
     let limit = query.limit(MAX_PAGE_ITEMS)?;
     let level = query.level();
     let shows_addresses = app.shows_addresses(caller);
-    let answer = move |nodes: Vec<NodeId>, links: PageLinks, state: &Cluster| {
+    let answer = move |nodes: Vec<NodeId>, links: PageLinks, total: Option<u64>, state: &Cluster| {
         let view = |node: &NodeId| Some(RewardView::of(node, state.members.get(node)?, shows_addresses));
-        Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total_issued: state.meta.issued.0 }
+        Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total, total_issued: state.meta.issued.0 }
     };
 
     let Some((field, is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &FIELDS)).transpose()? else {
@@ -67,7 +67,7 @@ pub async fn rewards(
         let read = move |state: &Cluster| {
             let select = |node: &NodeId, member: &Member| query.matches(node, member).then_some(*node);
             let (nodes, links) = filtered_page_of_map(&state.members, seek, limit, select);
-            answer(nodes, links, state)
+            answer(nodes, links, None, state)
         };
         return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
     };
@@ -79,8 +79,9 @@ pub async fn rewards(
         }
     };
     let finish = move |page: SortedPage, state: &Cluster| {
+        let total = Some(page.total);
         let page = page.into_page();
-        answer(page.items.iter().map(|position| position.node).collect(), page_links(&page), state)
+        answer(page.items.iter().map(|position| position.node).collect(), page_links(&page), total, state)
     };
 
     app.fold_members(app.await_freshness(level).await?, page, add, finish).await

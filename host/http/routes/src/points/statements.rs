@@ -58,7 +58,6 @@ pub async fn statements(
 
 /// Parameters of the request for a key's statement.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct StatementQuery {
     /// Return the newest statement of this round or an earlier one. The default is the latest statement.

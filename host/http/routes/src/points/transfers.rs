@@ -13,19 +13,20 @@ use kernel::{Command, Reply};
 use crate::App;
 use crate::operate::unexpected_reply;
 use crate::response::ChangeResponse;
-use crate::signed::{read_command, unexpected_command};
+use crate::signed::{Sequenced, unexpected_command};
 
 /// Moves points between wallets.
 ///
-/// Repeating a transfer is safe: the points move only once, and the response is the first one, even after later
-/// transfers. This also applies if the transfer is signed again, with the same sequence or the same `Idempotency-Key`.
+/// Repeating a transfer is safe: the points move only once, and the response is the first one with `repeated`, even
+/// after later transfers. This also applies if the transfer is signed again, with the same sequence or the same
+/// `Idempotency-Key`. Another key under the same sequence gets `stale_sequence`.
 #[utoipa::path(post, path = "/v1/transfers", tag = "signed", request_body(content = Envelope,
         description = "The payload is a TransferPayload, type application/vnd.pingward.transfer+json"),
     responses((status = 200, body = TransferDone), (status = 409, description = "insufficient, stale_sequence")))]
 pub async fn transfer(State(app): State<App>, request: Request) -> Result<ChangeResponse<TransferDone>, Problem> {
     let part = &app.part;
-    let command = read_command(&app, request, TransferPayload::KIND).await?;
-    let Command::Transfer(transfer) = command else { return Err(unexpected_command(&command)) };
+    let signed = Sequenced::read(&app, request, TransferPayload::KIND).await?;
+    let Command::Transfer(transfer) = signed.command.clone() else { return Err(unexpected_command(&signed.command)) };
 
     // A transfer that changes nothing is answered from the state, so that clients cannot fill the log.
     let asked = Arc::new(transfer.clone());
@@ -34,15 +35,21 @@ pub async fn transfer(State(app): State<App>, request: Request) -> Result<Change
     let prior = app
         .answer_from_state(move |state| Some((state.answer_to_transfer(&asked)?, state.first_transfer_digest(&asked))));
 
-    let (reply, digest) = match prior.await? {
+    let prior = prior.await?;
+    let repeated = prior.is_some();
+    let (reply, digest) = match prior {
         Some(prior) => prior,
         None => (part.group.propose(Command::Transfer(transfer)).await?, own_digest),
     };
     let reply = reply.map_err(|reject| Problem::of_signed(reject, expires_ms))?;
     let Reply::Transferred(done) = reply else { return Err(unexpected_reply(&reply)) };
+    signed.confirm(&app, repeated).await?;
 
     let amount = done.amount.0;
     let credited = done.credited.0;
     let wallet = done.wallet.0;
-    Ok(ChangeResponse(StatusCode::OK, TransferDone { transfer: digest.to_string(), amount, credited, wallet }))
+    Ok(ChangeResponse(
+        StatusCode::OK,
+        TransferDone { transfer: digest.to_string(), amount, credited, wallet, repeated },
+    ))
 }

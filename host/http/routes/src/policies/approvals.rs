@@ -13,7 +13,8 @@ use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
 use kernel::{Command, Digest, Feature, NodeId, Operation, Rejection};
 use rest::access::Caller;
-use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery, body, parse_object};
+use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery};
+use rest::parameters::envelope_body;
 use store::Store;
 
 use crate::App;
@@ -102,8 +103,7 @@ pub async fn set_approvers(
     State(app): State<App>,
     request: Request,
 ) -> Result<ChangeResponse<ApproversView>, Problem> {
-    let body = parse_object(&body(request, BODY_BYTES).await?);
-    let SetApprovers { envelope, reason } = body.map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
+    let SetApprovers { envelope, reason } = envelope_body(request, BODY_BYTES, Code::BadEnvelope).await?;
     let (proof, (list, _)) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
     if list.scopes.is_some() {
         app.require(Feature::ChangeApprovals).await?;

@@ -53,14 +53,15 @@ pub struct StageBody {
     component: Vec<u8>,
     /// In place of `component`: the name of a component that is built into this super, such as `ban-strikes`.
     builtin: Option<String>,
-    /// The policy's whole config, a JSON object. The default is `{}`, or the default config of a built-in component.
+    /// The policy's whole config, as JSON or TOML. The default is `{}`, or the default config of a built-in component.
     /// The config is public: for a check's credential, write `{secret}` and set the supers' `checks.secret_file`.
     config: Option<String>,
+    /// The same as the parameter `dry_run`. If either is true, nothing is staged.
+    dry_run: Option<bool>,
 }
 
 /// Parameters of staging a policy.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct StageQuery {
     /// Do not stage the policy: simulate it on the last 100 rounds, and return how its decisions differ. Not available
@@ -91,7 +92,9 @@ pub async fn stage(
     QueryParams(query): QueryParams<StageQuery>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let (component, config) = StageForm::read(request).await?.resolve(&app, slot).await?;
+    let form = StageForm::read(request).await?;
+    let query = StageQuery { dry_run: query.dry_run || form.dry_run, ..query };
+    let (component, config) = form.resolve(&app, slot).await?;
     let bytes = Arc::clone(&component);
     let config_digest = Digest::of(config.as_bytes());
 
@@ -244,6 +247,7 @@ struct StageForm {
     component: Option<Arc<[u8]>>,
     builtin: Option<String>,
     config: Option<String>,
+    dry_run: bool,
 }
 
 impl StageForm {
@@ -260,7 +264,7 @@ impl StageForm {
         let form = Multipart::from_request(request, &()).await;
         let mut form = form.map_err(|error| bad(error.body_text()))?;
 
-        let Self { mut component, mut builtin, mut config } = Self::default();
+        let Self { mut component, mut builtin, mut config, mut dry_run } = Self::default();
         while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {
             let name = field.name().unwrap_or_default().to_string();
             let bytes = field.bytes().await.map_err(|error| bad(error.body_text()))?;
@@ -271,16 +275,20 @@ impl StageForm {
                     let text = decode(&bytes).map_err(|error| bad(format!("config: {error}; {}", error.hint())))?;
                     config = Some(canonical(&text).map_err(|error| bad(format!("config: {error}")))?);
                 }
+                "dry_run" => {
+                    let value = String::from_utf8_lossy(&bytes).parse::<bool>();
+                    dry_run |= value.map_err(|_| bad("dry_run: expected `true` or `false`".into()))?;
+                }
                 "component" | "builtin" | "config" => return Err(bad(format!("{name}: this part occurs twice"))),
                 other => {
                     return Err(bad(format!(
-                        "unknown part `{other}`; the parts are `component`, `builtin` and `config`"
+                        "unknown part `{other}`; the parts are `component`, `builtin`, `config` and `dry_run`"
                     )));
                 }
             }
         }
 
-        Ok(Self { component, builtin, config })
+        Ok(Self { component, builtin, config, dry_run })
     }
 
     /// The component and the config that the form names.

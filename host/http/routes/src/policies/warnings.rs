@@ -28,7 +28,6 @@ use crate::short_ids::{Origin, find_policy};
 
 /// The policy to try.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct WarningsQuery {
     /// Digest of a staged or previous policy, or at least 8 digits of it.

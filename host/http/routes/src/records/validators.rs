@@ -6,7 +6,7 @@ use api::problem::{Code, Problem};
 use api::request::{AddValidator, Reason, RetryBody};
 use api::saved_keys::SavedKeys;
 use api::view::{Changed, CopiesView, RecordRange, UnsealedView, ValidatorView, ValidatorsView};
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::base::format::pluralize;
 use kernel::operator::idempotency::request_digest;
@@ -15,6 +15,7 @@ use kernel::records::record_set::RecordSet;
 use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use kernel::{Command, NodeId, Operation, Reply};
 use rest::input::{JsonBody as Body, QueryParams, ReadQuery, parse_id};
+use rest::parameters::envelope_body;
 use serde::Deserialize;
 use supernode::records::hub::CollectorFailure;
 use utoipa::{IntoParams, ToSchema};
@@ -118,8 +119,9 @@ pub async fn add(
 pub async fn import_sets(
     by: ChangeAuthor,
     State(app): State<App>,
-    Body(envelope): Body<Envelope, { directory::BYTES }>,
+    request: Request,
 ) -> Result<ChangeResponse<Changed>, Problem> {
+    let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let freshness = app.await_linearizable().await?;
     let current = app.read(freshness, |state| Directory::of(state, state.meta.stamp_ms)).await?.body;
     let keys = SavedKeys::open(&envelope, &current)?;
@@ -129,7 +131,6 @@ pub async fn import_sets(
 
 /// Parameters of a validator's removal.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct RemoveQuery {
     /// Remove it even if it has the last copy of sealed records.

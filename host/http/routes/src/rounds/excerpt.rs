@@ -16,7 +16,6 @@ use crate::path::PathParam;
 
 /// The rounds of an excerpt. The default is all stored rounds.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ExcerptQuery {
     /// The first round.
@@ -33,7 +32,6 @@ pub struct ExcerptQuery {
 
 /// The position of a page.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ExcerptPageQuery {
     /// The last log index that the client has.

@@ -37,7 +37,6 @@ const CHECK_BYTES: usize = 450;
 
 /// Parameters of the request for a policy's input.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct InputsQuery {
     /// `reward` or `ban`.
@@ -69,7 +68,6 @@ impl FromRequestParts<App> for InputsReader {
 
 /// Parameters of the request for a policy's component.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct RoundComponentQuery {
     /// `reward` or `ban`.

@@ -23,7 +23,6 @@ const MAX_SERIES_ROUNDS: u64 = 10_000;
 
 /// Parameters of a series.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct SeriesQuery {
     /// Number of rounds per bucket; the default is 1. `step` times `limit` must be at most 10,000.

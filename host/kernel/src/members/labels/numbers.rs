@@ -92,7 +92,7 @@ pub fn read_column<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<Result<Round
 }
 
 /// Whether a column is meant to have numbers.
-pub fn is_mostly_numbers(column: &[Result<RoundedNumber, NumberProblem>]) -> bool {
+pub(crate) fn is_mostly_numbers(column: &[Result<RoundedNumber, NumberProblem>]) -> bool {
     column.iter().filter(|cell| **cell != Err(NumberProblem::Malformed)).count() * 2 > column.len()
 }
 

@@ -21,10 +21,14 @@ impl State {
                 && payout.until_ms == terms.until.as_ref().map(|until| until.time_ms)
         };
 
-        let open = self.change_requests(self.meta.stamp_ms).filter(|_| self.needs_approval(Scope::Payouts));
+        let open = self.change_requests(self.meta.stamp_ms).filter(|_| self.approves_payouts());
         let mut closes =
             open.filter_map(|request| self.shown_payout(request).map(|(payout, rows)| (request, payout, rows)));
         closes.find(|(_, payout, _)| has_terms(payout) && self.is_next_payout(payout))
+    }
+
+    pub(crate) fn approves_payouts(&self) -> bool {
+        self.needs_approval(Scope::Payouts)
     }
 
     /// Whether no payout was closed since this one was planned. Another one may have paid the same period.

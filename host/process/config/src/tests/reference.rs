@@ -16,7 +16,9 @@ These are all keys of `node.toml`. Add a key to its section, or append the secti
 | a key of some roles, or of `all` | on one node | edit its file and restart it. For a few keys, a reload (`SIGHUP`) is enough; the log then says which changes apply |
 | a key of the `cluster` | on all supers; the first super's file sets the initial value | [`pingward cluster set KEY VALUE`](operations.md#change-a-setting), or edit the file and reload |
 
-A variable such as `PINGWARD_ROUND__INTERVAL_MS` overrides a key of the file. A basis point is 0.01 %.
+A variable such as `PINGWARD_ROUND__INTERVAL_MS` overrides a key of the file. Keep the keys of the cluster in the file, because a start without their variables resets them.
+A variable that nearly names a key, and a key that the role does not read, get a warning. Nothing replaces `~` or `${…}`, and no new key or folder is created under them.
+Paths are relative to the folder in which the file is named, also if it is a link. A basis point is 0.01 %.
 ";
 
 /// Text for a table's cell. Outside of code, Markdown would read some characters as HTML or as emphasis.

@@ -54,7 +54,9 @@ impl StateFigures {
         };
 
         for member in state.members.values() {
-            if let Some(count) = figures.members.get_mut(usize::from(member.hot.standing.code())) {
+            if let Some(count) =
+                figures.members.get_mut(usize::from(member.standing_in_force(state.meta.settled).code()))
+            {
                 *count += 1;
             }
             figures.members_with_strikes += u64::from(member.hot.strikes > 0);

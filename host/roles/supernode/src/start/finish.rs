@@ -204,10 +204,6 @@ fn check_founder_policies(group: &Group, reload: &ReloadResult) -> anyhow::Resul
 
 /// Logs what an operator needs to know about a super that has started.
 fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAddr, created: bool) {
-    for note in &config.warnings {
-        tracing::warn!(note, "config warning");
-    }
-
     let (cluster, settled, members) =
         part.group.read(|state| (state.meta.cluster.to_string(), state.meta.settled.0, state.queue.len()));
     let message = if created { "created a new cluster" } else { "opened the existing cluster" };

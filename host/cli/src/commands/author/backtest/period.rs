@@ -46,7 +46,7 @@ pub fn check_end(filter: &RoundFilter, last_round: u64) -> Result<(), Failure> {
 fn since(text: &str) -> Result<RoundFilter, &'static str> {
     let from_ms = Period::parse(Some(text), None).ok().map(|period| period.from_ms);
     let filter = RoundFilter {
-        first_round: text.parse().ok(),
+        first_round: text.parse().ok().filter(|_| from_ms.is_none()),
         from_ms,
         span_ms: duration_ms(text).ok(),
         ..RoundFilter::default()
@@ -60,7 +60,8 @@ fn since(text: &str) -> Result<RoundFilter, &'static str> {
 
 fn until(text: &str) -> Result<RoundFilter, &'static str> {
     let to_ms = Period::parse(None, Some(text)).ok().map(|period| period.to_ms);
-    let filter = RoundFilter { last_round: text.parse().ok(), to_ms, ..RoundFilter::default() };
+    let filter =
+        RoundFilter { last_round: text.parse().ok().filter(|_| to_ms.is_none()), to_ms, ..RoundFilter::default() };
     Some(filter)
         .filter(|filter| *filter != RoundFilter::default())
         .ok_or("write it like 1200, 2026-01-31 or 2026-01-31T12:00:00Z")

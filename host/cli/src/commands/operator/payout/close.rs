@@ -8,6 +8,7 @@ use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
+use commands::options::values::time_text;
 use commands::owner::earnings::local_zone;
 use commands::text::{Columns, field, pairs, pluralize, sentence, time};
 use http::Method;
@@ -37,7 +38,7 @@ pub struct Close {
     name: String,
     /// Pay only what was earned through this month or day, such as 2027-01, or before a time such as
     /// 2027-01-31T12:00:00Z; the default is everything
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     until: Option<String>,
     /// The time zone of that month or day, such as Europe/Berlin or UTC; the default is this machine's
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, requires = "until")]

@@ -47,7 +47,7 @@ impl FileFormat {
 /// price or --budget, a point is one token. Returned rows are left out. pingward sends no money.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward payout export 2027-01 > 2027-01.csv
+  pingward payout export 2027-01 --out-file 2027-01.csv
   pingward payout export 2027-01 --format safe --erc20 CONTRACT --out-file safe.csv
   pingward payout export 2027-02 --format merkle --cumulative")]
 pub struct Export {
@@ -76,7 +76,7 @@ pub struct Export {
     #[arg(long, value_name = "NAME=TOKENS", value_parser = named_budget, requires = "cumulative")]
     earlier_budget: Vec<(String, String)>,
     /// Write this file instead of standard output; more than 499 transfers for Safe go to FILE-1, FILE-2 and so on
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE|-")]
     out_file: Option<PathBuf>,
     /// Replace existing files, and remove the other numbered files of an earlier export for Safe
     #[arg(long, requires = "out_file")]

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use api::view::{PayoutPreview, PayoutRowView, PayoutRows, PayoutView, Payouts};
-use commands::client::ApiClient;
+use api::view::{PayoutPreview, PayoutRowView, PayoutView};
+use commands::client::pages::List;
+use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{PayoutRow, rows_digest};
 use kernel::{Digest, NodeId, Points};
+use serde_json::Value;
 
 use super::ROUTE;
 
@@ -21,12 +23,8 @@ pub struct Rows {
 
 /// A payout with its rows.
 pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Failure> {
-    let mut rows: Vec<PayoutRowView> = Vec::new();
-    let take = |page: &mut PayoutRows| {
-        rows.append(&mut page.rows);
-        page.links.next.take()
-    };
-    let payout = api.read_pages(&format!("{ROUTE}/{name}/rows?limit=1000"), None, take).await?.payout;
+    let (rows, mut fields) = List::new(api, format!("{ROUTE}/{name}/rows"), "rows").read_all::<PayoutRowView>().await?;
+    let payout: PayoutView = decode(&fields.get_mut("payout").map(Value::take).unwrap_or_default())?;
 
     let is_partial = (rows.len() as u64) < payout.rows || rows.iter().any(|row| row.address == PayoutAddress::HIDDEN);
     let rows = checked(&payout, rows).ok_or_else(|| {
@@ -49,12 +47,8 @@ pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Fai
 
 /// The payouts before this one, oldest first.
 pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutView>, Failure> {
-    let mut payouts: Vec<PayoutView> = Vec::new();
-    let take = |page: &mut Payouts| {
-        payouts.extend(page.payouts.drain(..).filter(|payout| payout.number < last.number));
-        page.links.next.take()
-    };
-    api.read_pages(&format!("{ROUTE}?limit=1000"), Some("0"), take).await?;
+    let (mut payouts, _) = List::new(api, ROUTE, "payouts").read_all::<PayoutView>().await?;
+    payouts.retain(|payout| payout.number < last.number);
 
     if payouts.iter().map(|payout| payout.number).eq(1..last.number) {
         return Ok(payouts);

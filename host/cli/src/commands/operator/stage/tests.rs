@@ -124,6 +124,10 @@ fn the_option_config_is_a_supers_file_unless_it_is_json() {
     assert_eq!(take(&["--config", r#"{"ban":5}"#]), (config, None));
     assert_eq!(take(&["--config", "a.toml"]), (None, node));
     assert_eq!(take(&["--config", &toml]), (None, Some(toml.clone())));
+
+    let mistyped = file("mistyped.conf", "[node]\nroel = \"super\"\n");
+    let mut stage = <Line as clap::Parser>::parse_from(["stage", "ban", "--config", &mistyped]).stage;
+    assert!(stage.take_config().is_err());
 }
 
 #[test]

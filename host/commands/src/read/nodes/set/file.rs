@@ -6,13 +6,12 @@ use std::path::Path;
 use api::view::{LabelRowBody, LabelValue};
 use kernel::base::plain;
 use kernel::members::labels::check_key;
-use kernel::members::labels::numbers::{NumberProblem, is_mostly_numbers, read_column};
-use serde_json::{Map, Value};
+use serde_json::value::RawValue;
 
 use crate::failure::Failure;
 use crate::files::{read_text, unify_line_ends};
 use crate::skipped_lines::SkippedLines;
-use crate::spreadsheet::{SEPARATORS, has_mail_address, key, split};
+use crate::spreadsheet::{SEPARATORS, has_mail_address, json_cell, key, split};
 
 /// Maximum size of a file, which is also that of the request.
 const FILE_BYTES: u64 = 32 << 20;
@@ -26,8 +25,6 @@ pub struct LabelFile {
     /// The line of each row, from 1. In JSON, it is the number of the object.
     pub lines: Vec<usize>,
     pub skipped: SkippedLines,
-    /// Why a column of numbers stays text unless a policy reads it, by its key.
-    pub notes: BTreeMap<String, String>,
 }
 
 /// The cells of one row, by the keys of their columns. An empty cell removes its label.
@@ -43,12 +40,11 @@ impl LabelFile {
         let text = unify_line_ends(text);
         let mut file = Self::default();
         let is_json = text.trim_start().starts_with(['[', '{']);
-        let mut rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
+        let rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
 
         let keys: BTreeSet<String> = rows.iter().flat_map(|(_, cells)| cells.keys()).cloned().collect();
         for key in keys.iter().filter(|key| *key != NODE) {
             check_column(key, &rows)?;
-            file.notes.extend(write_as_numbers(key, &mut rows).map(|note| (key.clone(), note)));
         }
 
         for (line, mut cells) in rows {
@@ -118,8 +114,8 @@ fn header(line: &str) -> Option<(char, Vec<String>)> {
 
 /// Reads a list of objects, or one object per line.
 fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
-    type Object = Map<String, Value>;
-    let objects: Result<Vec<Object>, _> = match text.trim_start().starts_with('[') {
+    type Object<'a> = BTreeMap<String, &'a RawValue>;
+    let objects: Result<Vec<Object<'_>>, _> = match text.trim_start().starts_with('[') {
         true => serde_json::from_str(text),
         false => serde_json::Deserializer::from_str(text).into_iter().collect(),
     };
@@ -127,7 +123,7 @@ fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
     let invalid = |error: serde_json::Error| {
         Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
     };
-    let row = |(number, object): (usize, Object)| {
+    let row = |(number, object): (usize, Object<'_>)| {
         let cells: Option<Cells> = object.iter().map(|(name, value)| Some((key(name), json_cell(value)?))).collect();
         let cells = cells.filter(|cells| cells.contains_key(NODE));
         let message = || format!("object {number} needs a field `node`, and only texts and numbers");
@@ -135,16 +131,6 @@ fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
     };
 
     (1..).zip(objects.map_err(invalid)?).map(row).collect()
-}
-
-fn json_cell(value: &Value) -> Option<String> {
-    match value {
-        Value::Null => Some(String::new()),
-        Value::String(text) => Some(text.trim().into()),
-        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
-        Value::Array(items) => Some(items.iter().map(json_cell).collect::<Option<Vec<_>>>()?.join(",")),
-        Value::Object(_) => None,
-    }
 }
 
 fn check_column(key: &str, rows: &[(usize, Cells)]) -> Result<(), Failure> {
@@ -158,44 +144,6 @@ fn check_column(key: &str, rows: &[(usize, Cells)]) -> Result<(), Failure> {
         )),
         None => Ok(()),
     }
-}
-
-/// Writes a column of whole numbers as digits, so that a later policy can read them. A column with fractions stays as it
-/// is, because only a super knows whether to round it. Returns a note about the first cell that is no whole number.
-fn write_as_numbers(key: &str, rows: &mut [(usize, Cells)]) -> Option<String> {
-    let cells = rows.iter_mut().filter_map(|(line, cells)| Some((*line, cells.get_mut(key)?)));
-    let cells: Vec<_> = cells.filter(|(_, cell)| !cell.is_empty()).collect();
-    let numbers = read_column(cells.iter().map(|(_, cell)| cell.as_str()));
-    if !is_mostly_numbers(&numbers) {
-        return None;
-    }
-
-    let mut note = None;
-    for ((line, cell), number) in cells.iter().zip(&numbers) {
-        let problem = match number {
-            Ok(number) if number.is_exact() => continue,
-            Ok(_) | Err(NumberProblem::SignificantFraction) => "has a fraction".into(),
-            Err(problem) => problem.to_string(),
-        };
-        let cell = plain::shortened(cell, 40);
-        let text =
-            format!("line {line}, column `{key}`: `{cell}` is stored as text, not as a number, because it {problem}");
-
-        if !matches!(number, Err(NumberProblem::Malformed | NumberProblem::TooLarge)) {
-            return Some(format!("{text}. The whole column stays as it is; send it again once a policy reads `{key}`"));
-        }
-        note.get_or_insert(text);
-    }
-
-    for ((_, cell), number) in cells.into_iter().zip(numbers) {
-        // Codes look like this, such as the postal district 01067 or the rack 3E1.
-        if let Ok(number) = number
-            && !cell.bytes().all(|byte| byte.is_ascii_alphanumeric())
-        {
-            *cell = number.value.to_string();
-        }
-    }
-    note
 }
 
 #[cfg(test)]
@@ -215,10 +163,9 @@ mod tests {
     fn files_are_read_as_people_save_them() {
         for text in [
             "node,bytes\na,6000000000\nb,\n",
-            "node,bytes\na,6e+09\nb,\n",
-            "Work of the last hour\r\nsep=;\r\nBytes;Node;\r\n6.000.000.000;a;\r\n;;\r\nBytes;Node;\r\n;b;",
-            "```\n# node, bytes and more\n\"node\", \"bytes\"\na, \"6,000,000,000\"\n\n# idle\nb,\n```",
-            "node\tbytes\ra\t6000000000.0\rb\t",
+            "Work of the last hour\r\nsep=;\r\nBytes;Node;\r\n6000000000;a;\r\n;;\r\nBytes;Node;\r\n;b;",
+            "```\n# node, bytes and more\n\"node\", \"bytes\"\na, \"6000000000\"\n\n# idle\nb,\n```",
+            "node\tbytes\ra\t6000000000\rb\t",
             r#"[{"node": "a", "bytes": 6000000000}, {"node": "b", "bytes": null}]"#,
             "{\"node\": \"a\", \"bytes\": \"6000000000\"}\n{\"node\": \"b\", \"bytes\": \"\"}",
         ] {
@@ -230,21 +177,20 @@ mod tests {
     }
 
     #[test]
-    fn a_doubtful_row_or_number_is_named() {
+    fn a_doubtful_row_is_named() {
         let file = LabelFile::parse("node,bytes\na,6E+19\nb,1,000\nc,7\nd").unwrap();
         assert_eq!(file.lines, [2, 4]);
         assert!(file.skipped.text().starts_with("skipped 2 rows (lines 3, 5): the row has other cells"));
-        assert!(
-            file.notes["bytes"].starts_with("line 2, column `bytes`: `6E+19` is stored as text"),
-            "{:?}",
-            file.notes
-        );
     }
 
     #[test]
-    fn a_column_that_stays_text_is_to_be_sent_again() {
-        let file = LabelFile::parse("node,bytes\na,1.2e+10\nb,6 GB\nc,2000000000.4").unwrap();
-        assert!(file.notes["bytes"].ends_with("send it again once a policy reads `bytes`"), "{:?}", file.notes);
+    fn text_that_looks_like_a_number_stays_as_written() {
+        let table = "node,release,ports,ip\na,2.0,\"80,443\",192.168.100.101\nb,1.0,\"80,443,873\",6e+09";
+        assert_eq!(
+            rows(table),
+            ["a ip=192.168.100.101 ports=80,443 release=2.0", "b ip=6e+09 ports=80,443,873 release=1.0"]
+        );
+        assert_eq!(rows(r#"{"node": "a", "release": 1.10, "ports": [80, 443]}"#), ["a ports=80,443 release=1.10"]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ const SHOWN_CHANGES: usize = 10;
 #[derive(Debug, Args)]
 pub struct TableOptions {
     /// Set labels of many nodes: CSV or JSON with a column `node`, and one for each label; an empty cell removes the label
-    #[arg(long, value_name = "FILE", group = "change")]
+    #[arg(long, value_name = "FILE|-", group = "change")]
     #[arg(conflicts_with_all = ["node", "class", "endpoint", "endpoint_name", "labels", "removed_labels"])]
     pub from: Option<PathBuf>,
     /// Also remove the file's labels from the nodes that have no row in it
@@ -88,9 +88,6 @@ async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Resul
     if body.dry_run && (lacks_row || skipped.has("no_number")) {
         set = LabelsSet { refused: true, changed: 0, others: 0, changes: Vec::new(), notes: Vec::new(), ..set };
         json = json!(set);
-    } else {
-        let texts = file.notes.iter().filter(|(key, _)| !set.number_labels.contains(key));
-        set.notes.extend(texts.map(|(_, note)| note.clone()));
     }
 
     if let Some(fields) = json.as_object_mut() {

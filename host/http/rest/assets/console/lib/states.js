@@ -20,8 +20,8 @@ export const STATES = Object.keys(STATE_TONES);
 export const stateWord = (state) => state.replaceAll("_", " ");
 /** Whether a node no longer belongs to the network. Its last standing then means nothing. */
 export const hasLeft = ({ state }) => ["retired", "expelled", "dropped"].includes(state);
-/** A listed node serves its ban as a suspension, so that it is still checked. */
-export const standingOf = (node) => (node.banned ? "banned" : node.standing);
+/** As the API's filter has it: a listed node serves its ban as a suspension, and probation follows a ban. */
+export const standingOf = (node) => (node.banned ? "banned" : node.ban_ended ? "probation" : node.standing);
 /** The standing, if it adds something to the state. "Good" would mislead beside a node that is down. */
 export const notableStanding = (node) => !hasLeft(node) && !["good", node.state].includes(standingOf(node)) && standingOf(node);
 

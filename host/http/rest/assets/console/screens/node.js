@@ -51,7 +51,7 @@ function Notices({ node }) {
     return html`<${Notice} tone=${toneOf(state)} title=${title} hint=${STATE_HINTS[state]} />`;
   }
   const back = node.ban?.over
-    ? `The ban is over. The node returns on probation${node.list ? "" : " when it connects"}.`
+    ? `Its last ban has ended, so the node returns on probation${node.list ? "" : " when it connects"}.`
     : node.earliest_return && `It can return at about ${time(node.earliest_return)}.`;
   const warning = node.warning && capitalize(node.warning);
   const hints = [

@@ -8,9 +8,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
-use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRequest};
-use kernel::{Digest, Feature, Rejection, Reply};
-use rest::input::JsonBody;
+use kernel::points::payout::{self, CutOff, Payout, PayoutPlan, PayoutRequest};
+use kernel::{Digest, Feature, Reply};
+use rest::parameters::{DryRunQuery, PreviewBody};
 
 use super::preview::Draft;
 use super::{bad_field, cut_off, warnings};
@@ -21,31 +21,33 @@ use crate::response::ChangeResponse;
 
 /// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
 ///
-/// A name is closed only once. Repeating the request, also with other terms or other capitals, moves nothing and
-/// returns the same payout with `repeated`. If payouts need approvals, the close pays the rows of its request. pingward
+/// A name is closed only once, whatever its capitals. Repeating the request moves nothing, and returns the same payout
+/// with `repeated`. Another price, minimum or cut-off gets `other_terms`. If payouts need approvals, the close pays the rows of its request. pingward
 /// sends no money.
-#[utoipa::path(post, path = "/v1/payouts", operation_id = "close_payout", tag = "operator", request_body = ClosePayoutBody,
+#[utoipa::path(post, path = "/v1/payouts", operation_id = "close_payout", tag = "operator", params(DryRunQuery), request_body = ClosePayoutBody,
     responses((status = 201, body = PayoutAnswer, description = "This request has closed the payout"),
         (status = 200, body = PayoutAnswer, description = "It was closed before, or this is a dry run"),
-        (status = 409, description = "bad_cut_off"), (status = 412, description = "changed")))]
+        (status = 409, description = "bad_cut_off, other_terms"), (status = 412, description = "changed")))]
 pub async fn close(
     by: ChangeAuthor,
     State(app): State<App>,
-    JsonBody(body): JsonBody<ClosePayoutBody>,
+    PreviewBody(body): PreviewBody<ClosePayoutBody>,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     let mut request = parse(&body)?;
-    let mut later = MembersAndPoints::default();
-    if let Some(until_ms) = cut_off::parse(body.until.as_deref(), body.tz.as_deref())? {
-        app.require(Feature::PayoutTerms).await?;
-        // A repeat must get its answer even if history no longer reaches back to the cut-off.
-        let name = body.name.clone();
-        let key = by.key;
-        let read =
-            move |state: &Cluster| state.payout(&name).map(|payout| closed(payout, was_closed_by(state, key, payout)));
-        if let Some(answer) = app.read(app.await_linearizable().await?, read).await?.body {
+    let until_ms = cut_off::parse(body.until.as_deref(), body.tz.as_deref())?;
+
+    // This comes before the cut-off, because a repeat must get its answer even if history no longer reaches back to it.
+    if until_ms.is_some() || body.dry_run {
+        let until = until_ms.map(|until_ms| CutOff::new(until_ms, 0, []));
+        if let Some(answer) = first_answer(&app, by.key, PayoutRequest { until, ..request.clone() }).await? {
+            by.repeat.set();
             return Ok(answer);
         }
+    }
 
+    let mut later = MembersAndPoints::default();
+    if let Some(until_ms) = until_ms {
+        app.require(Feature::PayoutTerms).await?;
         let (until, kept) = cut_off::compute(&app, until_ms).await?;
         request.until = Some(until);
         later = kept;
@@ -58,6 +60,19 @@ pub async fn close(
     let reply = propose_operation(&app, by, body.reason, request.into_operation()).await?;
     let Reply::Payout { payout, is_new, .. } = &reply else { return Err(unexpected_reply(&reply)) };
     Ok(closed(payout, *is_new))
+}
+
+/// The answer to a request whose name is closed already.
+async fn first_answer(
+    app: &App,
+    key: Option<Digest>,
+    request: PayoutRequest,
+) -> Result<Option<ChangeResponse<PayoutAnswer>>, Problem> {
+    let read = move |state: &Cluster| {
+        state.repeats_payout(&request)?;
+        Ok(state.payout(&request.name).map(|payout| closed(payout, was_closed_by(state, key, payout))))
+    };
+    app.read(app.await_linearizable().await?, read).await?.body
 }
 
 /// Whether the request with this idempotency key has closed the payout.
@@ -104,14 +119,14 @@ async fn preview(
     later: MembersAndPoints,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     app.require(request.clone().into_operation().feature()).await?;
-    app.await_linearizable().await?;
 
     let part = Arc::clone(&app.part);
     let now_ms = app.part.group.now_ms();
     let answer = move || -> Result<_, Problem> {
         // The rows and the digest must come from the same state.
-        let (plan, waits_in) = part.group.read(|state| -> Result<_, Rejection> {
+        let (plan, waits_in) = part.group.read(|state| -> Result<_, Problem> {
             state.check_reason(&body.reason)?;
+            state.repeats_payout(&request)?;
             let plan = match state.plan_payout(&request)? {
                 PayoutPlan::Closed(payout) => Err(payout),
                 PayoutPlan::New(payout, rows) => {

@@ -9,7 +9,8 @@ use kernel::base::limits::RETURNED_ROWS;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{Payout, PayoutRow};
 use kernel::{Feature, Operation, Rejection, Reply};
-use rest::input::{JsonBody, ReadLevel};
+use rest::input::ReadLevel;
+use rest::parameters::{DryRunQuery, PreviewBody};
 
 use super::{bad_field, find, read_all_rows, warnings};
 use crate::App;
@@ -25,13 +26,13 @@ use crate::response::{ChangeResponse, Freshness};
 /// rows stay, marked as `returned`, and so does the name. All rows are returned or none, and a row only once, so repeating
 /// the request is safe.
 #[utoipa::path(post, path = "/v1/payouts/{name}/returns", operation_id = "return_payout", tag = "operator",
-    params(("name" = String, Path, description = "Name of the payout")), request_body = ReturnPayoutBody,
+    params(("name" = String, Path, description = "Name of the payout"), DryRunQuery), request_body = ReturnPayoutBody,
     responses((status = 200, body = ReturnAnswer), (status = 404, description = "unknown_payout, not_in_payout")))]
 pub async fn return_rows(
     by: ChangeAuthor,
     State(app): State<App>,
     PathParam(name): PathParam<String>,
-    JsonBody(body): JsonBody<ReturnPayoutBody>,
+    PreviewBody(body): PreviewBody<ReturnPayoutBody>,
 ) -> Result<ChangeResponse<ReturnAnswer>, Problem> {
     let request = (name.clone(), body.clone());
     let ReturnPayoutBody { address, dry_run, reason } = body;

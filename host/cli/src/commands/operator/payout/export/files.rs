@@ -5,13 +5,12 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use commands::failure::Failure;
-use commands::files::{already_exists, write_failure};
-use commands::text::print_bytes;
+use commands::files::{Destination, Existing, Prepared, write_failure};
 
 use super::super::sheet::{SAFE_HEADER, SAFE_ROWS};
 use super::{Export, FileFormat};
 
-/// The files that an export has changed; none if it went to standard output.
+/// The files that an export has changed; none if it went to a stream.
 #[derive(Debug, Default)]
 pub struct Written {
     pub files: Vec<String>,
@@ -21,13 +20,16 @@ pub struct Written {
 
 impl Export {
     pub(super) fn write(&self, files: &[Vec<u8>]) -> Result<Written, Failure> {
-        let Some(path) = self.out_file.as_deref().filter(|path| *path != Path::new("-")) else {
+        let existing = Existing::ReplaceIf(self.force);
+        let path = self.out_file.as_deref().unwrap_or(Path::new("-"));
+        let destination = Destination::find(path, Existing::Replace)?;
+        if !destination.is_file() {
             if let [file] = files {
-                return print_bytes(file).map(|()| Written::default());
+                return destination.write(file).map(|()| Written::default());
             }
             let message = format!("Safe reads {SAFE_ROWS} transfers from a file, so this needs {} files", files.len());
             return Err(Failure::usage(message, "add --out-file safe.csv, which writes safe-1.csv and so on"));
-        };
+        }
 
         let paths = match files.len() {
             1 => vec![path.to_owned()],
@@ -43,17 +45,16 @@ impl Export {
                 Failure::new("this file may be part of an earlier export", hint).at(other.display().to_string())
             );
         }
-        if let Some(path) = paths.iter().chain(&old).find(|path| !self.force && path.exists()) {
-            return Err(already_exists(path));
-        }
+        let destinations = paths.iter().map(|path| Destination::find(path, existing)).collect::<Result<Vec<_>, _>>()?;
+        old.iter().try_for_each(|path| Destination::find(path, existing).map(drop))?;
 
-        // All old files go first, so that a failure leaves no mixture of two exports.
-        old.iter().try_for_each(|path| std::fs::remove_file(path).map_err(failed(path)))?;
-        for (path, file) in paths.iter().zip(files) {
-            let written =
-                if self.force { net::files::replace_file(path, file) } else { net::files::write_new(path, file) };
-            written.map_err(failed(path))?;
-        }
+        // A full disk must leave the earlier export. Its files then go first, so that two exports never mix.
+        let prepared = destinations.iter().zip(files).map(|(destination, file)| destination.prepare(file));
+        let prepared = prepared.collect::<Result<Vec<_>, _>>()?;
+        old.iter()
+            .filter(|old| paths.first() != Some(old))
+            .try_for_each(|path| std::fs::remove_file(path).map_err(failed(path)))?;
+        prepared.into_iter().try_for_each(Prepared::commit)?;
 
         let text = |path: &PathBuf| path.display().to_string();
         let removed = old.iter().filter(|path| !paths.contains(path)).map(text).collect();

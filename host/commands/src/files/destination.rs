@@ -1,0 +1,256 @@
+//! Where a command writes what it has made: a file, a pipe, a device or standard output.
+//!
+//! A file appears only when it is complete, so a failure leaves the previous one. Everything else is written into, and
+//! never replaced.
+
+use std::fs::{File, Metadata, OpenOptions};
+use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+
+use config::paths::FORBIDDEN_HINT;
+use net::files::{PRIVATE, create_draft, follow_links, move_new, move_over, write_draft};
+use serde_json::Value;
+
+use super::is_standard;
+use crate::client::ApiClient;
+use crate::failure::Failure;
+use crate::options::output::OutputOptions;
+use crate::text::{print_bytes, write_note};
+
+/// What happens to a file that exists already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Existing {
+    Keep,
+    /// The command has the option `--force`, with this value.
+    ReplaceIf(bool),
+    Replace,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Target {
+    StandardOutput,
+    /// A pipe, or a device such as `/dev/null`.
+    Stream,
+    /// The file itself, not a link to it.
+    File(PathBuf),
+}
+
+#[derive(Clone, Debug)]
+pub struct Destination {
+    /// As the user wrote it.
+    path: PathBuf,
+    target: Target,
+    existing: Existing,
+    mode: u32,
+}
+
+impl Destination {
+    /// Fails if something is in the way, so call it before the work. Only its owner may read a new file.
+    pub fn find(path: &Path, existing: Existing) -> Result<Self, Failure> {
+        let at = |target| Self { path: path.into(), target, existing, mode: PRIVATE };
+        if is_standard(path) {
+            return Ok(at(Target::StandardOutput));
+        }
+
+        let file = || follow_links(path).map(Target::File).map_err(|error| write_failure(path, &error));
+        let found = match path.metadata() {
+            Ok(found) => found,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(at(file()?)),
+            Err(error) => return Err(write_failure(path, &error)),
+        };
+
+        let kind = found.file_type();
+        if is_standard_output(&found) {
+            return Ok(at(Target::StandardOutput));
+        }
+        if kind.is_fifo() || kind.is_char_device() {
+            return Ok(at(Target::Stream));
+        }
+        if !kind.is_file() {
+            let failure = Failure::new("this is a folder, a socket or a disk", "name a file or a pipe");
+            return Err(failure.at(path.display().to_string()));
+        }
+
+        let destination = at(file()?);
+        if destination.replaces() {
+            Ok(destination)
+        } else {
+            Err(destination.failure(&ErrorKind::AlreadyExists.into()))
+        }
+    }
+
+    /// Lets the umask decide who may read a new file.
+    #[must_use]
+    pub fn shared(self) -> Self {
+        Self { mode: 0o666, ..self }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub const fn is_file(&self) -> bool {
+        matches!(self.target, Target::File(_))
+    }
+
+    /// The file itself, if the user has named one or a link to one.
+    pub fn file(&self) -> Option<&Path> {
+        if let Target::File(file) = &self.target { Some(file) } else { None }
+    }
+
+    /// Whether it is a device such as `/dev/null`, which keeps nothing.
+    pub fn is_device(&self) -> bool {
+        let found = if self.is_standard_output() { standard_output() } else { self.path.metadata() };
+        found.is_ok_and(|found| found.file_type().is_char_device())
+    }
+
+    pub const fn is_standard_output(&self) -> bool {
+        matches!(self.target, Target::StandardOutput)
+    }
+
+    pub fn is_terminal(&self) -> bool {
+        self.is_standard_output() && io::stdout().is_terminal()
+    }
+
+    const fn replaces(&self) -> bool {
+        matches!(self.existing, Existing::Replace | Existing::ReplaceIf(true))
+    }
+
+    /// Fails if the folder takes no file, so that a wrong folder costs no long work.
+    pub fn check_writable(&self) -> Result<(), Failure> {
+        let Target::File(file) = &self.target else { return Ok(()) };
+        create_draft(file).map(|(draft, _)| drop(Draft(draft))).map_err(|error| self.failure(&error))
+    }
+
+    pub fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
+        self.prepare(bytes)?.commit()
+    }
+
+    /// Does the part of [`Self::write`] that needs space, and changes nothing yet.
+    pub fn prepare<'a>(&'a self, bytes: &'a [u8]) -> Result<Prepared<'a>, Failure> {
+        let draft = match &self.target {
+            Target::File(file) => {
+                Some(Draft(write_draft(file, bytes, self.mode).map_err(|error| self.failure(&error))?))
+            }
+            Target::StandardOutput | Target::Stream => None,
+        };
+        Ok(Prepared { destination: self, bytes, draft })
+    }
+
+    /// Downloads a route, and returns the number of bytes. A file appears only after `verify` has accepted its draft. A
+    /// stream gets the bytes as they arrive, and has no such result.
+    pub async fn download<T>(
+        &self,
+        api: &ApiClient,
+        route: &str,
+        verify: impl FnOnce(&Path) -> Result<T, Failure>,
+    ) -> Result<(u64, Option<T>), Failure> {
+        let Target::File(file) = &self.target else {
+            let mut stream = self.open_stream()?;
+            return Ok((api.download(route, &mut |piece| self.send(&mut stream, piece)).await?, None));
+        };
+
+        let failed = |error: io::Error| self.failure(&error);
+        let (draft, mut written) = create_draft(file).map_err(failed)?;
+        let draft = Draft(draft);
+
+        let bytes = api.download(route, &mut |piece| written.write_all(piece).map_err(failed)).await?;
+        written.sync_all().map_err(failed)?;
+        let verified = verify(&draft.0)?;
+
+        self.place(&draft, file)?;
+        Ok((bytes, Some(verified)))
+    }
+
+    /// Prints what was written. If the content went to standard output, this goes to standard error.
+    pub fn report(&self, output: OutputOptions, facts: &Value, text: String) -> Result<(), Failure> {
+        if self.is_standard_output() {
+            write_note(&output.render(facts, |_| text));
+            return Ok(());
+        }
+        output.print(facts, |_| text)
+    }
+
+    /// `None` stands for standard output.
+    fn open_stream(&self) -> Result<Option<File>, Failure> {
+        if self.is_standard_output() {
+            return Ok(None);
+        }
+        OpenOptions::new().write(true).open(&self.path).map(Some).map_err(|error| self.failure(&error))
+    }
+
+    fn send(&self, stream: &mut Option<File>, bytes: &[u8]) -> Result<(), Failure> {
+        match stream {
+            Some(stream) => stream.write_all(bytes).map_err(|error| self.failure(&error)),
+            None => print_bytes(bytes),
+        }
+    }
+
+    fn place(&self, draft: &Draft, file: &Path) -> Result<(), Failure> {
+        let moved = if self.replaces() { move_over(&draft.0, file) } else { move_new(&draft.0, file) };
+        moved.map_err(|error| self.failure(&error))
+    }
+
+    fn failure(&self, error: &io::Error) -> Failure {
+        if error.kind() != ErrorKind::AlreadyExists {
+            return write_failure(&self.path, error);
+        }
+
+        let hint = match self.existing {
+            Existing::ReplaceIf(_) => "name another file, or replace it with --force",
+            Existing::Keep | Existing::Replace => "delete it, or name another file",
+        };
+        Failure::new("the file exists already", hint).at(self.path.display().to_string())
+    }
+}
+
+/// Content that waits to take its place.
+#[derive(Debug)]
+pub struct Prepared<'a> {
+    destination: &'a Destination,
+    bytes: &'a [u8],
+    draft: Option<Draft>,
+}
+
+impl Prepared<'_> {
+    pub fn commit(self) -> Result<(), Failure> {
+        let destination = self.destination;
+        match (&self.draft, &destination.target) {
+            (Some(draft), Target::File(file)) => destination.place(draft, file),
+            _ => destination.send(&mut destination.open_stream()?, self.bytes),
+        }
+    }
+}
+
+/// A file under its temporary name, which is deleted unless it has moved.
+#[derive(Debug)]
+struct Draft(PathBuf);
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // The original error matters more than a draft that cannot be deleted.
+        let _ = std::fs::remove_file(&self.0);
+    }
+}
+
+/// Whether a path such as `/dev/stdout` leads to standard output, which may be a file that the shell appends to.
+fn is_standard_output(found: &Metadata) -> bool {
+    standard_output().is_ok_and(|own| (own.dev(), own.ino()) == (found.dev(), found.ino()))
+}
+
+fn standard_output() -> io::Result<Metadata> {
+    File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()
+}
+
+/// Explains why a file cannot be written.
+pub fn write_failure(path: &Path, error: &io::Error) -> Failure {
+    let hint = match error.kind() {
+        ErrorKind::PermissionDenied => FORBIDDEN_HINT,
+        ErrorKind::BrokenPipe => "check the program that reads the pipe",
+        ErrorKind::NotFound => "create the folder first, or name another",
+        _ => "check the folder and the free disk space",
+    };
+    Failure::new(format!("the file cannot be written: {error}"), hint).at(path.display().to_string())
+}

@@ -1,0 +1,196 @@
+//! The options `--limit`, `--after` and `--before`, and how every command shows a list.
+//!
+//! Without `--limit`, JSON and pipes get all items. A table that lacks items says how many there are.
+
+mod printer;
+
+use clap::Args;
+use printer::Printer;
+use rest::paging::MAX_PAGE_ITEMS;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use super::output::{Format, OutputOptions};
+use crate::client::is_bad_request;
+use crate::client::pages::{List, Page, Position};
+use crate::failure::Failure;
+use crate::text::note;
+
+/// The part of a list to show.
+#[derive(Clone, Debug, Args)]
+pub struct PageOptions {
+    /// Show at most N entries; without it, JSON and pipes get all, and a terminal one page
+    #[arg(long, value_name = "N", value_parser = limit)]
+    limit: Option<usize>,
+    /// Start after this entry: the `next` value of the previous page, or 0 for the first entry
+    #[arg(long, value_name = "NEXT", value_parser = position)]
+    after: Option<String>,
+    /// Show the entries before this one: the `previous` value of the page that follows
+    #[arg(long, value_name = "PREVIOUS", value_parser = position, conflicts_with = "after")]
+    before: Option<String>,
+}
+
+/// Parses the value of `--limit`.
+pub fn limit(text: &str) -> Result<usize, &'static str> {
+    text.parse().ok().filter(|limit| *limit > 0).ok_or("write a whole number from 1 on")
+}
+
+fn position(text: &str) -> Result<String, &'static str> {
+    let is_position = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_:.".contains(&b));
+    if is_position { Ok(text.into()) } else { Err("this is not a position in a list: use the link of another page") }
+}
+
+/// A list, and how a command shows it.
+pub struct Listing<'a> {
+    list: List<'a>,
+    output: OutputOptions,
+    terminal_rows: usize,
+    /// The orders for a table without a position. An older super may know only a later one, or none.
+    table_orders: &'static [&'static str],
+    /// Fields of the JSON besides those of the pages.
+    more_fields: Map<String, Value>,
+}
+
+impl<'a> Listing<'a> {
+    pub fn new(list: List<'a>, output: OutputOptions) -> Self {
+        Self { list, output, terminal_rows: 100, table_orders: &[], more_fields: Map::new() }
+    }
+
+    #[must_use]
+    pub fn terminal_rows(self, terminal_rows: usize) -> Self {
+        Self { terminal_rows, ..self }
+    }
+
+    /// Sorts by the option `--sort`. Without it, a table has the first of `table_orders` that the super knows.
+    #[must_use]
+    pub fn sorted(self, sort: Option<&str>, table_orders: &'static [&'static str]) -> Self {
+        match sort {
+            Some(sort) => Self { list: self.list.with(&format!("&sort={sort}")), ..self },
+            None => Self { table_orders, ..self },
+        }
+    }
+
+    /// Adds a field to the JSON, unless the pages have it.
+    #[must_use]
+    pub fn with_field(mut self, name: &str, value: Value) -> Self {
+        self.more_fields.insert(name.into(), value);
+        self
+    }
+}
+
+/// What was shown of a list.
+#[derive(Clone, Debug)]
+pub struct Shown {
+    pub count: usize,
+    /// The fields beside the items, as if all had been on one page.
+    pub fields: Map<String, Value>,
+}
+
+impl PageOptions {
+    fn position(&self) -> Position {
+        match (&self.after, &self.before) {
+            (Some(after), _) => Position::After(after.clone()),
+            (None, Some(before)) => Position::Before(before.clone()),
+            (None, None) => Position::Default,
+        }
+    }
+
+    /// Prints a list as JSON, or with `table`. That gets the items as one page; those of a very long list in several.
+    pub async fn show<T: DeserializeOwned>(
+        &self,
+        listing: Listing<'_>,
+        mut table: impl FnMut(&T) -> String + Send,
+    ) -> Result<Shown, Failure> {
+        let mut from_json = |json: &str| serde_json::from_str(json).map(|page| table(&page));
+        Box::pin(self.show_with(listing, &mut from_json)).await
+    }
+
+    async fn show_with(&self, listing: Listing<'_>, table: &mut printer::Table<'_>) -> Result<Shown, Failure> {
+        let Listing { list, output, terminal_rows, table_orders, more_fields } = listing;
+        let position = self.position();
+        let limit = output.limit(self.limit, terminal_rows);
+        let is_table = output.output == Format::Table;
+
+        let mut printer = Printer::new(list.field, is_table.then_some(table));
+        let mut orders = table_orders.iter().copied().filter(|_| is_table && position == Position::Default);
+        let (list, order) = loop {
+            let order = orders.next();
+            let list = list.clone().with(&order.map(|order| format!("&sort={order}")).unwrap_or_default());
+            let read = list.read(&position, limit, &mut |page| printer.add(page)).await;
+            match read {
+                Err(failure) if order.is_some() && printer.is_unused() && is_bad_request(&failure) => {}
+                read => break read.map(|()| (list, order))?,
+            }
+        };
+
+        let shown = printer.finish(more_fields)?;
+        if is_table {
+            print_notes(&list, order, &shown).await?;
+        }
+        Ok(shown)
+    }
+}
+
+/// Prints those items of a list as JSON that `keep` accepts, and `fields` in place of those of the pages.
+pub(crate) async fn print_selection(
+    list: &List<'_>,
+    limit: Option<usize>,
+    fields: Map<String, Value>,
+    keep: impl Fn(&Value) -> Result<bool, Failure> + Sync,
+) -> Result<(), Failure> {
+    let mut printer = Printer::new(list.field, None);
+    let mut add = |page: Page| {
+        let mut items = Vec::new();
+        for item in page.items {
+            items.extend(keep(&item)?.then_some(item));
+        }
+        printer.add(Page { items, fields: Map::new() })
+    };
+
+    list.read(&Position::Default, limit, &mut add).await?;
+    printer.finish(fields).map(drop)
+}
+
+/// Says how long a shortened list is, and how to go on.
+async fn print_notes(list: &List<'_>, order: Option<&str>, shown: &Shown) -> Result<(), Failure> {
+    let links = Page { items: Vec::new(), fields: shown.fields.clone() };
+    if links.next().or_else(|| links.previous()).is_some() {
+        note_shortened(shown.count, &total_text(list, &links, shown.count).await?);
+    }
+
+    let sort = order.map(|order| format!(" --sort {order}")).unwrap_or_default();
+    if let Some(Position::After(next)) = links.next() {
+        note(&format!("there is more: add{sort} --after {next}"));
+    }
+    if let Some(Position::Before(previous)) = links.previous() {
+        note(&format!("there are earlier entries: add --before {previous}"));
+    }
+
+    if let Some(end) = shown.fields.get("ends_at").and_then(Value::as_str) {
+        note(&format!(
+            "--after is beyond the end of this list ({end}): the cluster was restored from a backup, or this node is \
+             behind"
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) fn note_shortened(shown: usize, total: &dyn std::fmt::Display) {
+    note(&format!("showing {shown} of {total}"));
+}
+
+/// History has no total, and counting all of it could take minutes. So this counts one more page in each direction.
+async fn total_text(list: &List<'_>, links: &Page, shown: usize) -> Result<String, Failure> {
+    if let Some(total) = links.fields.get("total").and_then(Value::as_u64) {
+        return Ok(total.to_string());
+    }
+
+    let mut total = shown;
+    let mut is_exact = true;
+    for position in [links.next(), links.previous()].into_iter().flatten() {
+        let page = list.page(&position, MAX_PAGE_ITEMS.into()).await?;
+        total += page.items.len();
+        is_exact &= if matches!(position, Position::After(_)) { page.next() } else { page.previous() }.is_none();
+    }
+    Ok(if is_exact { total.to_string() } else { format!("at least {total}") })
+}

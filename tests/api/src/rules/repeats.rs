@@ -1,0 +1,136 @@
+//! A repeat is the same request: it succeeds and says so, and anything else under its name is a conflict.
+
+use api::payload::ClaimPayload;
+use axum::body::Body;
+use axum::http::Request;
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use super::assert_none;
+use super::samples::{Sample, rig, samples, secret};
+use crate::rig::{Answer, Rig, sign};
+
+/// They ask for a state that is there already, whatever their sequence and key.
+const NEVER_IN_CONFLICT: [&str; 1] = ["set_owner"];
+
+fn is_repeat(answer: &Answer) -> bool {
+    // A payout's field tells the request that has closed it from those that found it closed, also in a repeat.
+    let has_field = answer.json().get("repeated").is_none_or(|repeated| repeated == true) || answer.status == 201;
+    answer.status.is_success()
+        && answer.headers.get("pingward-repeated").is_some_and(|value| value == "true")
+        && has_field
+}
+
+fn has_code(answer: &Answer, code: &str) -> bool {
+    answer.json()["code"] == code
+}
+
+/// What is wrong with the answers to requests that are like a sample that has succeeded.
+async fn check_later_requests(rig: &Rig, sample: &Sample) -> Vec<String> {
+    let name = sample.operation;
+    let mut findings = Vec::new();
+    let mut expect = |holds: bool, what: &str, answer: &Answer| {
+        findings.extend((!holds).then(|| format!("{name}, {what}: {} {}", answer.status, answer.text)));
+    };
+
+    let again = sample.send(rig, name).await;
+    expect(is_repeat(&again), "repeated", &again);
+
+    if let Some(signed_again) = &sample.signed_again {
+        for key in [Some(name), None] {
+            let answer = sample.send_with(rig, "", key, signed_again).await;
+            expect(is_repeat(&answer), "signed again", &answer);
+        }
+        for body in [signed_again, &sample.body].into_iter().filter(|_| !NEVER_IN_CONFLICT.contains(&name)) {
+            let answer = sample.send_with(rig, "", Some("another"), body).await;
+            expect(has_code(&answer, "stale_sequence"), "with another key", &answer);
+        }
+    } else {
+        let mut other = sample.body.clone();
+        other["reason"] = json!("another reason");
+        let answer = sample.send_with(rig, "", Some(name), &other).await;
+        expect(has_code(&answer, "key_used"), "with another body", &answer);
+    }
+    findings
+}
+
+#[tokio::test]
+async fn every_repeat_says_so_and_every_other_use_of_its_key_or_sequence_is_a_conflict() {
+    let rig = rig().await;
+    let mut findings = Vec::new();
+
+    // A preview changes nothing, so it has no repeat.
+    for sample in samples(&rig).await.iter().filter(|sample| sample.operation != "preview") {
+        let query = if sample.operation == "remove_validator" { "?force=true" } else { "" };
+        let first = sample.send_with(&rig, query, Some(sample.operation), &sample.body).await;
+        if !first.status.is_success() || first.headers.contains_key("pingward-repeated") {
+            findings.push(format!("{}: {} {}", sample.operation, first.status, first.text));
+            continue;
+        }
+
+        let state = || rig.group.read(|state| (state.sum(), state.members.clone(), state.wallets.clone()));
+        let before = state();
+        findings.extend(check_later_requests(&rig, sample).await);
+        assert!(state() == before, "a repeat of {} has changed the state", sample.operation);
+    }
+
+    assert_none(&findings);
+}
+
+#[tokio::test]
+async fn other_terms_under_the_same_name_are_a_conflict() {
+    let rig = rig().await;
+    let until = rig.group.read(|state| state.meta.stamp_ms).to_string();
+    let payout = json!({ "name": "march", "rate": "1", "decimals": 2 });
+    let operator = json!({ "name": "ada", "role": "auditor", "digest": secret("ada"), "valid_ms": 600_000 });
+    let permit = json!({ "digest": secret("permit"), "role": "follower", "valid_ms": 600_000 });
+
+    for (path, body, other_terms) in [
+        ("/v1/payouts", payout, json!({ "rate": "0.01", "decimals": 3, "minimum": 5, "until": until })),
+        ("/v1/operators", operator, json!({ "valid_ms": 700_000 })),
+        ("/v1/permits", permit, json!({ "role": "validator", "uses": 2, "class": 1 })),
+    ] {
+        rig.operate("POST", path, &body).await.ok();
+        let again = rig.operate("POST", path, &body).await;
+        assert!(is_repeat(&again), "{path}: {}", again.text);
+
+        for (field, value) in other_terms.as_object().unwrap() {
+            let mut other = body.clone();
+            other[field] = value.clone();
+            assert_eq!(rig.operate("POST", path, &other).await.code(), "other_terms", "{path}: {field}");
+            if path == "/v1/payouts" {
+                assert_eq!(rig.operate("POST", "/v1/payouts?dry_run=true", &other).await.code(), "other_terms");
+            }
+        }
+    }
+}
+
+fn claim(rig: &Rig, headers: &[(&str, &str)]) -> Request<Body> {
+    let envelope = sign::<ClaimPayload>(&[7], &rig.payload(&json!({ "sequence": 1, "amount": 10 })));
+    let request =
+        headers.iter().fold(Request::post("/v1/claims"), |request, (name, value)| request.header(*name, *value));
+    request.body(Body::from(json!(envelope).to_string())).unwrap()
+}
+
+#[tokio::test]
+async fn of_simultaneous_requests_with_one_sequence_only_one_is_the_first() {
+    for (keys, others) in [(["a"; 4], json!([200, true])), (["a", "b", "c", "d"], json!([409, null]))] {
+        let rig = rig().await;
+        let answers = join_all(keys.map(|key| rig.ask(claim(&rig, &[("idempotency-key", key)])))).await;
+
+        let results = answers.iter().map(|answer| json!([answer.status.as_u16(), answer.json()["repeated"]]));
+        let (first, later): (Vec<Value>, Vec<Value>) = results.partition(|result| *result == json!([200, false]));
+        assert_eq!((first.len(), later), (1, vec![others; 3]));
+    }
+}
+
+#[tokio::test]
+async fn a_command_of_an_earlier_release_can_repeat_its_sequence() {
+    let rig = rig().await;
+    let send =
+        async |key: &str| rig.ask(claim(&rig, &[("accept", "application/json"), ("idempotency-key", key)])).await;
+
+    send(&"a".repeat(32)).await.ok();
+    assert!(is_repeat(&send(&"b".repeat(32)).await));
+    assert_eq!(send("order-2").await.code(), "stale_sequence");
+}

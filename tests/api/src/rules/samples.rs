@@ -1,0 +1,188 @@
+//! A cluster in which every list has several items, and a valid request for each change.
+
+use api::payload::{
+    ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload,
+    Payload, PayoutAddressPayload, RetirementPayload, TransferPayload,
+};
+use axum::body::Body;
+use axum::http::Request;
+use kernel::{Digest, Operation as Decision};
+use serde_json::{Value, json};
+
+use super::Operation;
+use crate::rig::{Answer, Rig, TOKEN, id, key, sign};
+
+/// The changes without a sample, because this rig lacks what they need. The tests of their subjects repeat them.
+pub const WITHOUT_SAMPLE: [&str; 16] = [
+    // They need a second super.
+    "add_super",
+    "promote",
+    "remove_super",
+    // They need approvers, and are repeated by their signatures.
+    "approve_change",
+    "approve_policy",
+    "set_approvers",
+    "reset_approvers",
+    // They need a component that runs.
+    "stage",
+    "activate",
+    "rollback",
+    "check_node",
+    // They need a fault: a wrong clock, or two roots from one validator.
+    "rewind_time",
+    "evidence",
+    // It needs keys that a super has signed.
+    "import_sets",
+    // It needs a member that left more than a day ago.
+    "remove_node",
+    // It only notes a time, so its key is ignored.
+    "report_backup",
+];
+
+/// Followers 1 to 9 have earned points. 1 and 2 have payout addresses and maintenance, 3 and 4 were banned and have
+/// objected, and the payouts `january` and `february` are closed.
+pub async fn rig() -> Rig {
+    let mut rig = Rig::new().await.with_followers(9).await;
+    rig.settle(&[]).await;
+    let start_ms = rig.group.now_ms() + 86_400_000;
+    for n in [1, 2] {
+        rig.send::<PayoutAddressPayload>(&[n], json!({ "sequence": 1, "address": format!("account-{n}") })).await.ok();
+        let window = json!({ "sequence": 2, "start_ms": start_ms, "duration_ms": 600_000 });
+        rig.send::<MaintenancePayload>(&[n], window).await.ok();
+    }
+
+    for down in [[1], [3], [1], [4]] {
+        rig.settle(&down).await;
+    }
+    for n in [1, 3, 4, 5] {
+        rig.decide(Decision::Ban { node: key(n).id(), rounds: 50 }).await;
+    }
+    rig.decide(Decision::LiftNodes(vec![key(1).id()])).await;
+    for n in [3, 4] {
+        rig.send::<ObjectionPayload>(&[n], json!({ "sequence": 1, "reason": "it was up" })).await.ok();
+    }
+
+    for name in ["january", "february"] {
+        rig.decide(Decision::ClosePayout { name: name.into(), minimum: 1 }).await;
+        rig.settle(&[]).await;
+    }
+    for n in [101, 102] {
+        rig.operate("POST", &format!("/v1/keys/{}/admit", id(n)), &json!({})).await.ok();
+    }
+    rig
+}
+
+/// A change that succeeds in [`rig`], after the samples before it.
+#[derive(Clone)]
+pub struct Sample {
+    pub operation: &'static str,
+    /// The node in its path.
+    pub node: String,
+    pub body: Value,
+    /// For a request with a sequence: the same one, signed again with another expiry.
+    pub signed_again: Option<Value>,
+}
+
+impl Sample {
+    /// Sends `body` in place of its own. `query` is empty, or begins with `?`.
+    pub async fn send_with(&self, rig: &Rig, query: &str, idempotency_key: Option<&str>, body: &Value) -> Answer {
+        let all = Operation::all();
+        let operation = all.iter().find(|operation| operation.id() == self.operation).unwrap();
+        let path = operation.path_with(&self.node);
+
+        let request = Request::builder().method(operation.method.as_str()).uri(format!("{path}{query}"));
+        let request = request.header("authorization", format!("Bearer {TOKEN}"));
+        let request = idempotency_key.into_iter().fold(request, |request, key| request.header("idempotency-key", key));
+        rig.ask(request.body(Body::from(body.to_string())).unwrap()).await
+    }
+
+    pub async fn send(&self, rig: &Rig, idempotency_key: &str) -> Answer {
+        self.send_with(rig, "", Some(idempotency_key), &self.body).await
+    }
+}
+
+fn signed<P: Payload>(rig: &Rig, operation: &'static str, signers: &[u8], fields: &Value) -> Sample {
+    let mut payload = rig.payload(fields);
+    let body = json!(sign::<P>(signers, &payload));
+    payload["expires_ms"] = json!(payload["expires_ms"].as_u64().unwrap() + 1);
+    Sample { operation, node: String::new(), body, signed_again: Some(json!(sign::<P>(signers, &payload))) }
+}
+
+pub fn secret(name: &str) -> String {
+    Digest::of(name.as_bytes()).to_string()
+}
+
+pub async fn samples(rig: &Rig) -> Vec<Sample> {
+    let rows = json!({ "rows": [{ "id": "berlin", "url": "https://mirror.example.org/" }] });
+    let mirror = rig.operate("PUT", "/v1/lists/others", &rows).await.ok()["changes"][0]["node"].clone();
+    let about = |operation, node: String, body| Sample { operation, node, body, signed_again: None };
+    let plain = |operation, body| about(operation, id(2), body);
+    let why = || json!({ "reason": "asked" });
+
+    vec![
+        plain("ban", json!({ "node": id(6), "rounds": 3, "reason": "asked" })),
+        plain("lift", json!({ "node": id(6), "reason": "back" })),
+        plain("compensate", json!({ "lines": [{ "node": id(2), "points": 5, "round": 2 }], "reason": "ours" })),
+        plain("class", json!({ "class": 2 })),
+        plain("set_labels", json!({ "labels": { "rack": "1" } })),
+        plain("set_label_table", json!({ "rows": [{ "node": id(2), "labels": { "rack": "2" } }] })),
+        plain("sync_list", json!({ "rows": [{ "url": "https://other.example.org/" }] })),
+        about("verify_owner", mirror.as_str().unwrap().into(), json!({ "owner": id(110) })),
+        plain("approve_endpoint", json!({ "endpoint": "https://home.example.org" })),
+        plain("withdraw_endpoint", why()),
+        plain("accept_round", why()),
+        plain("accept_policy", why()),
+        plain("begin", why()),
+        plain("set_page", json!({ "title": "Mirrors" })),
+        plain("set", json!({ "settings": { "round.interval_ms": 5_000 } })),
+        plain("preview", json!({ "settings": { "round.interval_ms": 6_000 } })),
+        plain("add_operator", json!({ "name": "january", "role": "auditor", "digest": secret("operator") })),
+        plain("revoke_operator", why()),
+        plain("issue_permit", json!({ "digest": secret("permit"), "role": "follower", "valid_ms": 600_000 })),
+        plain("revoke_permit", json!({ "digest": secret("permit") })),
+        about("admit_key", id(103), why()),
+        about("expel_key", id(103), why()),
+        plain("close_payout", json!({ "name": "march", "rate": "1", "decimals": 2 })),
+        plain("return_payout", why()),
+        about("answer_objection", id(3), json!({ "accept": false, "reason": "it was down" })),
+        plain("remove_absent", json!({ "absent_days": 30 })),
+        plain("add_validator", json!({ "node": id(120), "address": "validator.example.org:7201" })),
+        plain("retry", json!({ "all": true })),
+        plain("accept_loss", why()),
+        about("remove_validator", id(120), why()),
+        plain("confirm_restore", why()),
+        plain("confirm_time", why()),
+        signed::<ClaimPayload>(rig, "claim", &[7], &json!({ "sequence": 1, "amount": 40 })),
+        signed::<TransferPayload>(rig, "transfer", &[7], &json!({ "sequence": 1, "to": id(7), "amount": 10 })),
+        signed::<MaintenancePayload>(
+            rig,
+            "declare_maintenance",
+            &[7],
+            &json!({ "sequence": 1, "duration_ms": 600_000 }),
+        ),
+        signed::<MaintenanceEndPayload>(rig, "end_maintenance", &[7], &json!({ "sequence": 2 })),
+        signed::<PayoutAddressPayload>(rig, "set_payout_address", &[7], &json!({ "sequence": 3, "address": "a" })),
+        signed::<ObjectionPayload>(rig, "submit_objection", &[5], &json!({ "sequence": 1, "reason": "it was up" })),
+        signed::<OwnerPayload>(rig, "set_owner", &[8, 111], &json!({ "sequence": 1, "node": id(8), "owner": id(111) })),
+        signed::<KeyReplacementPayload>(
+            rig,
+            "replace_key",
+            &[111, 112],
+            &json!({ "sequence": 1, "node": id(8), "new_key": id(112) }),
+        ),
+        signed::<RetirementPayload>(rig, "retire", &[9], &json!({ "sequence": 1, "reason": "sold" })),
+    ]
+}
+
+#[tokio::test]
+async fn every_change_of_a_super_has_a_sample() {
+    let samples = samples(&rig().await).await;
+    let mut covered: Vec<&str> = samples.iter().map(|sample| sample.operation).chain(WITHOUT_SAMPLE).collect();
+    covered.sort_unstable();
+
+    let all = Operation::all();
+    let changes = all.iter().filter(|operation| operation.is_change() && !operation.is_of_other_roles());
+    let mut changes: Vec<&str> = changes.map(Operation::id).collect();
+    changes.sort_unstable();
+    assert_eq!(covered, changes);
+}
