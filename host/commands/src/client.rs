@@ -17,7 +17,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use api::envelope::Envelope;
 use api::problem::Code;
 use api::view::to_json;
 use body::{RequestBody, form};
@@ -286,13 +285,8 @@ impl ApiClient {
     }
 
     /// Like [`Self::send`], for an envelope that the cluster recognises by its sequence.
-    pub(crate) async fn send_without_key(
-        &self,
-        method: Method,
-        route: &str,
-        envelope: &Envelope,
-    ) -> Result<Value, Failure> {
-        let body = RequestBody { omits_key: true, ..RequestBody::json(&to_json(envelope)) };
+    pub async fn send_without_key(&self, method: Method, route: &str, envelope: &Value) -> Result<Value, Failure> {
+        let body = RequestBody { omits_key: true, ..RequestBody::json(envelope) };
         Box::pin(self.change(method, route, body, RESPONSE_TIMEOUT)).await
     }
 

@@ -373,7 +373,9 @@ fn signed_claim(cluster: &str, object: &Object, claimer: usize, sequence: u64, a
 }
 
 async fn send_claim(api: &ApiClient, body: &Value) -> Attempt {
-    let Ok(answered) = tokio::time::timeout(ANSWER_TIMEOUT, api.send(Method::POST, "/v1/claims", body)).await else {
+    // With a new idempotency key, a repeat would be another request.
+    let send = api.send_without_key(Method::POST, "/v1/claims", body);
+    let Ok(answered) = tokio::time::timeout(ANSWER_TIMEOUT, send).await else {
         return Attempt::Unknown;
     };
     match answered {

@@ -223,7 +223,9 @@ impl Request {
             let envelope = self.envelope();
             match reason {
                 Some(reason) if self.needs_admin() => api.send(method, route, &SetApprovers { envelope, reason }).await,
-                _ if may_repeat && !self.needs_admin() => api.send_without_key(method, route, &envelope).await,
+                _ if may_repeat && !self.needs_admin() => {
+                    api.send_without_key(method, route, &to_json(&envelope)).await
+                }
                 _ => api.send(method, route, &envelope).await,
             }
         })
