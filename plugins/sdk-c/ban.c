@@ -23,10 +23,12 @@ bool exports_pingward_policy_ban_judge(policy_string_t *config, exports_pingward
         *error = pw_borrowed(wrong);
         return false;
     }
+
     uint32_t n = round.population;
     uint8_t *standing = malloc(n);
     uint16_t *strikes = malloc(n * sizeof *strikes), *reasons = malloc(n * sizeof *reasons);
     uint32_t *until = malloc(n * sizeof *until);
+
     for (uint32_t i = 0; i < n; i++) {
         pw_row row = pw_row_at(&round, i);
         pw_verdict verdict = judge_one(&round, &row, memory->ptr + (size_t)i * memory_bytes);
@@ -35,6 +37,7 @@ bool exports_pingward_policy_ban_judge(policy_string_t *config, exports_pingward
         until[i] = verdict.until;
         reasons[i] = verdict.reason;
     }
+
     *judgement = (judgement_t){
         .strikes = {strikes, n},
         .standing = {standing, n},

@@ -41,6 +41,7 @@ static bool begin(const policy_string_t *config, pw_about *properties, policy_st
         *error = pw_borrowed(wrong);
         return false;
     }
+
     *properties = (pw_about){.transport = PW_HTTP};
     about(properties);
     return true;
@@ -51,6 +52,7 @@ bool exports_pingward_check_check_describe(policy_string_t *config,
                                            policy_string_t *error) {
     pw_about properties;
     if (!begin(config, &properties, error)) return false;
+
     *description = (exports_pingward_check_check_description_t){
         .name = pw_borrowed(PINGWARD_NAME),
         .version = pw_borrowed(PINGWARD_VERSION),
@@ -65,14 +67,17 @@ bool exports_pingward_check_check_prepare(policy_string_t *config, uint64_t now_
                                           policy_string_t *error) {
     pw_about properties;
     if (!begin(config, &properties, error)) return false;
+
     exports_pingward_check_check_request_t *out = calloc(seeds->len, sizeof *out);
     for (size_t i = 0; i < seeds->len; i++) {
         if (seeds->ptr[i].len != 32) pw_fail("a seed has %u bytes, not 32", (unsigned)seeds->ptr[i].len);
         pw_request request = prepare_one(seeds->ptr[i].ptr, now_ms);
+
         header_t *headers = calloc(request.header_count, sizeof *headers);
         for (uint32_t k = 0; k < request.header_count; k++) {
             headers[k] = (header_t){copy_text(request.headers[k].name), copy_text(request.headers[k].value)};
         }
+
         policy_string_t end = copy_text(request.reply_end);
         out[i] = (exports_pingward_check_check_request_t){
             .method = copy_text(request.method),
@@ -83,6 +88,7 @@ bool exports_pingward_check_check_prepare(policy_string_t *config, uint64_t now_
             .reply_end = {end.ptr, end.len},
         };
     }
+
     *requests = (exports_pingward_check_check_list_request_t){out, seeds->len};
     return true;
 }
@@ -92,16 +98,19 @@ bool exports_pingward_check_check_judge(policy_string_t *config, exports_pingwar
                                         policy_string_t *error) {
     pw_about properties;
     if (!begin(config, &properties, error)) return false;
+
     exports_pingward_check_check_verdict_t *out = calloc(replies->len, sizeof *out);
     for (size_t i = 0; i < replies->len; i++) {
         const exports_pingward_check_check_reply_t *from = &replies->ptr[i];
         if (from->seed.len != 32) pw_fail("a seed has %u bytes, not 32", (unsigned)from->seed.len);
+
         pw_header *headers = calloc(from->headers.len, sizeof *headers);
         for (size_t k = 0; k < from->headers.len; k++) {
             const header_t *header = &from->headers.ptr[k];
             headers[k].name = (const char *)copy(header->f0.ptr, header->f0.len);
             headers[k].value = (const char *)copy(header->f1.ptr, header->f1.len);
         }
+
         pw_reply reply = {
             .seed = from->seed.ptr,
             .status = from->status,
@@ -113,6 +122,7 @@ bool exports_pingward_check_check_judge(policy_string_t *config, exports_pingwar
             .sent_us = from->sent_us,
             .received_us = from->received_us,
         };
+
         pw_result result = judge_reply(&reply);
         out[i] = (exports_pingward_check_check_verdict_t){(uint8_t)result.outcome, result.reason, result.value};
     }

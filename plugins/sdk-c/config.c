@@ -87,6 +87,7 @@ static char *utf8(char *to, uint32_t c) {
 // A string in quotes, returned with a terminating zero byte; NULL if it is invalid.
 static const char *text(pw_config *config) {
     if (!take(config, '"')) return NULL;
+
     char *start = malloc((size_t)(config->end - config->at) + 1), *to = start;
     while (config->at < config->end && *config->at != '"') {
         char c = *config->at++;
@@ -95,6 +96,7 @@ static const char *text(pw_config *config) {
             *to++ = c;
             continue;
         }
+
         if (config->at == config->end) return NULL;
         c = *config->at++;
         uint32_t code, low;
@@ -118,6 +120,7 @@ static const char *text(pw_config *config) {
         default: return NULL;
         }
     }
+
     *to = 0;
     return take(config, '"') ? start : NULL;
 }
@@ -131,8 +134,10 @@ static bool digits(pw_config *config) {
 static bool number(pw_config *config, entry *value) {
     bool negative = is(config, '-');
     if (negative) config->at++;
+
     const char *from = config->at;
     if (!digits(config) || (*from == '0' && config->at > from + 1)) return false;
+
     value->kind = negative ? NEGATIVE : NUMBER;
     for (const char *digit = from; digit < config->at; digit++) {
         uint64_t last = (uint64_t)(*digit - '0');
@@ -140,6 +145,7 @@ static bool number(pw_config *config, entry *value) {
         if (value->number > (UINT64_MAX - last) / 10 && !negative) value->kind = FRACTION;
         value->number = value->number * 10 + last;
     }
+
     if (is(config, '.')) {
         config->at++, value->kind = FRACTION;
         if (!digits(config)) return false;
@@ -157,15 +163,18 @@ static bool any(pw_config *config, entry *value, int depth) {
     entry inner = {0};
     if (depth == DEPTH) return false;
     skip_space(config);
+
     if (is(config, '"')) return value->kind = TEXT, (value->text = text(config)) != NULL;
     if (word(config, "true")) return value->kind = BOOLEAN, value->number = 1, true;
     if (word(config, "false")) return value->kind = BOOLEAN, true;
     if (word(config, "null")) return value->kind = NOTHING, true;
+
     bool list = is(config, '[');
     if (!list && !is(config, '{')) return number(config, value);
     config->at++;
     value->kind = list ? LIST : OBJECT;
     if (take(config, list ? ']' : '}')) return true;
+
     do {
         if (!list && (!text(config) || !take(config, ':'))) return false;
         if (!any(config, &inner, depth + 1)) return false;
@@ -176,12 +185,14 @@ static bool any(pw_config *config, entry *value, int depth) {
 static void parse(pw_config *config) {
     skip_space(config);
     if (config->at == config->end) return;
+
     if (!is(config, '{')) {
         entry value = {0};
         if (any(config, &value, 0)) pw_refuse(config, "the config is no JSON object, such as {\"limit\":3}");
         pw_refuse(config, "the config is not valid JSON");
         return;
     }
+
     config->at++;
     bool valid = true;
     if (!take(config, '}')) {
@@ -195,12 +206,14 @@ static void parse(pw_config *config) {
         } while (valid && take(config, ','));
         valid = valid && take(config, '}');
     }
+
     skip_space(config);
     if (!valid || config->at != config->end) pw_refuse(config, "the config is not valid JSON");
 }
 
 static const entry *find(pw_config *config, const char *key) {
     if (config->known_count < KEYS) config->known[config->known_count++] = key;
+
     // If a key occurs several times, the last value applies, as usual in JSON.
     const entry *found = NULL;
     for (uint32_t i = 0; i < config->count; i++) {
@@ -214,6 +227,7 @@ static const entry *find(pw_config *config, const char *key) {
 uint64_t pw_integer(pw_config *config, const char *key, uint64_t usual, uint64_t low, uint64_t high) {
     const entry *found = find(config, key);
     if (!found) return usual;
+
     if (found->kind != NUMBER) {
         pw_refuse(config, "`%s` is %s; it must be a whole number from %llu to %llu", key, KINDS[found->kind],
                   (unsigned long long)low, (unsigned long long)high);
@@ -258,6 +272,7 @@ const char *pw_configured(const policy_string_t *text) {
     pw_config *config = malloc(sizeof *config);
     config->at = (const char *)text->ptr;
     config->end = config->at + text->len;
+
     parse(config);
     if (!config->error) configure(config);
     if (!config->error) refuse_unknown(config);

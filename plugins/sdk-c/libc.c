@@ -17,12 +17,14 @@ static size_t next;
 // The size is stored in front of each block, because realloc needs it for copying.
 void *malloc(size_t size) {
     if (next == 0) next = ((size_t)&__heap_base + ALIGN - 1) & ~(ALIGN - 1);
+
     size_t have = __builtin_wasm_memory_size(0) * PAGE;
     size_t room = size <= SIZE_MAX - 2 * ALIGN ? ((size + ALIGN - 1) & ~(ALIGN - 1)) + ALIGN : SIZE_MAX;
     if (room > have - next) {
         size_t missing = (room - (have - next) - 1) / PAGE + 1;
         if (__builtin_wasm_memory_grow(0, missing) == SIZE_MAX) pw_fail("out of memory: %u bytes more", (unsigned)size);
     }
+
     unsigned char *block = (unsigned char *)next + ALIGN;
     *(size_t *)(block - sizeof(size_t)) = size;
     next += room;

@@ -26,15 +26,18 @@ bool exports_pingward_policy_reward_settle(policy_string_t *config, exports_ping
         *error = pw_borrowed(wrong);
         return false;
     }
+
     uint32_t n = round.population;
     int64_t *points = malloc(n * sizeof *points);
     uint16_t *reasons = malloc(n * sizeof *reasons);
+
     for (uint32_t i = 0; i < n; i++) {
         pw_row row = pw_row_at(&round, i);
         pw_pay pay = pay_one(&round, &row, memory->ptr + (size_t)i * memory_bytes);
         points[i] = pay.points;
         reasons[i] = pay.reason;
     }
+
     pw_tariff now = tariff();
     *settlement = (settlement_t){
         .points = {points, n},

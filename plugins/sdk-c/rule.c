@@ -46,6 +46,7 @@ static pw_about asked(void) {
 const char *pw_described(const policy_string_t *config, pingward_policy_types_description_t *description) {
     const char *wrong = pw_configured(config);
     if (wrong) return wrong;
+
     pw_about said = asked();
     *description = (pingward_policy_types_description_t){
         .name = pw_borrowed(PINGWARD_NAME),
@@ -61,6 +62,7 @@ const char *pw_described(const policy_string_t *config, pingward_policy_types_de
 const char *pw_begun(const pingward_policy_types_round_t *round, const pingward_policy_types_members_t *members,
                      const policy_list_u8_t *memory, pw_round *out, uint32_t *memory_bytes) {
     *memory_bytes = asked().memory_bytes;
+
     const struct {
         const char *name;
         size_t length;
@@ -70,6 +72,7 @@ const char *pw_begun(const pingward_policy_types_round_t *round, const pingward_
         {"strikes", members->strikes.len},   {"earned", members->earned.len},     {"data", members->data.len},
         {"class", members->class_.len},      {"group", members->group.len},       {"flags", members->flags.len},
     };
+
     uint32_t n = round->population;
     for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
         if (columns[i].length != n) {
@@ -82,6 +85,7 @@ const char *pw_begun(const pingward_policy_types_round_t *round, const pingward_
                        (unsigned long long)n * *memory_bytes);
     }
     if (round->seed.len != 32) return pw_text("the seed has %u bytes, not 32", (unsigned)round->seed.len);
+
     pw_column *extra = malloc(members->extra.len * sizeof *extra);
     for (size_t i = 0; i < members->extra.len; i++) {
         const pingward_policy_types_column_t *column = &members->extra.ptr[i];
@@ -93,6 +97,7 @@ const char *pw_begun(const pingward_policy_types_round_t *round, const pingward_
         }
         extra[i] = (pw_column){.name = name, .values = column->values.ptr};
     }
+
     *out = (pw_round){
         .number = round->number,
         .now_ms = round->now_ms,
@@ -116,6 +121,7 @@ const char *pw_begun(const pingward_policy_types_round_t *round, const pingward_
         .extra = extra,
         .extra_count = (uint32_t)members->extra.len,
     };
+
     before(out);
     return NULL;
 }

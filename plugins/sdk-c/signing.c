@@ -39,9 +39,11 @@ bool SIGNING(review)(policy_string_t *config, SIGNING(list_record_t) *records, S
 #ifdef PINGWARD_AUTHORS
     reviewed = records->ptr;
 #endif
+
     pingward_policy_types_description_t description;
     // Valid codes are 0 and those that `pw_reason` returned in `about`.
     const char *wrong = pw_described(config, &description);
+
     uint32_t n = (uint32_t)records->len;
     pw_batch batch = {
         .number = context->batch,
@@ -50,6 +52,7 @@ bool SIGNING(review)(policy_string_t *config, SIGNING(list_record_t) *records, S
         .set_size = context->set_size,
         .records = n,
     };
+
     uint16_t *out = malloc(n * sizeof *out);
     for (uint32_t i = 0; i < n && !wrong; i++) {
         const SIGNING(record_t) *from = &records->ptr[i];
@@ -65,10 +68,12 @@ bool SIGNING(review)(policy_string_t *config, SIGNING(list_record_t) *records, S
         };
         if (!wrong) out[i] = review_one(&batch, &record);
     }
+
     if (wrong) {
         *error = pw_borrowed(wrong);
         return false;
     }
+
     *codes = (policy_list_u16_t){out, n};
     return true;
 }
@@ -78,6 +83,7 @@ bool pw_is_text(const pw_record *record) {
     while (at < end) {
         uint8_t first = *at++;
         if (first < 0x80) continue;
+
         // The second byte has a smaller range. This rejects overlong encodings, surrogates,
         // and code points above the last one.
         uint8_t low = first == 0xe0 ? 0xa0 : first == 0xf0 ? 0x90 : 0x80;

@@ -15,6 +15,7 @@ static void put(buffer *out, const char *text, size_t length) {
         out->room = 2 * (out->length + length) + 64;
         out->at = realloc(out->at, out->room);
     }
+
     memcpy(out->at + out->length, text, length);
     out->length += length;
     out->at[out->length] = 0;
@@ -23,6 +24,7 @@ static void put(buffer *out, const char *text, size_t length) {
 static void put_number(buffer *out, uint64_t value, bool negative) {
     char digits[21];
     size_t at = sizeof digits;
+
     do {
         digits[--at] = (char)('0' + value % 10);
         value /= 10;
@@ -38,12 +40,14 @@ static void put_signed(buffer *out, int64_t value) {
 char *pw_text_of(const char *format, va_list values) {
     buffer out = {.at = malloc(128), .room = 128};
     out.at[0] = 0;
+
     while (*format) {
         const char *rest = format;
         while (*rest && *rest != '%') rest++;
         put(&out, format, (size_t)(rest - format));
         format = rest;
         if (!*format) break;
+
         if (!strncmp(format, "%llu", 4)) {
             put_number(&out, va_arg(values, unsigned long long), false), format += 4;
         } else if (!strncmp(format, "%lld", 4)) {
@@ -60,6 +64,7 @@ char *pw_text_of(const char *format, va_list values) {
             put(&out, format, 1), format += format[1] == '%' ? 2 : 1;
         }
     }
+
     return out.at;
 }
 
@@ -90,6 +95,7 @@ void pw_fail(const char *format, ...) {
     static bool failing;
     va_list values;
     va_start(values, format);
+
     log_line(4, failing ? format : (failing = true, pw_text_of(format, values)));
     va_end(values);
     abort();

@@ -150,11 +150,13 @@ export function textOf(bytes) {
     const more = first < 0x80 ? 0 : first >= 0xc2 && first <= 0xdf ? 1 : (first & 0xf0) === 0xe0 ? 2
       : first >= 0xf0 && first <= 0xf4 ? 3 : -1;
     if (more < 0 || at + more > bytes.length) return null;
+
     let code = more === 0 ? first : first & (0x3f >> more);
     for (let i = 0; i < more; i++, at++) {
       if ((bytes[at] & 0xc0) !== 0x80) return null;
       code = (code << 6) | (bytes[at] & 0x3f);
     }
+
     // Reject overlong encodings, surrogates and code points above the last one.
     if (code < [0, 0x80, 0x800, 0x10000][more] || (code >= 0xd800 && code <= 0xdfff) || code > 0x10ffff) return null;
     text += String.fromCodePoint(code);
@@ -190,6 +192,7 @@ const JSON_DEPTH = 128;
 function isTooDeep(text) {
   // Most texts have too few brackets to need the loop, which costs more fuel than parsing.
   if (text.split('[').length + text.split('{').length - 2 <= JSON_DEPTH) return false;
+
   let depth = 0;
   for (const bracket of text.replace(/\\./g, '').replace(/"[^"]*"|[^[\]{}"]+/g, '')) {
     depth += bracket === '[' || bracket === '{' ? 1 : -1;
@@ -246,8 +249,10 @@ export class SubmittedRecord {
   json(pointer) {
     const [start, ...steps] = pointer.split('/');
     if (start !== '') return undefined;
+
     this.#parsed ??= { value: parseJson(this.body) };
     let { value } = this.#parsed;
+
     for (const step of steps) {
       const key = step.replaceAll('~1', '/').replaceAll('~0', '~');
       // Inherited properties and the length of a list are not enumerable, and are no part of the JSON.
@@ -305,6 +310,7 @@ export class Config {
     } catch {
       refuse('the config is not valid JSON');
     }
+
     if (value === null || typeof value !== 'object' || Array.isArray(value)) {
       refuse('the config is no JSON object, such as {"limit":3}');
     }
@@ -315,6 +321,7 @@ export class Config {
   integer(key, usual, low, high) {
     const value = this.take(key);
     if (value === undefined) return usual;
+
     if (!Number.isSafeInteger(value) || value < 0) {
       refuse(`\`${key}\` is ${kind(value)}; it must be a whole number from ${low} to ${high}`);
     }

@@ -28,14 +28,18 @@ Math.random = () => {
 /** The interface `ban`. */
 export function ban(rule, name, version, write) {
   return slot(rule, name, version, write, 'judge', 'judgeOne', (n) => {
-    const strikes = new Uint16Array(n), standing = new Uint8Array(n), until = new Uint32Array(n);
+    const strikes = new Uint16Array(n);
+    const standing = new Uint8Array(n);
+    const until = new Uint32Array(n);
     const reasons = new Uint16Array(n);
+
     return {
       put(i, verdict) {
         // A value that changes when it is stored is invalid for its column: it would wrap around or become 0.
         const code = verdict.standing;
         standing[i] = code === PROBATION ? GOOD : code;
         if (standing[i] > BANNED || (standing[i] !== code && code !== PROBATION)) wrong(verdict, 'standing', BANNED, i);
+
         strikes[i] = verdict.strikes;
         if (strikes[i] !== verdict.strikes) wrong(verdict, 'strikes', 65535, i);
         until[i] = verdict.until;
@@ -51,9 +55,12 @@ export function ban(rule, name, version, write) {
 /** The interface `reward`. */
 export function reward(rule, name, version, write) {
   return slot(rule, name, version, write, 'settle', 'payOne', (n) => {
-    const points = new BigInt64Array(n), reasons = new Uint16Array(n);
+    const points = new BigInt64Array(n);
+    const reasons = new Uint16Array(n);
+
     // The same bytes as 32-bit halves, because a BigInt for each member would need more time than the policy.
     const halves = new Int32Array(points.buffer);
+
     return {
       put(i, pay) {
         const value = pay.points;
@@ -77,6 +84,7 @@ export function reward(rule, name, version, write) {
 /** The interface `signing`. */
 export function signing(rule, name, version, write) {
   begin(rule, write, 'reviewOne');
+
   return {
     describe(config) {
       return told(() => ({ name, version, ...asked(rule, config) }));
@@ -86,6 +94,7 @@ export function signing(rule, name, version, write) {
         asked(rule, config);
         const { batch: number, round, orderedMs, setSize } = context;
         const batch = { number: Number(number), round: Number(round), orderedMs: Number(orderedMs), setSize };
+
         const codes = new Uint16Array(records.length);
         records.forEach((record, index) => {
           const reason = rule.reviewOne(batch, new SubmittedRecord(record, index));
@@ -128,11 +137,13 @@ export function check(rule, name, version, write) {
 
 function request({ method = '', path = '', headers = {}, body = '', replyBytes = 0, replyEnd = '', ...unknown }) {
   rejectUnknown('request', unknown);
+
   const bytes = (key, value) => {
     if (typeof value === 'string') return value === '' ? new Uint8Array(0) : bytesOf(value);
     if (value instanceof Uint8Array) return value;
     throw new TypeError(`the request's ${key} must be a text or a Uint8Array`);
   };
+
   return {
     method: String(method),
     path: String(path),
@@ -170,6 +181,7 @@ function begin(rule, write, ...functions) {
 
 function slot(rule, name, version, write, decide, each, outputs) {
   begin(rule, write, each);
+
   return {
     describe(config) {
       return told(() => ({ name, version, ...asked(rule, config) }));
@@ -179,10 +191,13 @@ function slot(rule, name, version, write, decide, each, outputs) {
         const { memoryBytes } = asked(rule, config);
         const n = round.population;
         checkLengths(members, memory, n, memoryBytes);
+
         const all = { ...round, ...members };
         rule.before?.(all);
+
         const out = outputs(n);
-        const decideOne = rule[each], row = new Row(members, 0);
+        const decideOne = rule[each];
+        const row = new Row(members, 0);
         const { buffer, byteOffset } = memory;
         for (let i = 0; i < n; i++) {
           const block = memoryBytes > 0 ? new DataView(buffer, byteOffset + i * memoryBytes, memoryBytes) : null;
@@ -190,6 +205,7 @@ function slot(rule, name, version, write, decide, each, outputs) {
           row.index = i;
           out.put(i, decideOne(all, row, block));
         }
+
         return { ...out.decision(), memory };
       });
     },
@@ -201,6 +217,7 @@ function asked(rule, text) {
   const config = new Config(text);
   rule.configure(config);
   config.finish();
+
   const about = new About();
   rule.about(about);
   return about;
@@ -223,6 +240,7 @@ function checkLengths(members, memory, n, memoryBytes) {
       throw new TypeError(`column \`${name}\` has ${values.length} entries for a population of ${n}`);
     }
   }
+
   if (memory.length !== n * memoryBytes) {
     const expected = n * memoryBytes;
     throw new TypeError(`memory has ${memory.length} bytes; ${n} members of ${memoryBytes} bytes are ${expected}`);

@@ -65,6 +65,7 @@ impl Uptime {
     fn judge_one(&self, round: &Round, row: &Row, away_ms: u64, block: &mut [u8]) -> Verdict {
         let Some((counted_away, block)) = block.split_first_chunk_mut() else { return Verdict::stay(row) };
         let counted_ms = counted_away_ms(counted_away, away_ms);
+
         let is_down = match row.presence {
             Presence::Unknown => return Verdict::stay(row).because(UNKNOWN),
             Presence::Down | Presence::Up if round.suspect => return Verdict::stay(row).because(UNKNOWN),
@@ -72,19 +73,24 @@ impl Uptime {
             Presence::Down => true,
             Presence::Up => false,
         };
-        let (window_ms, round_ms) = (self.window_ms(), round.interval_ms.max(1));
+
+        let window_ms = self.window_ms();
+        let round_ms = round.interval_ms.max(1);
         if let off_ms @ 1.. = away_ms.saturating_sub(counted_ms) {
             *counted_away = (!away_ms).to_le_bytes();
             window::record(block, window_ms, Period { ms: off_ms, rounds: off_ms / round_ms, is_down: true });
         }
+
         let totals = window::record(block, window_ms, Period { ms: round_ms, rounds: 1, is_down });
         let strikes = u16::try_from(totals.down_ms.div_ceil(round_ms)).unwrap_or(u16::MAX);
         if totals.rounds < MIN_ROUNDS {
             return Verdict::new(Standing::Good).strikes(strikes).because(is_down.then_some(TOO_NEW));
         }
+
         let uptime = Share::of(window_ms.saturating_sub(totals.down_ms), window_ms);
         let step = self.steps.partition_point(|step| *step > uptime).checked_sub(1);
         let why = step.map(|step| Why(FIRST_STEP + step));
+
         let verdict = if uptime < self.ban_below {
             let rounds = self.ban_for.us.unsigned_abs().div_ceil(round_ms.saturating_mul(1_000));
             Verdict::new(Standing::Banned).until(u32::try_from(rounds).unwrap_or(u32::MAX)).because(why)
@@ -93,6 +99,7 @@ impl Uptime {
         } else {
             Verdict::new(Standing::Good).because(why.filter(|_| is_down))
         };
+
         verdict.strikes(strikes)
     }
 
@@ -103,6 +110,7 @@ impl Uptime {
             "missed under declared maintenance: the round does not count".into(),
             format!("missed a round; uptime is judged after {MIN_ROUNDS} observed rounds"),
         ];
+
         let ban =
             if ban_below.0 == 0 { "there are no bans".into() } else { format!("a ban follows below {ban_below}") };
         texts.extend(steps.iter().map(|step| {
@@ -116,6 +124,7 @@ impl Uptime {
                 format!("missed a round: uptime over {window} is under {step}; a warning follows below {warn_below}")
             }
         }));
+
         texts
     }
 }
@@ -135,6 +144,7 @@ impl Policy for Uptime {
         let warn_below = Share::read(config, "warn_below", 90)?;
         let ban_below = Share::read(config, "ban_below", 80)?;
         let ban_for = config.duration("ban_for")?.unwrap_or(Limit { us: HOUR_US });
+
         if !(10 * SECOND_US..=365 * DAY_US).contains(&window.us) {
             return Err(format!("`window` is {window}; it may be 10 s to 365 days"));
         }
@@ -153,12 +163,15 @@ impl Policy for Uptime {
                  `warn_below`"
             ));
         }
+
         // Whole percents, and tenths above 99 %.
         let tenths = (1..10).map(|tenth| 99 * PERCENT + tenth * PERCENT / 10);
         let mut steps: Vec<Share> = (1..100).map(|percent| percent * PERCENT).chain(tenths).map(Share).collect();
         steps.push(Share::ALL);
         for limit in [warn_below, ban_below] {
-            if let (Err(index), true) = (steps.binary_search(&limit), limit.0 > 0) {
+            if limit.0 > 0
+                && let Err(index) = steps.binary_search(&limit)
+            {
                 steps.insert(index, limit);
             }
         }

@@ -25,6 +25,7 @@ fn the_limits_are_times_at_any_length_of_a_round() {
     for (window, interval_ms) in [("50s", 500), ("1000s", 10_000), ("100h", HOUR_MS)] {
         let config = format!(r#"{{"window":"{window}"}}"#);
         let mut cluster = member(interval_ms);
+
         assert_eq!(run(&mut cluster, &config, &("+".repeat(150) + &"-".repeat(10))), Standing::Good);
         assert_eq!(run(&mut cluster, &config, "-"), Standing::Warned);
         assert_eq!(run(&mut cluster, &config, &"-".repeat(9)), Standing::Warned);
@@ -40,6 +41,7 @@ fn time_away_counts_once_and_only_since_the_last_fresh_start() {
         cluster.set_column(extra::AWAY_MS, &[total_hours * HOUR_MS as i64]);
         (run(&mut cluster, "{}", seen), cluster.members.strikes[0])
     };
+
     assert_eq!(back_after(100, "++++++++++"), (Standing::Good, 0));
     assert_eq!(back_after(103, "?++"), (Standing::Warned, 3));
     assert_eq!(back_after(105, "+"), (Standing::Banned, 5));
@@ -62,6 +64,7 @@ fn the_stored_downtime_is_never_above_the_real_one() {
             history.push(round.wrapping_mul(2_654_435_761) >> 29 < 3);
             let period = Period { ms: round_ms, rounds: 1, is_down: history[round as usize] };
             let stored = window::record(&mut block, window_ms, period).down_ms;
+
             let in_window = |(age, _): (u64, _)| window_ms.saturating_sub(age * round_ms).min(round_ms);
             let real: u64 = (0..).zip(history.iter().rev()).filter(|(_, is_down)| **is_down).map(in_window).sum();
             assert!(stored <= real && real - stored <= window_ms / 48 + 48, "{window_ms} {round}: {stored} {real}");
@@ -84,6 +87,7 @@ fn unknown_suspect_and_excused_rounds_change_nothing() {
     run(&mut cluster, "{}", "+++++++---");
     let memory = cluster.memory.clone();
     assert_eq!(run(&mut cluster, "{}", &"?m".repeat(30)), Standing::Warned);
+
     cluster.round.suspect = true;
     assert_eq!(run(&mut cluster, "{}", &"-+".repeat(30)), Standing::Warned);
     assert_eq!(cluster.memory, memory);

@@ -30,7 +30,9 @@ pub(crate) struct Period {
 pub(crate) fn record(block: &mut [u8], window_ms: u64, period: Period) -> Totals {
     let ([rounds, current, used, parts @ ..], _) = block.as_chunks_mut::<4>() else { return Totals::default() };
     let part_ms = (window_ms / PARTS as u64).max(1) as u32;
-    let (mut index, mut used_ms) = (u32::from_le_bytes(*current) as usize % PARTS, u32::from_le_bytes(*used));
+    let mut index = u32::from_le_bytes(*current) as usize % PARTS;
+    let mut used_ms = u32::from_le_bytes(*used);
+
     let mut left_ms = period.ms.min(window_ms);
     while left_ms > 0 {
         if used_ms >= part_ms {
@@ -45,9 +47,11 @@ pub(crate) fn record(block: &mut [u8], window_ms: u64, period: Period) -> Totals
         used_ms += step_ms;
         left_ms -= u64::from(step_ms);
     }
+
     let counted = period.rounds.saturating_add(u32::from_le_bytes(*rounds).into()).min(MIN_ROUNDS.into()) as u32;
     *rounds = counted.to_le_bytes();
     *current = (index as u32).to_le_bytes();
     *used = used_ms.to_le_bytes();
+
     Totals { rounds: counted, down_ms: parts.iter().map(|part| u64::from(u32::from_le_bytes(*part))).sum() }
 }

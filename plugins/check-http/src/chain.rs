@@ -17,6 +17,7 @@ pub fn judge(reply: &Reply, chain_id: i64) -> Option<Verdict> {
         _ => ["/1/result", "/0/result"],
     };
     let [height, found] = pointers.map(|pointer| number::integer(number::unquote(reply.json(pointer)?)));
+
     Some(match found? {
         found if found == chain_id => Verdict::passed(Why::Number).value(height?),
         found => Verdict::failed(Why::OtherChain).value(found),

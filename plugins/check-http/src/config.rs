@@ -54,6 +54,7 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
     if let Some(key) = first_set(body_keys).filter(|_| method == "HEAD") {
         return Err(format!("`{key}` needs the body of the reply, and `method` \"HEAD\" gets none: use \"GET\""));
     }
+
     let path = path.unwrap_or_else(|| "/".into());
     check_path("`path`", &path)?;
 
@@ -69,6 +70,7 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
     if is_url_itself {
         request = request.header(PATH, "as-written");
     }
+
     let number = match (time_after, number) {
         (None, number) => number.or(max_age.map(|_| Source::Body)),
         (Some(_), _) if max_age.is_none() => return Err("`time_after` needs `max_age`, such as \"6h\"".into()),
@@ -80,14 +82,17 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
             return Err("`time_after` and a JSON pointer in `number` both say where the time is: remove one".into());
         }
     };
+
     let http =
         Http { tls, statuses, has_page, request, contains: contains.unwrap_or_default(), number, max_age, files };
+
     let bytes = http.request_for(http.files.iter().max_by_key(|file| file.path.len())).bytes();
     if bytes > REQUEST_BYTES {
         return Err(format!(
             "the path, `headers` and `body` make a request of {bytes} bytes; the limit is {REQUEST_BYTES}"
         ));
     }
+
     Ok(http)
 }
 
@@ -151,6 +156,7 @@ fn table(config: &mut Config, key: &'static str, example: &str) -> Result<Option
 
 fn headers(config: &mut Config) -> Result<Vec<(String, String)>, String> {
     let headers = table(config, "headers", r#"{"accept":"text/plain"}"#)?.unwrap_or_default();
+
     for (name, value) in &headers {
         let flaw = if name.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b)) {
             "a name may have only letters, digits, and - _ ."
@@ -165,6 +171,7 @@ fn headers(config: &mut Config) -> Result<Vec<(String, String)>, String> {
         };
         return Err(format!("`headers` has \"{}\"; {flaw}", excerpt(name)));
     }
+
     Ok(headers)
 }
 
@@ -173,6 +180,7 @@ fn files(config: &mut Config) -> Result<Vec<File>, String> {
     if !(1..=MAX_FILES).contains(&entries.len()) {
         return Err(format!("`files` has {} entries; it may have 1 to {MAX_FILES}", entries.len()));
     }
+
     let mut files = Vec::with_capacity(entries.len());
     for (index, (path, hex)) in (0..).zip(entries) {
         check_path("a path in `files`", &path)?;
@@ -184,6 +192,7 @@ fn files(config: &mut Config) -> Result<Vec<File>, String> {
         };
         files.push(File { index, path, sha256 });
     }
+
     Ok(files)
 }
 

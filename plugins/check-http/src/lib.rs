@@ -195,12 +195,14 @@ impl Http {
         if !reply.contains(&self.contains) {
             return wrong_body(reply, Verdict::failed(if reply.truncated { Why::NoTextAtStart } else { Why::NoText }));
         }
+
         let judge_text = |text| match self.max_age {
             None => Some(Verdict::passed(Why::Number).value(number::integer(number::unquote(text))?)),
             Some(limit) => {
                 Some(judge_age(Page { bytes: str::as_bytes(text), is_cut: false }.find_time()?, reply, limit))
             }
         };
+
         let verdict = match &self.number {
             None => return status,
             Some(Source::Body) if self.max_age.is_some() => self.judge_time(reply, TIME_BYTES, |page| page.find_time()),
@@ -209,6 +211,7 @@ impl Http {
             Some(Source::Pointer(pointer)) => reply.json(pointer).and_then(judge_text),
             Some(Source::Chain(id)) => chain::judge(reply, *id),
         };
+
         verdict.unwrap_or_else(|| wrong_body(reply, Verdict::failed(self.why_no_number(reply))))
     }
 
@@ -285,13 +288,15 @@ impl Check for Http {
 
     fn judge(&self, reply: &Reply) -> Verdict {
         let is_file = !self.has_page || reply.header("pingward-reply") == Some("second");
-        let (file, is_accepted) = (reply.seed.choose(&self.files).filter(|_| is_file), self.accepts(reply.status));
+        let file = reply.seed.choose(&self.files).filter(|_| is_file);
+        let is_accepted = self.accepts(reply.status);
         let status = match file {
             _ if !is_accepted && is_redirect(reply.status) => Verdict::failed(why_not_followed(reply)),
             Some(file) => Verdict::passed_if(is_accepted, file.reason(FileVerdict::Status)),
             None => Verdict::passed_if(is_accepted, Why::Status),
         };
         let status = status.value(reply.status.into());
+
         match file {
             _ if !is_accepted => status,
             None => self.judge_page(reply, status),

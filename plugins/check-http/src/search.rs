@@ -63,13 +63,16 @@ impl<'a> Page<'a> {
     fn labelled_time(self) -> Option<i64> {
         let mut times = self.lines().filter_map(|line| {
             let mut parts = line.splitn(2, |byte| matches!(byte, b':' | b'=' | b'>'));
-            let (label, bytes) = (parts.next()?, parts.next()?);
+            let label = parts.next()?;
+            let bytes = parts.next()?;
             if is_label(label) { Some((label, Self { bytes, is_cut: false }.leading_time()?)) } else { None }
         });
+
         let (first_label, first) = times.next()?;
         if first_label != b"timestamp" {
             return Some(first);
         }
+
         // A `repomd.xml` has a timestamp for each of its files, and some of those rarely change.
         Some(times.filter(|(label, _)| *label == first_label).fold(first, |newest, (_, time)| newest.max(time)))
     }

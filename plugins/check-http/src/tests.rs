@@ -100,6 +100,7 @@ fn a_time_is_read_in_every_usual_form() {
     ] {
         assert_eq!(trial.judge(&ok(body)), (Passed, AGE, 3_600), "{body}");
     }
+
     assert_eq!(trial.judge(&truncated(ok(b"1767222000\nand more\xc3"))), (Passed, AGE, 3_600));
 
     let text = trial.check.no_number_text();
@@ -146,6 +147,7 @@ fn a_time_must_be_neither_too_old_nor_in_the_future() {
     for config in [r#"{"max_age":"6h"}"#, r#"{"max_age":21600}"#, r#"{"max_age":"21600","number":"body"}"#] {
         let trial = trial(config);
         let judge = |age: i64| trial.judge(&ok((NOW - age).to_string()));
+
         assert_eq!(judge(21_600), (Passed, AGE, 21_600));
         assert_eq!(judge(21_601), (Failed, AGE, 21_601));
         assert_eq!(judge(-300), (Passed, AGE, 0));
@@ -220,6 +222,7 @@ fn the_seed_chooses_a_file_and_the_reason_names_it() {
 fn one_check_reads_the_time_and_a_file() {
     let trial = trial(&FILES.replacen('{', r#"{"max_age":"6h","path":"/lastsync","#, 1));
     assert_eq!(trial.request(), following(Request::get("/lastsync")).header(SECOND_PATH, "/abc"));
+
     let second = |reply| Reply { headers: vec![("pingward-reply".into(), "second".into())], ..reply };
     assert_eq!(trial.judge(&ok(NOW.to_string())), (Passed, AGE, 0));
     assert_eq!(trial.judge(&second(ok("abc"))), (Passed, "answered {number} for /abc", 200));
@@ -252,6 +255,7 @@ fn the_largest_configs_stay_within_the_limits_of_reasons() {
 #[test]
 fn a_bad_config_is_refused_with_its_key() {
     let large = format!(r#"{{"body":"{}"}}"#, "x".repeat(4_042));
+
     for (config, start) in [
         (r#"{"paht":"/"}"#, "unknown key `paht`; did you mean `path`?"),
         (r#"{"path":"lastsync"}"#, "`path` is \"lastsync\"; it must begin with /"),

@@ -38,9 +38,11 @@ fn numeric_date(text: &str) -> Option<i64> {
     let (month, rest) = field(rest, "-", 2, 12)?;
     let (day, rest) = field(rest, "-", 2, 31)?;
     let (seconds, mut rest) = time_of_day(rest.trim_start_matches(['T', 't', ' ', '-', '_']))?;
+
     if let Some(fraction) = rest.strip_prefix('.') {
         rest = fraction.trim_start_matches(|letter: char| letter.is_ascii_digit());
     }
+
     let east = rest.split_ascii_whitespace().next().map_or(Some(0), zone)?;
     Some(midnight(year, month, day)? + seconds - east)
 }
@@ -48,7 +50,12 @@ fn numeric_date(text: &str) -> Option<i64> {
 /// Reads the output of `date` and `date -R`, whose order depends on the locale: `Thu Jan  1 00:00:00 UTC 2026`,
 /// `Thu, 01 Jan 2026 00:00:00 +0000`, `Thu 01 Jan 2026 12:00:00 AM UTC` or `Do 1. Jan 00:00:00 UTC 2026`.
 fn named_date(text: &str) -> Option<i64> {
-    let (mut year, mut month, mut day, mut seconds, mut east) = (None, None, None, None::<i64>, None);
+    let mut year = None;
+    let mut month = None;
+    let mut day = None;
+    let mut seconds = None::<i64>;
+    let mut east = None;
+
     let words = text.split([' ', ',']).map(|word| word.trim_end_matches('.')).filter(|word| !word.is_empty());
     for (position, word) in words.enumerate() {
         match word {
@@ -66,6 +73,7 @@ fn named_date(text: &str) -> Option<i64> {
             },
         }
     }
+
     Some(midnight(year?, month?, day?)? + seconds? - east.unwrap_or(0))
 }
 
@@ -110,6 +118,7 @@ fn zone(word: &str) -> Option<i64> {
     if ["Z", "z", "UTC", "GMT"].contains(&word) {
         return Some(0);
     }
+
     let (hours, rest) = field(word.strip_prefix(['+', '-'])?, "", 2, 23)?;
     let (minutes, rest) = field(rest, ":", 2, 59)?;
     let sign = if word.starts_with('-') { -1 } else { 1 };

@@ -82,10 +82,12 @@ impl Packet {
         else {
             return None;
         };
+
         let [delay_us, dispersion_us] =
             [delay, dispersion].map(|bytes| (i64::from(u32::from_be_bytes(*bytes)) * 1_000_000) >> 16);
         // The precision is a power of two in seconds. No clock is better than that, and clients add it to the distance.
         let precision_us = 1_000_000_i64 << (*precision as i8).clamp(0, 32) >> -(*precision as i8).clamp(-32, 0);
+
         (first & 7 == MODE_SERVER && (1..=4).contains(&(first >> 3 & 7))).then_some(Self {
             leap: first >> 6,
             stratum: *stratum,
@@ -114,6 +116,7 @@ impl Ntp {
         if reply.received_us < reply.sent_us {
             return Verdict::unknown(Why::ClockStepped);
         }
+
         // Neither direction takes less than no time, so the true offset lies between these two.
         let highest = difference_us(packet.received, timestamp(reply.sent_us));
         let lowest = difference_us(packet.transmitted, timestamp(reply.received_us));
@@ -122,11 +125,14 @@ impl Ntp {
         if is_backwards || lowest > highest + RESOLUTION_US {
             return Verdict::failed(Why::Inconsistent);
         }
+
         // RFC 5905 has clients discard such a packet.
         if packet.updated != 0 && difference_us(packet.updated, packet.transmitted) > RESOLUTION_US {
             return Verdict::failed(Why::UpdatedLater);
         }
-        let (offset, limit) = ((lowest + highest) / 2, self.max_offset.us);
+
+        let offset = (lowest + highest) / 2;
+        let limit = self.max_offset.us;
         let verdict = if offset.abs() <= limit {
             Verdict::passed(Why::Offset)
         } else if lowest <= limit && highest >= -limit {
@@ -134,6 +140,7 @@ impl Ntp {
         } else {
             Verdict::failed(Why::Offset)
         };
+
         verdict.value(offset)
     }
 }
@@ -167,6 +174,7 @@ impl Check for Ntp {
         if packet.origin != reply.seed.nonce() {
             return Verdict::failed(Why::WrongNonce);
         }
+
         // A kiss code is a failure. If it were unknown, a server could avoid every strike by sending it.
         match (packet.stratum, &packet.reference) {
             (0, b"RATE") => Verdict::failed(Why::RateLimited),

@@ -65,6 +65,7 @@ fn a_reply_of_chrony_passes() {
     assert_eq!(trial("{}").judge(&chrony()), (Passed, OFFSET, 1));
     assert_eq!(trial(r#"{"max_stratum":2}"#).judge(&chrony()).0, Passed);
     assert_eq!(trial(r#"{"max_stratum":1}"#).judge(&chrony()), (Failed, "stratum {number}, limit 1", 2));
+
     for leap_second_or_version_3 in [0x64, 0xa4, 0x1c] {
         assert_eq!(trial("{}").judge(&patched(&[(0, &[leap_second_or_version_3])])).0, Passed);
     }
@@ -89,6 +90,7 @@ fn an_offset_that_the_path_can_explain_is_unknown() {
     let uncertain = "clock seems {micros} off, limit 100 ms, but the round trip was too slow to be sure";
     assert_eq!(trial.judge(&exchange(NOW_US, 0, 900_000, 10_000)), (Unknown, uncertain, 445_000));
     assert_eq!(trial.judge(&exchange(NOW_US, 5_000_000, 900_000, 10_000)), (Failed, OFFSET, 5_445_000));
+
     let stepped = timed([NOW_US, NOW_US, NOW_US, NOW_US - 1]);
     assert_eq!(trial.judge(&stepped), (Unknown, "the super's clock was set back during the check", 0));
 }
@@ -97,6 +99,7 @@ fn an_offset_that_the_path_can_explain_is_unknown() {
 fn replies_without_a_usable_time_fail() {
     let trial = trial("{}");
     let hour = 3_600_000_000;
+
     for (reply, reason) in [
         (Reply { body: chrony().body[..47].into(), ..chrony() }, "not that of an NTP server"),
         (patched(&[(0, &[CLIENT])]), "not that of an NTP server"),

@@ -40,6 +40,7 @@ void configure(pw_config *config) {
     uint64_t rounds = pw_integer(config, "window", 100, 1, 32672);
     uint64_t min_signed_bp = pw_integer(config, "min_signed_bp", 5000, 0, 10000);
     jail_secs = (uint32_t)pw_integer(config, "jail_secs", 600, 0, 31536000);
+
     // Rounded to the nearest integer, as in the original.
     uint64_t min_signed = (rounds * min_signed_bp + 5000) / 10000;
     window = (uint16_t)rounds;
@@ -48,6 +49,7 @@ void configure(pw_config *config) {
 
 void about(pw_about *about) {
     pw_memory(about, HEAD + ring_bytes(), pw_text("cosmos-window/1/%u", (unsigned)window));
+
     missed = pw_reason(about, "missed; strikes are the misses among the last %u rounds, %u are allowed",
                        (unsigned)window, (unsigned)missed_max);
     too_many = pw_reason(about, "missed more than %u of the last %u rounds: suspended for %u s", (unsigned)missed_max,
@@ -85,9 +87,11 @@ static pw_verdict suspended(const pw_round *round, const pw_row *row, head *head
 static void count(bool is_missed, head *head, uint8_t *ring) {
     // The memory should be valid, but check the index anyway: a byte after the ring would belong to another member.
     if (head->index >= window) return;
+
     uint8_t *byte = &ring[head->index / 8], bit = (uint8_t)(1u << (head->index % 8));
     if (*byte & bit && head->missed) head->missed--;
     if (is_missed) head->missed++;
+
     *byte = is_missed ? *byte | bit : *byte & (uint8_t)~bit;
     head->index = head->index + 1 < window ? head->index + 1 : 0;
     if (head->counted < UINT32_MAX) head->counted++;
@@ -96,6 +100,7 @@ static void count(bool is_missed, head *head, uint8_t *ring) {
 // The decision on a member after a round.
 static pw_verdict judge(const pw_round *round, const pw_row *row, head *head, uint8_t *ring) {
     uint64_t now = round->now_ms / 1000;
+
     if (round->suspect || row->presence == PW_UNKNOWN) {
         pw_verdict verdict = pw_stay(row);
         verdict.until = rounds_until(round, head->until_secs, now);
@@ -103,8 +108,10 @@ static pw_verdict judge(const pw_round *round, const pw_row *row, head *head, ui
         return verdict;
     }
     if (head->until_secs) return suspended(round, row, head, now);
+
     bool is_missed = row->presence == PW_DOWN;
     count(is_missed, head, ring);
+
     if (head->counted > window && head->missed > missed_max) {
         uint64_t until = now + jail_secs;
         memset(head, 0, sizeof *head);
@@ -113,6 +120,7 @@ static pw_verdict judge(const pw_round *round, const pw_row *row, head *head, ui
         return (pw_verdict){
             .standing = PW_SUSPENDED, .until = rounds_until(round, head->until_secs, now), .reason = too_many};
     }
+
     return (pw_verdict){.standing = PW_GOOD, .strikes = head->missed, .reason = is_missed ? missed : 0};
 }
 

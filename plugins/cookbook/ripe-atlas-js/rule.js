@@ -19,6 +19,7 @@ export function configure(config) {
   anchorClass = config.integer('anchor_class', 1, 0, 4_294_967_295);
   anchorFactor = config.integer('anchor_factor', 10, 1, MINUTE_MS);
   postSecs = config.integer('post_secs', 60, 0, 2_592_000);
+
   const ofAnchors = creditsPerMinute * anchorFactor;
   if (ofAnchors > 0 && MINUTE_MS % ofAnchors !== 0) {
     refuse(
@@ -32,6 +33,7 @@ export function configure(config) {
 export function about(about) {
   // Connected time in milliseconds that is not posted as points yet.
   about.memory(4, 'ripe-atlas/1');
+
   posted = about.reason(`connected: ${creditsPerMinute} points a minute, posted in this round`);
   counted = about.reason('connected: counted, not yet posted');
   down = about.reason('did not answer');
@@ -58,8 +60,10 @@ export function payOne(round, row, memory) {
   const isUp = presence === Presence.UP;
   if (!isUp && round.suspect) return { points: 0, reason: unknown };
   if (!row.isPaid) return { points: 0, reason: notPaid };
+
   let owedMs = memory.getUint32(0, true);
   if (isUp) owedMs = Math.min(owedMs + round.intervalMs, 4_294_967_295);
+
   let points = 0;
   if (isPosted) {
     const perMinute = creditsPerMinute * (anchorClass !== 0 && row.class === anchorClass ? anchorFactor : 1);
@@ -68,6 +72,7 @@ export function payOne(round, row, memory) {
     points = pointMs === 0 ? 0 : Math.floor(owedMs / pointMs);
     owedMs = pointMs === 0 ? 0 : owedMs % pointMs;
   }
+
   memory.setUint32(0, owedMs, true);
   return { points, reason: points > 0 ? posted : isUp ? counted : down };
 }

@@ -100,13 +100,16 @@ impl NumberColumns {
     fn add(&mut self, key: &str, value: &Value) -> Result<MinLabel, String> {
         check_key(key)?;
         let lowest = integer(value).ok_or_else(|| format!("`{key}` in `min_labels` must be a whole number"))?;
+
         let column = self.0.iter().position(|known| known == key).unwrap_or(self.0.len());
         if column == MAX_NUMBERS {
             return Err(format!("a table can have at most {MAX_NUMBERS} labels in `min_labels`"));
         }
+
         if column == self.0.len() {
             self.0.push(key.into());
         }
+
         Ok(MinLabel { key: key.into(), lowest, column })
     }
 }
@@ -133,10 +136,12 @@ impl Columns {
         let values = values(value).filter(|values| !values.is_empty());
         let values =
             values.ok_or_else(|| format!("the label `{key}` needs a text such as \"NZ\", or a list of texts"))?;
+
         let column = self.0.iter().position(|(known, _)| known == key).unwrap_or(self.0.len());
         if column == self.0.len() && column < MAX_KEYS {
             self.0.push((key.into(), Vec::new()));
         }
+
         let (_, lists) = self.0.get_mut(column).ok_or_else(|| format!("a table can read at most {MAX_KEYS} labels"))?;
         lists.push(values.join(","));
         Ok(HasLabel { key: key.into(), values, column, bit: lists.len() - 1 })

@@ -60,7 +60,9 @@ impl Table {
     /// later rules usually ask for less.
     fn nearest_miss(&self, member: &Member) -> Option<Why> {
         let mut first_reason = FIXED_REASONS.len() + self.rules.len();
-        let (mut fewest, mut nearest) = (usize::MAX, None);
+        let mut fewest = usize::MAX;
+        let mut nearest = None;
+
         for rule in &self.rules {
             let unmet = rule.conditions.iter().filter(|condition| !condition.holds(member)).count();
             if unmet <= fewest {
@@ -70,14 +72,17 @@ impl Table {
             }
             first_reason += rule.conditions.len();
         }
+
         nearest
     }
 
     fn reasons(&self) -> Vec<String> {
         let mut texts = FIXED_REASONS.map(String::from).to_vec();
+
         for (number, rule) in (1..).zip(&self.rules) {
             texts.push(format!("rule {number} pays {rule}"));
         }
+
         // After a rule without conditions, no member is left without a match.
         if self.rules.iter().all(|rule| !rule.conditions.is_empty()) {
             for (number, rule) in (1..).zip(&self.rules) {
@@ -86,6 +91,7 @@ impl Table {
                 }
             }
         }
+
         for text in &mut texts {
             text.truncate(text.floor_char_boundary(REASON_BYTES));
         }
@@ -126,6 +132,7 @@ impl RewardPolicy for Table {
         let times = if self.uses_times() { Some(members.column(extra::RESPONSE_US)?) } else { None };
         let labels = self.labels.names().map(|name| members.column(&name)).collect::<Result<Vec<_>, _>>()?;
         let numbers = self.numbers.names().map(|name| members.column(&name)).collect::<Result<Vec<_>, _>>()?;
+
         let settlement = Settlement::each(members, |row| match row.presence {
             Presence::Down => Pay::NOTHING.because(DOWN),
             Presence::Unknown => Pay::NOTHING.because(UNKNOWN),
@@ -141,6 +148,7 @@ impl RewardPolicy for Table {
                 value: checks.filter(|checks| checks.outcome(&row) == Outcome::Passed).map(|checks| checks.value(&row)),
             }),
         });
+
         Ok(settlement.tariff(self.tariff))
     }
 }

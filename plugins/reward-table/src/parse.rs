@@ -22,6 +22,7 @@ pub(crate) fn rules(
 ) -> Result<Vec<Rule>, String> {
     let rules = config.take("rules");
     let max_points = config.integer("max_points", GUARDRAIL, 1..=1_000_000_000)?;
+
     let rules = match rules {
         None => vec![Value::Object(vec![("points".into(), Value::Whole(DEFAULT_POINTS))])],
         Some(Value::List(rules)) if (1..=MAX_RULES).contains(&rules.len()) => rules,
@@ -29,6 +30,7 @@ pub(crate) fn rules(
             return Err(format!("`rules` must be a list of 1 to {MAX_RULES} rules, such as [{{\"points\":10}}]"));
         }
     };
+
     let numbered = (1..).zip(&rules);
     numbered
         .map(|(number, value)| rule(value, max_points, labels, numbers).map_err(|why| format!("rule {number}: {why}")))
@@ -43,8 +45,10 @@ fn rule(value: &Value, max_points: u64, labels: &mut Columns, numbers: &mut Numb
     if let Some((unknown, _)) = entries.iter().find(|(key, _)| !KEYS.contains(&key.as_str())) {
         return Err(format!("unknown key `{}`; {}", excerpt(unknown), hint(unknown)));
     }
+
     let get = |key: &str| entries.iter().find(|(found, _)| found == key).map(|(_, value)| value);
     let mut conditions = Vec::new();
+
     if let Some(value) = get("class") {
         let class = integer(value).and_then(|class| u32::try_from(class).ok());
         conditions.push(Condition::Class(class.ok_or("`class` must be a whole number from 0 to 4294967295")?));
@@ -68,6 +72,7 @@ fn rule(value: &Value, max_points: u64, labels: &mut Columns, numbers: &mut Numb
     if let Some(value) = get("min_age") {
         conditions.push(Condition::MinAge(duration("min_age", value, "7d")?));
     }
+
     let bound = |key| get(key).map(|value| integer(value).ok_or(format!("`{key}` must be a whole number"))).transpose();
     match (bound("min_value")?, bound("max_value")?) {
         (None, None) => {}
@@ -76,6 +81,7 @@ fn rule(value: &Value, max_points: u64, labels: &mut Columns, numbers: &mut Numb
         }
         (low, high) => conditions.push(Condition::Value(low.unwrap_or(i64::MIN), high.unwrap_or(i64::MAX))),
     }
+
     let points = match get("points") {
         Some(Value::Whole(points)) if *points <= max_points => *points as i64,
         Some(Value::Whole(points)) => {
@@ -87,6 +93,7 @@ fn rule(value: &Value, max_points: u64, labels: &mut Columns, numbers: &mut Numb
         Some(_) => return Err(format!("`points` must be a whole number from 0 to {max_points}")),
         None => return Err("`points` is missing; say what the rule pays".into()),
     };
+
     Ok(Rule { conditions, points })
 }
 
@@ -112,6 +119,7 @@ fn standings(value: &Value) -> Result<Vec<Standing>, String> {
         Value::List(names) if !names.is_empty() => names.as_slice(),
         one => std::slice::from_ref(one),
     };
+
     let mut standings = Vec::new();
     for name in names {
         let Value::Text(name) = name else { return Err(EXPECTED.into()) };
@@ -123,6 +131,7 @@ fn standings(value: &Value) -> Result<Vec<Standing>, String> {
             standings.push(*standing);
         }
     }
+
     Ok(standings)
 }
 
@@ -132,6 +141,7 @@ fn hint(unknown: &str) -> String {
         let count = |word: &str, letter: u8| word.bytes().filter(|found| *found == letter).count();
         (b' '..=b'~').map(|letter| count(unknown, letter).abs_diff(count(known, letter))).sum::<usize>()
     };
+
     match KEYS.iter().map(|known| (difference(known), known)).min() {
         Some((letters, known)) if letters <= 3 => format!("did you mean `{known}`?"),
         _ => format!("a rule knows `{}`", KEYS.join("`, `")),

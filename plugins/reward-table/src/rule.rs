@@ -111,6 +111,7 @@ impl Rule {
             age_us: 0,
             value: None,
         };
+
         for condition in &self.conditions {
             match condition {
                 Condition::Class(class) => member.class = Some(*class),
@@ -126,11 +127,13 @@ impl Rule {
                 Condition::Standing(_) => {}
             }
         }
+
         // A gap between the earlier ranges of values begins at this rule's lower bound, or just above one of them.
         let mut values = vec![member.value];
         if member.value.is_some() {
             values.extend(earlier.iter().filter_map(Self::values).map(|(_, high)| high.checked_add(1)));
         }
+
         let mut members = Vec::new();
         for value in values {
             member.value = value;
@@ -141,6 +144,7 @@ impl Rule {
                 }
             }
         }
+
         members
     }
 }
@@ -162,6 +166,7 @@ pub(crate) fn refuse_unreachable(rules: &[Rule]) -> Result<(), String> {
         let first_match = |member: &Member| earlier.iter().position(|rule| rule.matches(member));
         let matches: Option<Vec<usize>> = rule.borderline_members(earlier).iter().map(first_match).collect();
         let Some(matches) = matches else { continue };
+
         let names: Vec<String> =
             (0..index).filter(|other| matches.contains(other)).map(|other| format!("rule {}", other + 1)).collect();
         return Err(format!(

@@ -89,6 +89,7 @@ fn a_bad_rule_is_refused_with_its_number() {
     ] {
         assert!(refused(rules).starts_with(start), "{}", refused(rules));
     }
+
     assert!(describe::<Table>(r#"{"max_points":5000,"rules":[{"points":5000}]}"#).is_ok());
 }
 
@@ -100,6 +101,7 @@ fn the_largest_table_fits_the_limits_for_reasons() {
             "min_age":"315359999999999us","min_value":-9000000000000000000,"max_value":9000000000000000000,"points":1000}}"#
         )
     };
+
     let rules: Vec<String> = (0..32).map(|index| rule(u32::MAX - index)).collect();
     let reasons = describe::<Table>(&config(&rules.join(","))).unwrap().reasons;
     assert!(reasons.len() <= 1_000 && reasons.iter().all(|text| text.len() <= REASON_BYTES));

@@ -72,6 +72,7 @@ pub fn review<P: AuthorPolicy>(
     context: wit::Context,
 ) -> Result<Vec<u16>, String> {
     catch_panics();
+
     let split = |wit::Record { sequence, author, digest, expires_ms, body, facts }| {
         let wit::AuthorFacts { is_member, is_owner, standing, records_today, bytes_today } = facts;
         let standing = standing.map(Standing::from_code);
@@ -80,9 +81,11 @@ pub fn review<P: AuthorPolicy>(
             AuthorFacts { is_member, is_owner, standing, records_today, bytes_today },
         )
     };
+
     let (records, authors): (Vec<_>, Vec<_>) = records.into_iter().map(split).unzip();
     let wit::Context { batch, round, ordered_ms, set_size } = context;
     let context = Context { batch, round, ordered_ms, set_size };
+
     Ok(configured::<P>(config)?.review(&context, &Records::new(&records)?, &authors)?.into_wit())
 }
 

@@ -25,6 +25,7 @@ impl Config {
         if text.bytes().all(|byte| byte.is_ascii_whitespace()) {
             return Ok(Self { rest: Vec::new(), known });
         }
+
         match json::parse(text) {
             Ok(Value::Object(rest)) => Ok(Self { rest, known }),
             Ok(_) => Err("the config is no JSON object, such as {\"limit\":3}".into()),
@@ -37,7 +38,8 @@ impl Config {
     /// # Errors
     /// The value has another type or is out of range.
     pub fn integer(&mut self, key: &'static str, default: u64, bounds: RangeInclusive<u64>) -> Result<u64, String> {
-        let (low, high) = (bounds.start(), bounds.end());
+        let low = bounds.start();
+        let high = bounds.end();
         match self.take(key) {
             None => Ok(default),
             Some(Value::Whole(value)) if bounds.contains(&value) => Ok(value),
@@ -80,6 +82,7 @@ impl Config {
     /// Rejects the remaining keys.
     pub(crate) fn finish(self) -> Result<(), String> {
         let Some((unknown, _)) = self.rest.first() else { return Ok(()) };
+
         let near = self.known.iter().map(|known| (distance(unknown, known), known)).min();
         let hint = match near {
             Some((steps, known)) if steps <= 2 => format!("did you mean `{known}`?"),
@@ -94,6 +97,7 @@ impl Config {
                 all
             }
         };
+
         Err(format!("unknown key `{unknown}`; {hint}"))
     }
 }
@@ -114,11 +118,13 @@ fn kind(value: &Value) -> &'static str {
 /// The edit distance of two words: letters to insert, delete or change. It is 1 if only the order of letters differs.
 /// Each byte counts as a letter, because keys are ASCII.
 fn distance(a: &str, b: &str) -> usize {
-    let (a, b) = (a.as_bytes(), b.as_bytes());
+    let a = a.as_bytes();
+    let b = b.as_bytes();
     let count = |word: &[u8], letter: u8| word.iter().filter(|found| **found == letter).count();
     if a != b && a.len() == b.len() && a.iter().all(|letter| count(a, *letter) == count(b, *letter)) {
         return 1;
     }
+
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.iter().enumerate() {
         let mut corner = i;
@@ -133,6 +139,7 @@ fn distance(a: &str, b: &str) -> usize {
             *first = i + 1;
         }
     }
+
     row.last().copied().unwrap_or_default()
 }
 
@@ -148,6 +155,7 @@ mod tests {
             config.finish()?;
             Ok::<_, String>(all)
         };
+
         let expected = expected.map(|(limit, strict, name)| (limit, strict, name.to_string())).map_err(String::from);
         assert_eq!(read(), expected, "{text}");
     }

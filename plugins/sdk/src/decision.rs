@@ -174,6 +174,7 @@ impl Settlement {
             *points = pay.points;
             *reason = pay.reason.code();
         }
+
         all
     }
 
@@ -187,6 +188,7 @@ impl Settlement {
             *points = pay.points;
             *reason = pay.reason.code();
         }
+
         all
     }
 

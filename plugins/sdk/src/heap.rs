@@ -79,6 +79,7 @@ mod component {
                 self.used.set(bytes.end);
                 return (start.wrapping_add(bytes.start), true);
             }
+
             let Some((index, bytes)) = size(layout) else { return (null_mut(), true) };
             let Some(free) = self.free.get(index) else { return (null_mut(), true) };
             let block = free.get();
@@ -87,6 +88,7 @@ mod component {
                 free.set(unsafe { block.cast::<*mut u8>().read() });
                 return (block, false);
             }
+
             (self.grow(bytes).map_or(null_mut(), with_exposed_provenance_mut), true)
         }
 
@@ -98,11 +100,13 @@ mod component {
                 self.fresh.set(end);
                 return Some(at);
             }
+
             let pages = bytes.div_ceil(PAGE_BYTES);
             let first = memory_grow::<0>(pages);
             if first == usize::MAX {
                 return None;
             }
+
             let at = first * PAGE_BYTES;
             self.fresh.set(at + bytes);
             self.end.set(at + pages * PAGE_BYTES);
@@ -134,6 +138,7 @@ mod component {
             if self.owns(block) {
                 return;
             }
+
             let free = size(layout).and_then(|(index, _)| self.free.get(index));
             if let Some(free) = free {
                 // SAFETY: the block was freed, and has the size and alignment from `take`.

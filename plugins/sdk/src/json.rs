@@ -102,10 +102,12 @@ impl Reader<'_> {
                 self.at = start;
                 return None;
             }
+
             self.take(b':')?;
             entries.push((key, self.value(depth)?));
             more = self.goes_on(b'}')?;
         }
+
         Some(entries)
     }
 
@@ -130,24 +132,28 @@ impl Reader<'_> {
         let start = self.at;
         let negative = self.byte() == Some(b'-');
         self.at += usize::from(negative);
+
         let first = self.byte();
         let (digits, value) = self.digits()?;
         if digits > 1 && first == Some(b'0') {
             self.at = start;
             return None;
         }
+
         let mut whole = value;
         if self.byte() == Some(b'.') {
             self.at += 1;
             self.digits()?;
             whole = None;
         }
+
         if let Some(b'e' | b'E') = self.byte() {
             self.at += 1;
             self.at += usize::from(matches!(self.byte(), Some(b'+' | b'-')));
             self.digits()?;
             whole = None;
         }
+
         let Some(whole) = whole else { return Some(Value::Fraction) };
         Some(match (negative, 0_i64.checked_sub_unsigned(whole)) {
             (false, _) | (true, Some(0)) => Value::Whole(whole),
@@ -158,13 +164,15 @@ impl Reader<'_> {
 
     /// Number of digits, at least one, and their value unless it is too large.
     fn digits(&mut self) -> Option<(u32, Option<u64>)> {
-        let (mut count, mut value) = (0, Some(0_u64));
+        let mut count = 0;
+        let mut value = Some(0_u64);
         while let Some(digit @ b'0'..=b'9') = self.byte() {
             let digit = u64::from(digit - b'0');
             value = value.and_then(|value| value.checked_mul(10)?.checked_add(digit));
             count += 1;
             self.at += 1;
         }
+
         (count > 0).then_some((count, value))
     }
 
@@ -172,6 +180,7 @@ impl Reader<'_> {
         self.take(b'"')?;
         let mut string = String::new();
         let mut start = self.at;
+
         loop {
             match self.byte()? {
                 // A control character must be escaped.
@@ -204,6 +213,7 @@ impl Reader<'_> {
             b'u' => return self.unicode(),
             _ => return None,
         };
+
         self.at += 1;
         Some(char::from(plain))
     }
@@ -214,6 +224,7 @@ impl Reader<'_> {
         if !(0xD800..0xDC00).contains(&high) {
             return char::from_u32(high);
         }
+
         self.word("\\")?;
         let low = self.hex()?.checked_sub(0xDC00).filter(|low| *low < 0x400)?;
         char::from_u32(0x10000 + ((high - 0xD800) << 10) + low)
@@ -301,6 +312,7 @@ mod tests {
         ] {
             assert_eq!(parse(given), Err(at), "{given}");
         }
+
         let deep = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
         assert!(parse(&deep(DEPTH as usize)).is_ok());
         assert_eq!(parse(&deep(DEPTH as usize + 1)), Err(DEPTH as usize));

@@ -178,6 +178,7 @@ impl<'a> Members<'a> {
             ("group", c.group.len()),
             ("flags", c.flags.len()),
         ];
+
         let extra = c.extra.iter().map(|column| (column.name.as_str(), column.values.len()));
         match lengths.into_iter().chain(extra).find(|(_, found)| *found != len) {
             None => Ok(Self { columns, len }),
@@ -216,6 +217,7 @@ impl<'a> Members<'a> {
         let observed = c.presence.iter().zip(&c.facts).zip(&c.rtt_us).zip(&c.observers);
         let known = c.age.iter().zip(&c.standing).zip(&c.strikes).zip(&c.earned).zip(&c.data);
         let set = c.class.iter().zip(&c.group).zip(&c.flags);
+
         observed.zip(known).zip(set).enumerate().map(
             |(
                 index,

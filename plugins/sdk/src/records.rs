@@ -94,10 +94,12 @@ mod tests {
         let json = |body: &'static [u8], pointer| {
             Record { sequence: 1, author: &[0; 32], digest: &[0; 32], expires_ms: 0, body }.json(pointer)
         };
+
         let body = br#"{"kind": "note", "sizes": [1, 20], "kind": "other"}"#;
         assert_eq!(json(body, "/kind"), Some(r#""note""#));
         assert_eq!(json(body, "/sizes/1"), Some("20"));
         assert_eq!(json(body, "/missing"), None);
+
         for body in [&br#"{"a":1"#[..], br#"{"a":1} x"#, b"{\"a\":1,\"b\":\"\xff\"}", b""] {
             assert_eq!(json(body, "/a"), None, "{body:?}");
         }

@@ -117,14 +117,17 @@ impl Cluster {
     pub fn judge<P: BanPolicy>(&mut self, config: &str, seen: &str) -> Result<(), String> {
         self.observe::<P>(config, seen)?;
         let judged = export::judge::<P>(config, &self.round, &self.inputs::<P>(config)?, self.memory.clone())?;
+
         for (now, wanted) in self.members.standing.iter_mut().zip(judged.standing) {
             let stays = *now == Standing::Probation.code() && wanted <= Standing::Warned.code();
             *now = if stays { *now } else { wanted };
         }
+
         self.members.strikes = judged.strikes;
         self.memory = judged.memory;
         self.reasons = judged.reasons.into_iter().map(Reason::from_code).collect();
         self.until = judged.until;
+
         self.next_round();
         Ok(())
     }
@@ -136,11 +139,14 @@ impl Cluster {
     pub fn settle<P: RewardPolicy>(&mut self, config: &str, seen: &str) -> Result<Vec<i64>, String> {
         self.observe::<P>(config, seen)?;
         let settled = export::settle::<P>(config, &self.round, &self.inputs::<P>(config)?, self.memory.clone())?;
+
         for (earned, points) in self.members.earned.iter_mut().zip(&settled.points) {
             *earned = earned.saturating_add_signed(*points);
         }
+
         self.memory = settled.memory;
         self.reasons = settled.reasons.into_iter().map(Reason::from_code).collect();
+
         self.next_round();
         Ok(settled.points)
     }
@@ -162,6 +168,7 @@ impl Cluster {
                 members.extra.push(types::Column { values: members.rtt_us.iter().map(value).collect(), name });
             }
         }
+
         Ok(members)
     }
 
@@ -170,6 +177,7 @@ impl Cluster {
         if seen.chars().count() != population {
             return Err(format!("`{seen}` does not have a letter for each of {population} members"));
         }
+
         let columns = self.members.presence.iter_mut().zip(&mut self.members.flags);
         for ((presence, flags), letter) in columns.zip(seen.chars()) {
             *flags &= !flag::MAINTENANCE;
@@ -185,6 +193,7 @@ impl Cluster {
             }
             .code();
         }
+
         let bytes = export::configured::<P>(config)?.about().memory_bytes() as usize;
         if self.memory.is_empty() {
             self.memory = vec![0; population * bytes];
@@ -233,6 +242,7 @@ impl Batch {
     #[must_use]
     pub fn of<B: AsRef<[u8]>>(bodies: impl IntoIterator<Item = B>) -> Self {
         let context = types::Context { batch: 1, round: 1, ordered_ms: 1_767_225_600_000, set_size: 4 };
+
         let record = |(sequence, body): (u64, B)| {
             let mut digest = vec![0; 24];
             digest.extend(sequence.to_be_bytes());
@@ -244,6 +254,7 @@ impl Batch {
                 body: body.as_ref().to_vec(),
             }
         };
+
         Self { context, records: (1..).zip(bodies).map(record).collect() }
     }
 
@@ -267,6 +278,7 @@ impl Batch {
             author.records_today = author.records_today.saturating_add(1);
             author.bytes_today = author.bytes_today.saturating_add(record.body.len() as u64);
         }
+
         let review = export::configured::<P>(config)?.review(&self.context, &Records::new(&self.records)?, &authors)?;
         reason_texts::<P>(config, review.into_wit())
     }
@@ -278,5 +290,6 @@ fn reason_texts<P: Policy>(config: &str, codes: Vec<u16>) -> Result<Vec<String>,
         None => Ok(String::new()),
         Some(at) => reasons.get(at).cloned().ok_or_else(|| format!("code {code}: there are {} texts", reasons.len())),
     };
+
     codes.into_iter().map(text).collect()
 }

@@ -10,6 +10,7 @@ pub fn is_json(bytes: &[u8]) -> bool {
     if core::str::from_utf8(bytes).is_err() {
         return false;
     }
+
     let mut rest = Rest { bytes };
     rest.value(DEPTH).is_some() && rest.peek().is_none()
 }
@@ -60,6 +61,7 @@ impl Rest<'_> {
         if self.peek()? == end {
             return self.next().map(|_| ());
         }
+
         loop {
             each(self, depth)?;
             match self.peek()? {
@@ -103,13 +105,16 @@ impl Rest<'_> {
         } else if self.bytes.first().is_some_and(u8::is_ascii_digit) {
             return None;
         }
+
         if self.skip(b".") > 0 {
             self.digits()?;
         }
+
         if self.skip(b"eE") > 0 {
             self.skip(b"+-");
             self.digits()?;
         }
+
         Some(())
     }
 
@@ -137,6 +142,7 @@ pub fn find<'a>(bytes: &'a [u8], pointer: &str) -> Option<(&'a [u8], &'a [u8])> 
     let mut rest = Rest { bytes };
     let mut steps = pointer.split('/');
     steps.next().filter(|before_slash| before_slash.is_empty())?;
+
     for step in steps {
         let is_object = match rest.peek()? {
             b'{' => true,
@@ -144,14 +150,17 @@ pub fn find<'a>(bytes: &'a [u8], pointer: &str) -> Option<(&'a [u8], &'a [u8])> 
             _ => return None,
         };
         rest.next()?;
+
         let key = format!("\"{}\"", step.replace("~1", "/").replace("~0", "~"));
         let index = step.parse::<usize>().ok();
+
         for at in 0.. {
             let mut is_wanted = index == Some(at);
             if is_object {
                 is_wanted = rest.source().filter(|found| found.starts_with(b"\""))? == key.as_bytes();
                 (rest.peek()? == b':').then(|| rest.next())?;
             }
+
             if is_wanted {
                 break;
             }
@@ -159,6 +168,7 @@ pub fn find<'a>(bytes: &'a [u8], pointer: &str) -> Option<(&'a [u8], &'a [u8])> 
             (rest.peek()? == b',').then(|| rest.next())?;
         }
     }
+
     Some((rest.source()?, rest.bytes))
 }
 
@@ -199,6 +209,7 @@ mod tests {
         ] {
             assert!(is_json(text.as_bytes()), "{text}");
         }
+
         for text in [
             "",
             " ",
@@ -233,6 +244,7 @@ mod tests {
         ] {
             assert!(!is_json(text.as_bytes()), "{text}");
         }
+
         assert!(!is_json(b"\"\xff\""));
     }
 

@@ -36,6 +36,7 @@ impl Basic {
         if self.json && !record.is_json() {
             return Err(Why::NotJson);
         }
+
         Ok(())
     }
 }
@@ -108,6 +109,7 @@ mod tests {
         assert_eq!(refused(r#"{"max_byte":1}"#), "unknown key `max_byte`; did you mean `max_bytes`?");
         assert_eq!(refused(r#"{"max_bytes":0}"#), "`max_bytes` is 0; it may be 1 to 65536");
         assert_eq!(refused(r#"{"json":1}"#), "`json` is a number; it must be true or false");
+
         let described = describe::<Basic>(r#"{"max_bytes":9}"#).unwrap();
         assert_eq!((described.memory_bytes, described.extra.len()), (0, 0));
     }

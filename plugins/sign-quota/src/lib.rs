@@ -38,6 +38,7 @@ fn quota(limit: u64, unit: &str) -> String {
 impl Quota {
     fn review_one(&self, record: &Record<'_>, author: &AuthorFacts) -> Result<(), Why> {
         let bytes = record.body.len() as u64;
+
         if self.members_only && !author.is_member && !author.is_owner {
             return Err(Why::Stranger);
         }
@@ -53,6 +54,7 @@ impl Quota {
         if author.bytes_today.saturating_add(bytes) > self.bytes_per_day {
             return Err(Why::Bytes);
         }
+
         Ok(())
     }
 }

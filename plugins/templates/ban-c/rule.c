@@ -24,6 +24,7 @@ pw_verdict judge_one(const pw_round *round, const pw_row *row, uint8_t *memory) 
     case PW_UNKNOWN: return pw_stay(row);
     }
     if (pw_in_maintenance(row)) return pw_stay(row);
+
     pw_verdict verdict = pw_stay(row);
     if (row->strikes < UINT16_MAX) verdict.strikes = row->strikes + 1;
     if (verdict.strikes < limit) return verdict;

@@ -29,6 +29,7 @@ export function judgeOne(round, row, memory) {
   if (presence === Presence.UP) return { standing: Standing.GOOD, strikes: 0, until: 0, reason: 0 };
   // No observer had a fair chance to see the member, or it is in maintenance, so nothing changes.
   if (presence === Presence.UNKNOWN || row.inMaintenance) return stay(row);
+
   const strikes = Math.min(row.strikes + 1, 65535);
   if (strikes < limit) return stay(row, { strikes });
   return { standing: Standing.SUSPENDED, strikes, until: 1, reason: missed };

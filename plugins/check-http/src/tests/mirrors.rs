@@ -120,6 +120,7 @@ fn the_output_of_date_in_several_languages() {
 fn other_numbers_and_dates_are_not_the_time_of_a_file() {
     let trial = trial(r#"{"max_age":"20h"}"#);
     let text = trial.check.no_number_text();
+
     for file in [
         &release("Valid-Until: Wed, 31 Dec 2025 09:00:00 UTC\n"),
         &release("Date: Wed, 31 Dec 2025 09:00:00 CST\n"),

@@ -94,8 +94,10 @@ impl Policy for Dns {
         let name = Name::parse(&name).ok_or_else(|| {
             format!("`name` is \"{}\"; it must be a domain name in ASCII, such as \"example.org\"", excerpt(&name))
         })?;
+
         let kind = word(config, "type", "SOA", &TYPES)?;
         let (_, code) = word(config, "code", "NOERROR", &CODES)?;
+
         let answer = match config.optional_string("answer")? {
             Some(_) if code != NO_ERROR => return Err("`answer` needs the `code` NOERROR".into()),
             Some(text) => Some((text.clone(), parse_answer(&text, kind.1)?)),
@@ -127,6 +129,7 @@ impl Check for Dns {
         if response.is_truncated {
             return Verdict::failed(Why::Truncated);
         }
+
         match response.code {
             code if code == self.code => {}
             NO_ERROR => return Verdict::failed(Why::NoError),
@@ -135,9 +138,11 @@ impl Check for Dns {
             REFUSED => return Verdict::failed(Why::Refused),
             code => return Verdict::failed(Why::OtherCode).value(code.into()),
         }
+
         if self.authoritative && !response.is_authoritative && response.code != REFUSED {
             return Verdict::failed(Why::NotAuthoritative);
         }
+
         let is_expected = |data: &&Data| self.answer.as_ref().is_none_or(|(_, expected)| expected == *data);
         match response.answers.iter().find(is_expected) {
             Some(Data::Serial(serial)) => Verdict::passed(Why::Serial).value((*serial).into()),

@@ -75,27 +75,37 @@ impl Response {
     /// `None` if the message is malformed, or answers another query.
     pub fn parse(message: &[u8], id: [u8; 2], name: &Name, kind: Type) -> Option<Self> {
         let mut reader = Reader { message, rest: message };
-        let (found_id, [flags, code]) = (reader.array()?, reader.array()?);
-        let (questions, answers, _other_sections) = (reader.number()?, reader.number()?, reader.take(4)?);
+        let found_id = reader.array()?;
+        let [flags, code] = reader.array()?;
+        let questions = reader.number()?;
+        let answers = reader.number()?;
+        let _other_sections = reader.take(4)?;
         let mut response = Self {
             code: code & 0x0f,
             is_authoritative: flags & 4 != 0,
             is_truncated: flags & 2 != 0,
             answers: Vec::new(),
         };
+
         // The bit for a response, and the opcode of a standard query.
         (found_id == id && flags & 0xf8 == 0x80).then_some(())?;
         // Some servers leave the question out when they cannot or will not answer it.
         if questions == 0 && matches!(response.code, 1 | 2 | 4 | 5) {
             return Some(response);
         }
+
         let question = (reader.name()?, reader.number()?, reader.number()?);
         (questions == 1 && question == (name.clone(), kind as u16, CLASS_INTERNET)).then_some(())?;
+
         let mut wanted = question.0;
         for _ in 0..if response.is_truncated { 0 } else { answers } {
-            let (owner, found, class, _ttl) = (reader.name()?, reader.number()?, reader.number()?, reader.take(4)?);
+            let owner = reader.name()?;
+            let found = reader.number()?;
+            let class = reader.number()?;
+            let _ttl = reader.take(4)?;
             let length = reader.number()?;
             let mut data = Reader { message, rest: reader.take(length.into())? };
+
             if owner != wanted || class != CLASS_INTERNET {
                 continue;
             }
@@ -105,6 +115,7 @@ impl Response {
                 wanted = data.name()?;
             }
         }
+
         Some(response)
     }
 }
@@ -162,7 +173,10 @@ impl<'a> Reader<'a> {
                 Data::Name(self.name()?)
             }
             Type::Soa => {
-                let (_server, _mailbox, serial, _timers) = (self.name()?, self.name()?, self.array()?, self.take(16)?);
+                let _server = self.name()?;
+                let _mailbox = self.name()?;
+                let serial = self.array()?;
+                let _timers = self.take(16)?;
                 Data::Serial(u32::from_be_bytes(serial))
             }
             Type::Txt => {
@@ -173,6 +187,7 @@ impl<'a> Reader<'a> {
                 Data::Bytes(text)
             }
         };
+
         self.rest.is_empty().then_some(data)
     }
 }

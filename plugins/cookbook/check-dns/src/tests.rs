@@ -20,6 +20,7 @@ fn response(flags: u16, kind: Type, records: &[(&[u8], Type, &[u8])]) -> Reply {
     let mut body = [0, flags, 1, records.len() as u16, 0, 0].map(u16::to_be_bytes).concat();
     body.extend(b"\x07EXAMPLE\x03org\0\0");
     body.extend([kind as u8, 0, 1]);
+
     for (owner, kind, data) in records {
         body.extend([owner, &[0, *kind as u8, 0, 1, 0, 0, 0, 60, 0, data.len() as u8][..], data].concat());
     }
@@ -49,6 +50,7 @@ fn the_serial_is_the_value() {
 #[test]
 fn one_record_must_have_the_expected_answer() {
     let ipv6 = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).octets();
+
     for (kind, answer, right, wrong) in [
         ("A", "192.0.2.1", &[192, 0, 2, 1][..], &[192, 0, 2, 2][..]),
         ("AAAA", "2001:db8::1", &ipv6, &[0; 16]),
@@ -60,6 +62,7 @@ fn one_record_must_have_the_expected_answer() {
         let code = trial.check.kind.1;
         let both = response(AUTHORITATIVE, code, &[(ZONE, code, wrong), (ZONE, code, right)]);
         assert_eq!(trial.judge(&both), (Passed, "gave the expected answer", 0), "{kind}");
+
         let reason = format!("the answer has no {kind} record \"{answer}\"");
         assert_eq!(trial.judge(&response(AUTHORITATIVE, code, &[(ZONE, code, wrong)])), (Failed, reason.as_str(), 0));
     }
@@ -71,6 +74,7 @@ fn a_record_of_another_name_counts_only_after_an_alias() {
     let other: &[u8] = b"\x03cdn\xc0\x0c";
     let records = [(ZONE, Type::Cname, other), (other, Type::A, &[192, 0, 2, 1][..])];
     assert_eq!(trial.judge(&response(AUTHORITATIVE, Type::A, &records)).0, Passed);
+
     let reply = response(AUTHORITATIVE, Type::A, &records[1..]);
     assert_eq!(trial.judge(&reply), (Failed, "the answer has no A record", 0));
 }
@@ -109,6 +113,7 @@ fn anything_but_a_response_to_the_query_fails() {
 #[test]
 fn a_bad_config_is_refused_with_its_key() {
     let long = format!(r#"{{"name":"{}"}}"#, "a.".repeat(128));
+
     for (config, start) in [
         (r#"{"name":"a..b"}"#, "`name` is \"a..b\"; it must be a domain name"),
         (r#"{"name":"bücher.example"}"#, "`name` is"),
@@ -135,6 +140,7 @@ proptest! {
         for (at, byte) in changes {
             *at.get_mut(&mut reply.body) = byte;
         }
+
         let trial = trial(&format!(r#","type":"{word}""#));
         prop_assert_ne!(trial.judge(&reply).1, "");
     }

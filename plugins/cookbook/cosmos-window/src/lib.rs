@@ -66,8 +66,10 @@ impl Head {
     }
 
     const fn write(self, bytes: &mut [u8; HEAD]) {
-        let ([a, b], [c, d]) = (self.index.to_le_bytes(), self.missed.to_le_bytes());
-        let ([e, f, g, h], [i, j, k, l]) = (self.counted.to_le_bytes(), self.until_secs.to_le_bytes());
+        let [a, b] = self.index.to_le_bytes();
+        let [c, d] = self.missed.to_le_bytes();
+        let [e, f, g, h] = self.counted.to_le_bytes();
+        let [i, j, k, l] = self.until_secs.to_le_bytes();
         *bytes = [a, b, c, d, e, f, g, h, i, j, k, l];
     }
 }
@@ -83,14 +85,17 @@ impl Window {
         if head.until_secs != 0 {
             return self.suspended(round, row, head, now);
         }
+
         let missed = row.presence == Presence::Down;
         self.count(missed, head, ring);
+
         if head.counted > u32::from(self.window) && head.missed > self.missed_max {
             let until = now.saturating_add(self.jail_secs.into());
             *head = Head { until_secs: until.clamp(1, u32::MAX.into()) as u32, ..Head::default() };
             ring.fill(0);
             return waits(rounds(round, head.until_secs, now)).because(Why::TooMany);
         }
+
         let reason = (missed).then_some(Why::Missed);
         Verdict { standing: Standing::Good, strikes: head.missed, until: 0, reason: reason.into() }
     }
@@ -112,6 +117,7 @@ impl Window {
         let index = usize::from(head.index);
         let Some(byte) = ring.get_mut(index / 8) else { return };
         let bit = 1 << (index % 8);
+
         head.missed -= u16::from(*byte & bit != 0 && head.missed > 0);
         head.missed += u16::from(missed);
         *byte = if missed { *byte | bit } else { *byte & !bit };
@@ -139,6 +145,7 @@ impl Policy for Window {
         let window = config.integer("window", 100, 1..=32_672)?;
         let min_signed_bp = config.integer("min_signed_bp", 5_000, 0..=10_000)?;
         let jail_secs = config.integer("jail_secs", 600, 0..=31_536_000)? as u32;
+
         // Rounded to the nearest integer, as in the original.
         let min_signed = (window * min_signed_bp + 5_000) / 10_000;
         Ok(Self { window: window as u16, missed_max: (window - min_signed) as u16, jail_secs })

@@ -96,6 +96,7 @@ fn no_news_moves_nothing() {
     round(&mut cluster, "-", false);
     let before = cluster.memory.clone();
     assert_eq!(round(&mut cluster, "?", false), (Standing::Good, Why::Unknown.into(), 0));
+
     cluster.round.suspect = true;
     round(&mut cluster, "-", false);
     round(&mut cluster, "+", false);

@@ -75,6 +75,7 @@ impl Duties {
                 *place = word.to_le_bytes();
             }
         }
+
         if let Some(place) = block.get_mut(12) {
             *place = self.strikes;
         }
@@ -117,6 +118,7 @@ impl Totals {
         if duties.frame != self.frame || duties.assigned == 0 || self.assigned == 0 {
             return false;
         }
+
         let all = i128::from(self.assigned);
         let threshold = i128::from(self.done) * 10_000 - i128::from(leeway_bp) * all;
         i128::from(duties.done) * 10_000 * all < threshold * i128::from(duties.assigned)
@@ -150,6 +152,7 @@ impl FrameStrikes {
         for (row, block) in members.rows().zip(memory.blocks()) {
             newest.add(&self.recall(&row, block));
         }
+
         let ban_rounds = self.ban_days * MINUTES_PER_DAY * 60_000 / round.interval_ms.max(1);
         Now { frame, newest, ban_rounds: ban_rounds.clamp(1, u64::from(u32::MAX)) as u32 }
     }
@@ -159,22 +162,26 @@ impl FrameStrikes {
     fn judge_one(&self, now: &Now, row: &Row, block: &mut [u8]) -> Verdict {
         let mut duties = self.recall(row, block);
         let curve = self.curve(row);
+
         let mut below = false;
         let closes = duties.frame != 0 && duties.frame < now.frame;
         if closes {
             below = now.newest.is_below(&duties, curve.leeway_bp);
             duties.close(now.frame, below, self.window_frames);
         }
+
         if row.presence != Presence::Unknown {
             duties.frame = now.frame;
             duties.assigned = duties.assigned.saturating_add(1);
             duties.done = duties.done.saturating_add(u32::from(row.presence == Presence::Up));
         }
         duties.write(block);
+
         let strikes = duties.strikes.count_ones();
         if row.presence == Presence::Unknown && !closes {
             return Self::unmoved(now.ban_rounds, row).strikes(strikes as u16);
         }
+
         let (standing, until, reason) = match strikes {
             0 => (Standing::Good, 0, None),
             _ if strikes >= curve.strikes => (Standing::Banned, now.ban_rounds, Some(Why::Ejected)),
@@ -198,6 +205,7 @@ impl Policy for FrameStrikes {
         let frame_minutes = config.integer("frame_minutes", 40_320, 1..=1_000_000)?;
         let window_frames = config.integer("window_frames", 6, 1..=8)? as u32;
         let ban_days = config.integer("ban_days", 30, 1..=30)?;
+
         let usual = Curve {
             leeway_bp: config.integer("leeway_bp", 300, 0..=10_000)? as u16,
             strikes: config.integer("strikes", 3, 1..=8)? as u32,
@@ -207,6 +215,7 @@ impl Policy for FrameStrikes {
             leeway_bp: config.integer("identified_leeway_bp", 500, 0..=10_000)? as u16,
             strikes: config.integer("identified_strikes", 4, 1..=8)? as u32,
         };
+
         for (key, strikes) in [("strikes", usual.strikes), ("identified_strikes", identified.strikes)] {
             if strikes > window_frames {
                 return Err(format!(
@@ -214,6 +223,7 @@ impl Policy for FrameStrikes {
                 ));
             }
         }
+
         Ok(Self { frame_minutes, window_frames, ban_days, usual, identified_class, identified })
     }
 
@@ -300,6 +310,7 @@ mod tests {
         let duties = [(10_000, 9_400), (10_000, 9_399), (10_000, 10_000), (10_000, 10_000), (10_000, 9_701)];
         assert_eq!(below(&duties, 300), [false, true, false, false, false]);
         assert_eq!(below(&duties, 500), [false; 5]);
+
         // The mean is weighted by duties, not by members: 979,700 of 1,010,000 = 0.97.
         let duties = [(100_000, 94_000), (10_000, 9_399), (900_000, 876_301)];
         assert_eq!(below(&duties, 300)[..2], [false, true]);
@@ -353,6 +364,7 @@ mod tests {
         cluster.members.class = vec![7, 1, 0];
         (0..11).for_each(|_| cluster.judge::<FrameStrikes>(config, "--+").unwrap());
         assert_eq!(cluster.members.strikes, [0, 1, 0]);
+
         let config = r#"{"frame_minutes":10,"identified_class":7,"identified_leeway_bp":0}"#;
         let mut cluster = minutes(3);
         cluster.members.class = vec![7, 1, 0];
@@ -371,6 +383,7 @@ mod tests {
         cluster.round.suspect = true;
         cluster.judge::<FrameStrikes>(TEN, "--++").unwrap();
         assert_eq!((&cluster.memory, cluster.reasons[0]), (&memory, Why::Unknown.into()));
+
         // A frame without observations ages the strikes, but gives no new one.
         cluster.round.suspect = false;
         (0..7).for_each(|_| cluster.judge::<FrameStrikes>(TEN, "-+++").unwrap());
@@ -392,6 +405,7 @@ mod tests {
             cluster.judge::<FrameStrikes>(TEN, letters).unwrap();
             assert_eq!(cluster.standing(0), BANNED);
         }
+
         cluster.members.standing[0] = PROBATION.code();
         cluster.judge::<FrameStrikes>(TEN, "-+++").unwrap();
         assert_eq!((cluster.standing(0), cluster.members.strikes[0]), (PROBATION, 0));
@@ -404,6 +418,7 @@ mod tests {
         let before = cluster.memory[..13].to_vec();
         (0..15).for_each(|_| cluster.judge::<FrameStrikes>(TEN, "-+++").unwrap());
         assert_eq!(cluster.members.strikes[0], 2);
+
         // The member was away in the meantime, so neither the open frame of the others nor the closed ones apply to it.
         cluster.memory[..13].copy_from_slice(&before);
         cluster.judge::<FrameStrikes>(TEN, "++++").unwrap();
@@ -414,6 +429,7 @@ mod tests {
     fn the_order_of_the_rows_does_not_matter() {
         let mut cluster = minutes(4);
         let mut turned = minutes(4);
+
         for round in 0..45 {
             let letters: String = (0..4).map(|i| ['+', '-', '+', '?', '-'][(round * 3 + i * i * 7) % 5]).collect();
             cluster.judge::<FrameStrikes>(TEN, &letters).unwrap();
@@ -432,6 +448,7 @@ mod tests {
             refused(r#"{"strikes":4,"window_frames":3}"#),
             "`strikes` (4) is above `window_frames` (3); nobody would ever have so many"
         );
+
         let description = describe::<FrameStrikes>(TEN).unwrap();
         assert_eq!((description.memory_bytes, description.memory_schema.as_str()), (13, "lido-csm/1/10"));
     }
@@ -451,6 +468,7 @@ mod tests {
                 .map_or((0, 0), |seen| (seen.iter().filter(|up| **up).count() as i128, seen.len() as i128))
         };
         let (done, all) = logs.iter().map(of).fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
+
         for log in logs {
             let (mine, assigned) = of(log);
             // Use a common denominator for all fractions.
@@ -481,10 +499,12 @@ mod tests {
             let mut logs = vec![Log::default(); population];
             let mut waits = vec![0; population];
             let mut open: Option<u64> = None;
+
             for (letters, skipped_minutes, suspect) in rounds {
                 cluster.round.now_ms += skipped_minutes * 60_000;
                 cluster.round.suspect = suspect;
                 let frame = cluster.round.now_ms / 60_000 / frame_minutes;
+
                 for member in 0..population {
                     if cluster.standing(member) == BANNED || waits[member] > 0 {
                         waits[member] += 1;
@@ -497,23 +517,28 @@ mod tests {
                         waits[member] = if over { 0 } else { waits[member] };
                     }
                 }
+
                 let letters: String = letters[..population].iter().collect();
                 cluster.judge::<FrameStrikes>(&config, &letters).unwrap();
                 if suspect {
                     continue;
                 }
+
                 if let Some(before) = open.filter(|before| *before < frame) {
                     close(&mut logs, before, i128::from(leeway));
                 }
+
                 let any_known = letters.contains(['+', '-']);
                 if any_known || open.is_some() {
                     open = Some(frame);
                 }
+
                 for (log, letter) in logs.iter_mut().zip(letters.chars()) {
                     if letter != '?' {
                         log.seen.entry(frame).or_default().push(letter == '+');
                     }
                 }
+
                 for (member, log) in logs.iter().enumerate() {
                     // The closed frames of the window are directly before the open one.
                     let from = frame.saturating_sub(u64::from(window));

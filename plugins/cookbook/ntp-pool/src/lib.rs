@@ -133,7 +133,8 @@ impl Score {
     }
 
     const fn write(self, bytes: &mut Bytes) {
-        let ([a, b, c, d], [e, f, g, h]) = (self.millionths.to_le_bytes(), self.at_secs.to_le_bytes());
+        let [a, b, c, d] = self.millionths.to_le_bytes();
+        let [e, f, g, h] = self.at_secs.to_le_bytes();
         *bytes = [a, b, c, d, e, f, g, h];
     }
 }
@@ -163,9 +164,11 @@ impl NtpPool {
             };
             return Verdict { until, ..Verdict::stay(row).because(Why::Unknown) };
         }
+
         let is_absent =
             row.presence == Presence::Down && (0..scores.len()).all(|seat| view(seat).presence == Presence::Unknown);
         let is_new = scores.iter().all(|bytes| Score::read(bytes).at_secs == 0);
+
         for (seat, bytes) in scores.iter_mut().enumerate() {
             let score = Score::read(bytes);
             let is_known = score.at_secs != 0 || is_new && seat == 0;
@@ -174,6 +177,7 @@ impl NtpPool {
                 self.probed(score, probe, now).write(bytes);
             }
         }
+
         let Some(score) = self.published(scores, now) else { return Verdict::stay(row) };
         self.verdict(score, row.presence)
     }
@@ -194,6 +198,7 @@ impl NtpPool {
         let is_new = score.at_secs == 0;
         let before = if is_new { self.start } else { score.millionths.into() };
         let pause_secs = if before <= SLOW { self.slow_probe_secs } else { self.probe_secs };
+
         if !is_new && now.saturating_sub(score.at_secs) < pause_secs {
             return score;
         }
@@ -208,12 +213,14 @@ impl NtpPool {
             let young = known.filter(|score| now.saturating_sub(score.at_secs) <= secs);
             let count = recent.iter_mut().zip(young).map(|(place, score)| *place = score).count();
             let recent = recent.get_mut(..count)?;
+
             if count < 3 {
                 return recent.iter().min_by_key(|score| score.at_secs).copied();
             }
             recent.sort_unstable_by_key(|score| score.millionths);
             recent.get((count - 1) / 2).copied()
         };
+
         let score = of_the_last(self.recent_secs).or_else(|| of_the_last(self.fallback_secs));
         score.map(|score| score.millionths.into())
     }
@@ -223,6 +230,7 @@ impl NtpPool {
             let reason = (presence == Presence::Down).then_some(Why::Missed);
             return Verdict::new(Standing::Good).because(reason);
         }
+
         Verdict {
             standing: Standing::Suspended,
             strikes: ((self.listed - score) as u64).div_ceil(POINT as u64) as u16,
@@ -260,6 +268,7 @@ fn rtt_of(seat: u8) -> String {
 fn look(seats: &[Seat<'_>], seat: usize, index: usize) -> View {
     let code = |column: &[i64]| column.get(index).copied();
     let (presence, rtt_us) = seats.get(seat).map_or((None, None), |(seen, rtt)| (code(seen), code(rtt)));
+
     let presence = match presence {
         Some(0) => Presence::Down,
         Some(1) => Presence::Up,
@@ -271,14 +280,19 @@ fn look(seats: &[Seat<'_>], seat: usize, index: usize) -> View {
 impl Policy for NtpPool {
     fn configure(config: &mut Config) -> Result<Self, String> {
         let observers = config.integer("observers", 0, 0..=SEATS_MAX as u64)? as u8;
+
         let mut points = |key, default, most| config.integer(key, default, 0..=most).map(|value| value as i64 * POINT);
-        let (listed, start, mail) = (points("listed", 10, 19)?, points("start", 0, 20)?, points("mail", 15, 100)?);
+        let listed = points("listed", 10, 19)?;
+        let start = points("start", 0, 20)?;
+        let mail = points("mail", 15, 100)?;
         let latency_percent = config.integer("latency_percent", 0, 0..=100)?;
+
         let mut secs = |key, default, least, most| config.integer(key, default, least..=most).map(|value| value as u32);
         let recent_secs = secs("recent_secs", 1_200, 1, 604_800)?;
         let fallback_secs = secs("fallback_secs", 2_700, 1, 604_800)?;
         let probe_secs = secs("probe_secs", 0, 0, 86_400)?;
         let slow_probe_secs = secs("slow_probe_secs", 0, 0, 86_400)?;
+
         if fallback_secs < recent_secs {
             return Err(format!("`fallback_secs` ({fallback_secs}) is below `recent_secs` ({recent_secs})"));
         }
@@ -287,6 +301,7 @@ impl Policy for NtpPool {
                 "`recent_secs` ({recent_secs}) is below `probe_secs` ({probe_secs}): no score would count"
             ));
         }
+
         let mail = -mail;
         Ok(Self {
             observers,
@@ -312,6 +327,7 @@ impl Policy for NtpPool {
 impl BanPolicy for NtpPool {
     fn judge(&self, round: &Round, members: &Members<'_>, memory: &mut Memory) -> Result<Judgement, String> {
         let seats = self.seats(members)?;
+
         Ok(Judgement::each_with(members, memory, |row, block| {
             let scores = block.as_chunks_mut::<8>().0;
             if self.observers == 0 {

@@ -143,6 +143,7 @@ fn no_news_moves_nothing() {
     let before = cluster.memory.clone();
     play(&mut cluster, "{}", "???");
     assert_eq!((cluster.memory.clone(), cluster.reasons[0]), (before.clone(), Why::Unknown.into()));
+
     cluster.round.suspect = true;
     play(&mut cluster, "{}", "+-");
     assert_eq!(cluster.memory, before);
@@ -245,6 +246,7 @@ fn of_two_scores_the_oldest_counts() {
         observe(&mut cluster, config, "+", "+-");
     }
     assert_eq!(cluster.standing(0), Standing::Good);
+
     observe(&mut cluster, config, "+", "+.");
     assert_eq!(cluster.standing(0), Standing::Suspended);
 }
@@ -262,6 +264,7 @@ fn a_share_of_the_round_trip_may_stand_for_the_offset() {
     cluster.members.rtt_us = vec![200_000];
     play(&mut cluster, r#"{"latency_percent":50}"#, "+");
     assert_eq!(scores(&cluster), [500_300]);
+
     cluster.members.facts = vec![fact::MALFORMED];
     play(&mut cluster, "{}", "-");
     assert_eq!(scores(&cluster), [475_285 - 4_000_000]);
@@ -342,6 +345,7 @@ proptest! {
             let merged = [(1, "+"), (0, "-")].into_iter().find(|(code, _)| looked.contains(code)).map_or("?", |(_, letter)| letter);
             let before = cluster.standing(0);
             let letters: String = looked.iter().map(|view| ['-', '+', '.'][usize::from(*view)]).collect();
+
             observe(&mut cluster, &config, merged, &letters);
 
             let mut expected = before;
@@ -351,6 +355,7 @@ proptest! {
                         history.push((now, *view == 1));
                     }
                 }
+
                 if let Some(score) = model::published(&histories, now) {
                     // Rounding down loses at most a millionth per step, 20 in sum. No score was that close to a limit.
                     prop_assert!((score - 10.0).abs() > 20e-6);

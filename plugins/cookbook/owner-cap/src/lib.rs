@@ -33,6 +33,7 @@ impl Policy for OwnerCap {
         if owner_limit < points_per_round {
             return Err(format!("`owner_limit` is {owner_limit}; raise it to `points_per_round` ({points_per_round})"));
         }
+
         Ok(Self { points_per_round, owner_limit, needs_owner: config.boolean("needs_owner", false)? })
     }
 
@@ -45,10 +46,12 @@ impl RewardPolicy for OwnerCap {
     fn settle(&self, _round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Settlement, String> {
         let owners = members.column(extra::OWNER)?;
         let earns = |row: &Row| row.presence == Presence::Up && row.standing.is_paid();
+
         let mut earners: BTreeMap<i64, i64> = BTreeMap::new();
         for owner in members.rows().filter(earns).map(|row| owners.of(&row)).filter(|owner| *owner != 0) {
             *earners.entry(owner).or_default() += 1;
         }
+
         Ok(Settlement::each(members, |row| match earners.get(&owners.of(&row)) {
             _ if !earns(&row) => Pay::NOTHING.because(Why::Idle),
             None if self.needs_owner => Pay::NOTHING.because(Why::NoOwner),

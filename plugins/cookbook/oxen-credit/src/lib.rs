@@ -89,6 +89,7 @@ impl Node {
             2 => Stage::Deregistered,
             _ => Stage::Active,
         };
+
         Self { stage, left: left.checked_sub(1), active, down: down & Self::DOWN }
     }
 
@@ -98,6 +99,7 @@ impl Node {
             Stage::Decommissioned => 1 << 30,
             Stage::Deregistered => 2 << 30,
         };
+
         let left = self.left.map_or(0, |left| left.saturating_add(1));
         for (at, word) in [(0, left), (4, self.active), (8, self.down | stage)] {
             if let Some(place) = block.get_mut(at..).and_then(<[u8]>::first_chunk_mut) {
@@ -127,10 +129,12 @@ impl Node {
                 if u64::from(self.down) * rates.interval_ms <= rates.proof_ms {
                     return Some(Why::Missed);
                 }
+
                 if self.credit(rates) < rates.least {
                     self.stage = Stage::Deregistered;
                     return Some(Why::TooLittle);
                 }
+
                 self.stage = Stage::Decommissioned;
                 self.down = 1;
                 Some(Why::Decommissioned)
@@ -174,18 +178,22 @@ impl DowntimeCredit {
         if suspect || row.presence == Presence::Unknown {
             return Self::unmoved(rates, row);
         }
+
         let mut node = Node::read(block);
         // A deferred ban is requested again. On probation the ban is over, and the member starts as a new one.
         if node.stage == Stage::Deregistered && row.standing == Standing::Probation {
             node = Node::default();
         }
+
         let reason = node.step(rates, row.presence == Presence::Up);
         node.write(block);
+
         let (standing, until) = match node.stage {
             Stage::Active => (Standing::Good, 0),
             Stage::Decommissioned => (Standing::Suspended, 1),
             Stage::Deregistered => (Standing::Banned, rates.ban),
         };
+
         Verdict { standing, strikes: node.down.min(u32::from(u16::MAX)) as u16, until, reason: reason.into() }
     }
 
@@ -209,6 +217,7 @@ impl Policy for DowntimeCredit {
             proof_minutes: config.integer("proof_minutes", 125, 0..=100_000)?,
             ban_days: config.integer("ban_days", 30, 1..=30)?,
         };
+
         let Self { start_minutes, most_minutes, least_minutes, .. } = rule;
         if least_minutes > most_minutes {
             return Err(format!(
@@ -218,6 +227,7 @@ impl Policy for DowntimeCredit {
         if start_minutes > most_minutes {
             return Err(format!("`start_minutes` ({start_minutes}) is above `most_minutes` ({most_minutes})"));
         }
+
         Ok(rule)
     }
 
@@ -306,6 +316,7 @@ mod tests {
         assert_eq!(cluster.standing(0), SUSPENDED);
         play(&mut cluster, AT_ONCE, "+", 1);
         assert_eq!((cluster.standing(0), credit(&cluster)), (GOOD, 840));
+
         play(&mut cluster, AT_ONCE, "+", 25 * 720 - 1);
         assert_eq!(credit(&cluster), 1_439);
         play(&mut cluster, AT_ONCE, "+", 1);
@@ -330,6 +341,7 @@ mod tests {
             (cluster.standing(0), cluster.until[0], cluster.reasons[0]),
             (BANNED, 21_600, Why::TooLittle.into())
         );
+
         let mut cluster = with_credit(60);
         // A credit of 60 lasts until it would become negative.
         play(&mut cluster, AT_ONCE, "-", 61);
@@ -346,6 +358,7 @@ mod tests {
             (cluster.standing(0), cluster.reasons[0], cluster.members.strikes[0]),
             (GOOD, Why::Missed.into(), 62)
         );
+
         play(&mut cluster, "{}", "-", 1);
         assert_eq!((cluster.standing(0), cluster.until[0], cluster.members.strikes[0]), (SUSPENDED, 1, 1));
     }
@@ -356,6 +369,7 @@ mod tests {
             let mut cluster = blocks();
             play(&mut cluster, AT_ONCE, before, 9);
             let memory = cluster.memory.clone();
+
             play(&mut cluster, AT_ONCE, "?", 99);
             cluster.round.suspect = true;
             play(&mut cluster, AT_ONCE, "-", 99);
@@ -368,15 +382,18 @@ mod tests {
     fn a_ban_is_asked_for_until_it_comes_and_then_it_is_over() {
         let mut cluster = with_credit(0);
         play(&mut cluster, AT_ONCE, "-", 1);
+
         for letter in ["-", "+"] {
             // The host deferred the ban.
             cluster.members.standing = vec![SUSPENDED.code()];
             play(&mut cluster, AT_ONCE, letter, 1);
             assert_eq!((cluster.standing(0), cluster.reasons[0]), (BANNED, Why::StillOut.into()));
         }
+
         cluster.members.standing = vec![PROBATION.code()];
         play(&mut cluster, AT_ONCE, "+", 1);
         assert_eq!((cluster.standing(0), credit(&cluster)), (PROBATION, 60));
+
         play(&mut cluster, AT_ONCE, "-", 1);
         assert_eq!(cluster.standing(0), SUSPENDED);
     }
@@ -423,6 +440,7 @@ mod tests {
                 self.proof = self.height;
             }
             let passed = (self.height - self.proof) * rates.interval_ms as i64 <= rates.proof_ms as i64;
+
             match self.decommissioned_at {
                 _ if self.out => {}
                 None if passed => {}
@@ -443,6 +461,7 @@ mod tests {
                 }
                 Some(_) => self.out = self.credit(rates) < 0,
             }
+
             match self.decommissioned_at {
                 _ if self.out => BANNED,
                 None => GOOD,
@@ -466,8 +485,11 @@ mod tests {
             cluster.round.interval_ms = interval_s * 1_000;
             let rule = DowntimeCredit::configure(&mut Config::parse(&config).unwrap()).unwrap();
             let rates = rule.rates(&cluster.round);
+
             let mut original = Original::default();
-            let (mut wanted, mut banned_rounds) = (GOOD, 0);
+            let mut wanted = GOOD;
+            let mut banned_rounds = 0;
+
             for letter in runs.into_iter().flat_map(|(letter, count)| vec![letter; count as usize]) {
                 if wanted == BANNED {
                     banned_rounds += 1;
@@ -478,15 +500,18 @@ mod tests {
                         (original, banned_rounds) = (Original::default(), 0);
                     }
                 }
+
                 cluster.judge::<DowntimeCredit>(&config, &letter.to_string()).unwrap();
                 if letter == '?' {
                     prop_assert_eq!(cluster.reasons[0], Why::Unknown);
                     continue;
                 }
+
                 wanted = original.test(&rates, letter);
                 let standing = cluster.standing(0);
                 let seen = if standing == PROBATION { GOOD } else { standing };
                 prop_assert_eq!(seen, wanted);
+
                 if !original.out {
                     let node = Node::read(&cluster.memory);
                     let spent = if node.stage == Stage::Active { 0 } else { i64::from(node.down) - 1 };

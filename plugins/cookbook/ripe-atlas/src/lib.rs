@@ -82,9 +82,11 @@ impl Credits {
                 Why::Counted
             }
         };
+
         if !self.is_posted_in(round) {
             return Pay::NOTHING.because(reason);
         }
+
         let (points, rest) = owed.post(self.per_minute(row));
         *owed = rest;
         Pay::points(points as i64).because(if points > 0 { Why::Posted } else { reason })
@@ -108,6 +110,7 @@ impl Policy for Credits {
         let anchor_class = config.integer("anchor_class", 1, 0..=u32::MAX.into())? as u32;
         let anchor_factor = config.integer("anchor_factor", 10, 1..=MINUTE_MS)?;
         let post_secs = config.integer("post_secs", 60, 0..=2_592_000)?;
+
         let of_anchors = credits_per_minute * anchor_factor;
         if of_anchors > 0 && !MINUTE_MS.is_multiple_of(of_anchors) {
             return Err(format!(
@@ -115,6 +118,7 @@ impl Policy for Credits {
                  whole number of milliseconds"
             ));
         }
+
         Ok(Self { credits_per_minute, anchor_class, anchor_factor, post_secs })
     }
 

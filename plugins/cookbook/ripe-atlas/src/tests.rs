@@ -57,6 +57,7 @@ fn usually_it_is_posted_every_minute() {
     let posts: Vec<i64> = (0..12).map(|_| cluster.settle::<Credits>("{}", "++").unwrap()[0]).collect();
     assert_eq!(posts, [0, 0, 0, 0, 0, 15, 0, 0, 0, 0, 0, 15]);
     assert_eq!(cluster.reasons, [Why::Posted; 2]);
+
     let paid: Vec<i64> = (0..4).map(|_| cluster.settle::<Credits>(r#"{"post_secs":0}"#, "++").unwrap()[0]).collect();
     assert_eq!(paid, [2, 3, 2, 3]);
 }
@@ -156,6 +157,7 @@ proptest! {
             if is_paid && letter == '+' {
                 connected_ms += u128::from(interval_ms);
             }
+
             let is_posted = post_secs == 0 || (before_ms + 1..=now_ms).any(|ms| ms % (post_secs * 1_000) == 0);
             let factor = if is_anchor { 10 } else { 1 };
             let due = connected_ms * u128::from(per_minute * factor) / 60_000;

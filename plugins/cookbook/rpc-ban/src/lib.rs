@@ -46,10 +46,13 @@ impl RpcBan {
             let counted = |row: Row| height(checks, &row).filter(|height| *height > 0 && counts(&row, *height));
             members.rows().filter_map(counted).collect()
         };
+
         // Suspended members above this height count, or the last active ones could stall and keep all others out.
         let active = fixed::median(&heights_of(&|row, _| row.standing.is_paid())).unwrap_or(0);
         let heights = heights_of(&|row, height| row.standing.is_paid() || height >= active);
-        let (lower, upper) = (fixed::median(&heights)?, fixed::kth(&heights, heights.len() / 2)?);
+
+        let lower = fixed::median(&heights)?;
+        let upper = fixed::kth(&heights, heights.len() / 2)?;
         Some(lower - self.max_lag..=upper.saturating_add(self.max_ahead))
     }
 
@@ -62,6 +65,7 @@ impl RpcBan {
                 Verdict::new(Standing::Warned).because(Why::Down)
             }
         };
+
         verdict.strikes(strikes)
     }
 }
@@ -85,6 +89,7 @@ impl BanPolicy for RpcBan {
     fn judge(&self, round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Judgement, String> {
         let checks = members.checks()?;
         let accepted = self.accepted_heights(members, &checks);
+
         Ok(Judgement::each(members, |row| match (row.presence, height(&checks, &row).zip(accepted.as_ref())) {
             (Presence::Up, Some((height, accepted))) if !accepted.contains(&height) => {
                 let reason = if height < *accepted.start() { Why::Behind } else { Why::Ahead };
@@ -111,6 +116,7 @@ mod tests {
     fn round(cluster: &mut Cluster, heights: &[i64]) -> String {
         cluster.set_checks(&heights.iter().map(|height| (Outcome::Passed, *height)).collect::<Vec<_>>());
         cluster.judge::<RpcBan>("{}", &"+".repeat(heights.len())).unwrap();
+
         let letter = |at| match cluster.standing(at) {
             Standing::Suspended if cluster.reasons[at] == Why::Behind => 'b',
             Standing::Suspended if cluster.reasons[at] == Why::Ahead => 'a',
@@ -151,6 +157,7 @@ mod tests {
             cluster.judge::<RpcBan>("{}", &seen.to_string()).unwrap();
         }
         assert_eq!((cluster.standing(0), cluster.members.strikes[0]), (Standing::Warned, 4));
+
         cluster.judge::<RpcBan>("{}", "-").unwrap();
         assert_eq!((cluster.standing(0), cluster.until[0]), (Standing::Banned, 60));
     }

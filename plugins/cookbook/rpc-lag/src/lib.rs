@@ -94,11 +94,13 @@ impl Policy for RpcLag {
 impl RewardPolicy for RpcLag {
     fn settle(&self, _round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Settlement, String> {
         let checks = members.checks()?;
+
         let mut heights = Vec::with_capacity(members.len());
         heights
             .extend(members.rows().filter(|row| row.standing.is_paid()).filter_map(|row| height(&checks, &row).ok()));
         // Without heights, nobody is compared with the median.
         let median = fixed::median(&heights).unwrap_or(0);
+
         Ok(Settlement::each(members, |row| self.pay_one(&row, height(&checks, &row), median)))
     }
 }
@@ -139,10 +141,12 @@ mod tests {
     #[test]
     fn only_members_that_passed_have_a_height() {
         let mut cluster = Cluster::new(9);
-        let (good, gone) = ((Passed, 1_000), (Failed, 404));
+        let good = (Passed, 1_000);
+        let gone = (Failed, 404);
         cluster.set_checks(&[good, gone, gone, gone, (Unknown, 7), (Passed, 0), (Unknown, 0), (Unknown, 0), good]);
         cluster.members.facts[2] = fact::FAILED_CHECK;
         cluster.members.standing[8] = Standing::Suspended.code();
+
         assert_eq!(cluster.settle::<RpcLag>("{}", "++-+++-?+").unwrap(), [100, 0, 0, 0, 0, 0, 0, 0, 0]);
         use Why::{Down, InSync, NoHeight, NotPaid, Unchecked};
         let failed = Why::Failed;

@@ -66,6 +66,7 @@ impl TimelyCredits {
                     _ if latency <= self.grace => Why::InGrace,
                     _ => Why::Later,
                 };
+
                 let points = i64::from(self.credits(latency)) * i64::from(self.points_per_credit);
                 Pay::points(points).because(reason)
             }
@@ -140,7 +141,9 @@ mod tests {
         let mut cluster = Cluster::new(6);
         cluster.members.rtt_us = vec![0, 1, 100_000, 100_001, 450_001, u32::MAX];
         assert_eq!(cluster.settle::<TimelyCredits>("{}", "++++++").unwrap(), [1, 8, 8, 7, 1, 1]);
-        let [none, grace, later] = [Why::NoLatency, Why::InGrace, Why::Later];
+        let none = Why::NoLatency;
+        let grace = Why::InGrace;
+        let later = Why::Later;
         assert_eq!(cluster.reasons, [none, grace, grace, later, later, later]);
     }
 
@@ -150,7 +153,8 @@ mod tests {
         cluster.members.rtt_us = vec![9; 5];
         cluster.members.standing[4] = Standing::Suspended.code();
         assert_eq!(cluster.settle::<TimelyCredits>("{}", "+-?m+").unwrap(), [8, 0, 0, 0, 0]);
-        let [grace, down] = [Why::InGrace, Why::Down];
+        let grace = Why::InGrace;
+        let down = Why::Down;
         assert_eq!(cluster.reasons, [grace, down, Why::Unknown, down, Why::NotPaid]);
     }
 
@@ -170,7 +174,10 @@ mod tests {
         if rtt_us == 0 {
             return 1;
         }
-        let (mut credits, mut slot, mut end_us) = (i64::from(most), 1, u64::from(unit_us));
+
+        let mut credits = i64::from(most);
+        let mut slot = 1;
+        let mut end_us = u64::from(unit_us);
         while end_us < u64::from(rtt_us) && credits > 1 {
             slot += 1;
             end_us += u64::from(unit_us);
@@ -195,13 +202,16 @@ mod tests {
             let config = format!(
                 r#"{{"grace":{grace},"most":{most},"points_per_credit":{each},"unit_us":{unit_us}}}"#
             );
+
             for (suspect, rows) in rounds {
                 let mut cluster = Cluster::new(rows.len() as u32);
                 cluster.round.suspect = suspect;
+
                 let letters: String = rows.iter().map(|row| ['-', '+', '?'][usize::from(row.0)]).collect();
                 cluster.members.rtt_us = rows.iter().map(|row| row.1).collect();
                 cluster.members.standing = rows.iter().map(|row| row.2).collect();
                 cluster.members.flags = rows.iter().map(|row| row.3 & !flag::MAINTENANCE).collect();
+
                 let expected: Vec<i64> = rows.iter().map(|row| match (row.0, row.2) {
                     (1, 0 | 1 | 4) => i64::from(each) * reference(unit_us, grace, most, row.1),
                     _ => 0,

@@ -111,8 +111,9 @@ impl Head {
     }
 
     const fn write(self, bytes: &mut [u8; HEAD]) {
-        let ([a, b, c, d], [e, f, g, h], [i, j, k, l]) =
-            (self.newest.to_le_bytes(), self.suspended_since.to_le_bytes(), self.review_since.to_le_bytes());
+        let [a, b, c, d] = self.newest.to_le_bytes();
+        let [e, f, g, h] = self.suspended_since.to_le_bytes();
+        let [i, j, k, l] = self.review_since.to_le_bytes();
         *bytes = [a, b, c, d, e, f, g, h, i, j, k, l];
     }
 }
@@ -148,16 +149,19 @@ impl Online {
         if let Some(banned) = for_good(head) {
             return banned;
         }
+
         let window = (now / self.window_secs) as u32;
         open(window, head, ring);
         if let Some(bytes) = ring.get_mut(place(window, ring.len())) {
             *bytes = Window::read(*bytes).plus(row.presence == Presence::Up).write();
         }
+
         let full = period(window, ring);
         self.review(full, now as u32, head);
         if self.stray && full.is_some() && ring.iter().all(|bytes| Window::read(*bytes).up == 0) {
             head.review_since = STRAYED;
         }
+
         for_good(head).unwrap_or_else(|| self.verdict(round, full, head))
     }
 
@@ -169,6 +173,7 @@ impl Online {
             (true, _) => {}
             (false, _) => head.suspended_since = 0,
         }
+
         if head.review_since == 0 {
             head.review_since = head.suspended_since;
         } else if u64::from(now) > u64::from(head.review_since) + self.grace_secs + self.period_secs() {
@@ -182,16 +187,19 @@ impl Online {
 
     fn verdict(&self, round: &Round, full: Option<Score>, head: &Head) -> Verdict {
         let strikes = full.map_or(0, Score::offline_percent);
+
         if head.suspended_since != 0 {
             // The score cannot change before the next window starts.
             let until = self.next_window(round);
             return Verdict { standing: Standing::Suspended, strikes, until, reason: Why::Suspended.into() };
         }
+
         let reason = match (head.review_since, full) {
             (0, Some(_)) => None,
             (0, None) => Some(Why::WarmUp),
             (_, _) => Some(Why::Review),
         };
+
         Verdict { standing: Standing::Good, strikes, until: 0, reason: reason.into() }
     }
 
@@ -233,6 +241,7 @@ fn open(window: u32, head: &mut Head, ring: &mut [[u8; 4]]) {
             *bytes = Window::default().write();
         }
     }
+
     head.newest = head.newest.max(window);
 }
 
@@ -245,6 +254,7 @@ fn period(window: u32, ring: &[[u8; 4]]) -> Option<Score> {
             sum += Window::read(*bytes).ratio()?;
         }
     }
+
     Some(Score { sum, windows: ring.len() as u64 - 1 })
 }
 

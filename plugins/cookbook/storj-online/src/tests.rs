@@ -232,7 +232,8 @@ impl Model {
 }
 
 fn reduced(numerator: u128, denominator: u128) -> (u128, u128) {
-    let (mut a, mut b) = (numerator, denominator);
+    let mut a = numerator;
+    let mut b = denominator;
     while b != 0 {
         (a, b) = (b, a % b);
     }
@@ -257,6 +258,7 @@ proptest! {
         let config = format!(
             r#"{{"disqualify":{disqualify},"grace_secs":{grace_secs},"online_bp":{online_bp},"stray":{stray},"window_secs":60,"windows":{windows}}}"#
         );
+
         let mut cluster = Cluster::new(1);
         let mut model = Model::default();
 
@@ -271,6 +273,7 @@ proptest! {
                 _ => '-',
             };
             let now = cluster.round.now_ms / 1_000;
+
             if letter != '?' {
                 model.audit(&limits, now, letter == '+');
             }
@@ -286,6 +289,7 @@ proptest! {
         let sum = window.ratio().unwrap() + rest.ratio().unwrap();
         let halves = Score { sum, windows: 2 };
         prop_assert!(!halves.is_below(5_000));
+
         let one_less = Window { up: seen - 1, seen }.ratio().unwrap();
         let all_but_one = Score { sum: one_less, windows: 1 };
         prop_assert!(all_but_one.is_below(10_000));

@@ -89,11 +89,13 @@ impl History {
         let long = |at: usize| block.get(at..).and_then(<[u8]>::first_chunk).map_or(0, |b| u64::from_le_bytes(*b));
         let short = |at: usize| block.get(at..).and_then(<[u8]>::first_chunk).map_or(0, |b| u32::from_le_bytes(*b));
         let [spell_ms, run_ms, known_ms, runs] = [0, 8, 16, 24].map(|at| long(at).min(Self::MOST));
+
         let spell = match short(36) >> 30 {
             0 => Spell::None,
             1 => Spell::Run,
             _ => Spell::Downtime,
         };
+
         Self { spell, spell_ms, silent_ms: short(36) & Self::SILENT, run_ms, known_ms, runs, step: short(32) }
     }
 
@@ -103,11 +105,13 @@ impl History {
             Spell::Run => 1 << 30,
             Spell::Downtime => 2 << 30,
         };
+
         for (at, long) in [(0, self.spell_ms), (8, self.run_ms), (16, self.known_ms), (24, self.runs)] {
             if let Some(place) = block.get_mut(at..).and_then(<[u8]>::first_chunk_mut) {
                 *place = long.to_le_bytes();
             }
         }
+
         for (at, short) in [(32, self.step), (36, self.silent_ms | spell)] {
             if let Some(place) = block.get_mut(at..).and_then(<[u8]>::first_chunk_mut) {
                 *place = short.to_le_bytes();
@@ -125,6 +129,7 @@ impl History {
                 *weighted = *weighted * keep_percent / 100;
             }
         }
+
         self.step = step;
     }
 
@@ -176,6 +181,7 @@ impl History {
         if runs < ONE / 10_000 {
             return 0;
         }
+
         let total = u128::from(self.run_ms + self.current_ms()) * u128::from(ONE) / u128::from(runs);
         u64::try_from(total).unwrap_or(u64::MAX)
     }
@@ -205,8 +211,10 @@ impl Flags {
         let between: Vec<u64> = running.iter().map(History::between_failures_ms).collect();
         let known: Vec<u64> = running.iter().map(History::known_ms).collect();
         let familiar_ms = fixed::kth(&known, known.len() / 8).unwrap_or_default().min(self.familiar_ms);
+
         let familiar = running.iter().filter(|history| history.known_ms() >= familiar_ms);
         let shares: Vec<u64> = familiar.map(History::up_share).collect();
+
         Thresholds {
             stable_ms: fixed::median(&between).unwrap_or_default().min(self.stable_ms),
             familiar_ms,
@@ -228,6 +236,7 @@ impl Flags {
             }
             Presence::Up => Why::Guard,
         };
+
         let [running, stable, guard] = [self.running_points, self.stable_points, self.guard_points].map(i64::from);
         let points = match reason {
             Why::Running => running,
@@ -235,6 +244,7 @@ impl Flags {
             Why::Guard => running + stable + guard,
             Why::Crowd | Why::Down | Why::Unknown | Why::NotPaid => 0,
         };
+
         Pay::points(points).because(reason)
     }
 
@@ -244,10 +254,12 @@ impl Flags {
         if self.per_group == 0 {
             return vec![false; members.len()];
         }
+
         let place = |row: &Row, history: &History| (row.group, !history.is_running(), u32::MAX - row.age);
         let places: Vec<_> = members.rows().zip(histories).map(|(row, history)| place(&row, history)).collect();
         let mut sorted = places.clone();
         sorted.sort_unstable();
+
         let is_crowded = |place: &(u32, bool, u32)| {
             let first = sorted.partition_point(|other| other.0 < place.0);
             let last = sorted.partition_point(|other| other <= place);
@@ -276,14 +288,17 @@ impl Flags {
 impl Policy for Flags {
     fn configure(config: &mut Config) -> Result<Self, String> {
         let up_bp = config.integer("up_bp", 9_800, 0..=10_000)?;
+
         let mut minutes = |key, default, most| config.integer(key, default, 0..=most).map(|minutes| minutes * 60_000);
         let running_ms = minutes("running_minutes", 45, 10_000)? as u32;
         let stable_ms = minutes("stable_minutes", 7_200, 10_000_000)?;
         let familiar_ms = minutes("familiar_minutes", 11_520, 10_000_000)?;
+
         let mut points = |key, default| config.integer(key, default, 0..=1_000).map(|points| points as u16);
         let running_points = points("running_points", 4)?;
         let stable_points = points("stable_points", 3)?;
         let guard_points = points("guard_points", 3)?;
+
         Ok(Self {
             running_ms,
             step_ms: config.integer("step_minutes", 720, 1..=100_000)? * 60_000,
@@ -310,9 +325,11 @@ impl RewardPolicy for Flags {
     fn settle(&self, round: &Round, members: &Members<'_>, memory: &mut Memory) -> Result<Settlement, String> {
         let histories = self.histories(round, members, memory);
         let crowds = self.crowds(members, &histories);
+
         let counted = histories.iter().zip(&crowds).filter(|(history, in_crowd)| history.is_running() && !**in_crowd);
         let counted: Vec<History> = counted.map(|(history, _)| *history).collect();
         let thresholds = self.thresholds(&counted);
+
         let mut known = histories.iter().zip(&crowds);
         Ok(Settlement::each(members, |row| match known.next() {
             Some((history, in_crowd)) => self.pay_one(&thresholds, &row, history, *in_crowd),
@@ -420,6 +437,7 @@ mod tests {
         assert_eq!(play(&mut all, "+++++++++", 24 * 5 - 1)[8], RUNNING);
         assert_eq!(history(&all, 8).between_failures_ms(), 5 * DAY_MS - 3_600_000);
         assert_eq!(play(&mut all, "+++++++++", 1)[8], STABLE);
+
         // A member that was never down is a Guard after 8 days.
         assert_eq!(play(&mut all, "+++++++++", 24 * 3 - 1)[8], STABLE);
         assert_eq!(play(&mut all, "+++++++++", 1)[8], GUARD);
@@ -434,6 +452,7 @@ mod tests {
         play(&mut all, "-", 1);
         let ended = history(&all, 0);
         assert_eq!((ended.spell, ended.spell_ms / 60_000, ended.run_ms / 60_000), (Spell::Downtime, 45, 75));
+
         // An absence of up to 45 minutes does not end a run.
         let mut all = cluster(1, 15);
         play(&mut all, "+", 5);
@@ -450,6 +469,7 @@ mod tests {
         all.members.age = vec![5, 9, 3, 1, 1];
         assert_eq!(play(&mut all, "+++++", 1), [GUARD, GUARD, 0, GUARD, GUARD]);
         assert_eq!(all.reasons[2], Why::Crowd);
+
         // Members that are not running do not count. Members that cannot be distinguished lose the flag together.
         all.members.age = vec![5, 9, 3, 1, 1];
         assert_eq!(play(&mut all, "+-+++", 2)[..3], [GUARD, 0, GUARD]);
@@ -467,8 +487,10 @@ mod tests {
             let letters: String = (0..9).map(|i| if i <= hour { '+' } else { '?' }).collect();
             points = play(&mut all, &letters, 1);
         }
+
         // The median of nine runs is the fifth. The second newest member is the first familiar one. All were always up.
         assert_eq!(points, [GUARD, GUARD, GUARD, GUARD, GUARD, RUNNING, RUNNING, RUNNING, RUNNING]);
+
         let thresholds = rule("{}").thresholds(&(0..9).map(|i| history(&all, i)).collect::<Vec<_>>());
         let hour = 3_600_000;
         assert_eq!(thresholds, Thresholds { stable_ms: 7 * hour, familiar_ms: 4 * hour, up_share: 98 * ONE / 100 });
@@ -488,7 +510,9 @@ mod tests {
         let mut all = cluster(2, 60);
         play(&mut all, "+-", 30);
         let memory = all.memory.clone();
+
         assert_eq!(play(&mut all, "??", 30), [0, 0]);
+
         all.round.suspect = true;
         assert_eq!(play(&mut all, "+?", 30), [GUARD, 0]);
         assert_eq!(play(&mut all, "--", 30), [0, 0]);
@@ -511,6 +535,7 @@ mod tests {
         all.round.now_ms = u64::MAX / 2;
         all.round.elapsed_ms = u64::MAX;
         play(&mut all, "+-?", 2);
+
         all.memory = vec![0x7f; 120];
         play(&mut all, "+-?", 1);
     }
@@ -548,11 +573,13 @@ mod tests {
             })
             .collect();
         let now = *time.last()?;
+
         // Past phases: the step in which the end was detected, the length, and whether it was a run.
         let mut ended: Vec<(u64, u64, bool)> = Vec::new();
         let mut from = 0;
         let mut start = time[0];
         let mut running = history[0].2;
+
         loop {
             if running {
                 // The first round in which the last answer is too old.
@@ -570,6 +597,7 @@ mod tests {
                 (from, start, running) = (i, time[i], true);
             }
         }
+
         let mut weighed = [0; 3];
         for at in ended.first().map_or(step, |first| first.0)..=step {
             weighed = weighed.map(|weight| weight * keep / 100);
@@ -579,6 +607,7 @@ mod tests {
                 weighed[2] += length;
             }
         }
+
         let [runs, run_ms, known_ms] = weighed;
         Some(Reading { runs, run_ms, known_ms, running, spell_ms: now - start })
     }
@@ -590,23 +619,27 @@ mod tests {
             let up = r.run_ms + if r.running { r.spell_ms } else { 0 };
             if runs * 10_000 < ONE { 0 } else { (u128::from(up) << 32) / u128::from(runs) }
         };
+
         let known = |r: &Reading| u128::from(r.known_ms + r.spell_ms);
         let share = |r: &Reading| {
             let up = u128::from(r.run_ms + if r.running { r.spell_ms } else { 0 });
             if known(r) == 0 { 0 } else { (up << 32) / known(r) }
         };
+
         let is_running = |i: usize| all[i].0.as_ref().is_some_and(|r| r.running);
         let at_least_as_good =
             |i: usize, k: usize| all[i].1 == all[k].1 && (is_running(k), all[k].2) >= (is_running(i), all[i].2);
         let crowded = |i: usize| {
             rule.per_group > 0 && (0..all.len()).filter(|k| at_least_as_good(i, *k)).count() > rule.per_group
         };
+
         let counted: Vec<&Reading> =
             (0..all.len()).filter(|i| is_running(*i) && !crowded(*i)).filter_map(|i| all[i].0.as_ref()).collect();
         let sorted = |mut list: Vec<u128>| {
             list.sort_unstable();
             list
         };
+
         let lower_median = |list: &[u128]| if list.is_empty() { 0 } else { list[(list.len() - 1) / 2] };
         let stable =
             lower_median(&sorted(counted.iter().map(|r| between(r)).collect())).min(u128::from(rule.stable_ms));
@@ -614,6 +647,7 @@ mod tests {
         let familiar = ages.get(ages.len() / 8).copied().unwrap_or(0).min(u128::from(rule.familiar_ms));
         let shares = sorted(counted.iter().filter(|r| known(r) >= familiar).map(|r| share(r)).collect());
         let asked = lower_median(&shares).min(u128::from(rule.up_share));
+
         (0..all.len())
             .map(|i| match &all[i] {
                 (Some(r), _, _, '+') if !crowded(i) => {
@@ -643,15 +677,18 @@ mod tests {
                 r#"{{"familiar_minutes":{stable},"guard_points":100,"keep_percent":{keep},"per_group":{per_group},"running_minutes":{running},"running_points":1,"stable_minutes":{stable},"stable_points":10,"step_minutes":{step},"up_bp":{up_bp}}}"#
             );
             let rule = rule(&config);
+
             let mut all = cluster(population as u32, 10);
             all.members.group = groups[..population].iter().map(|g| g.0).collect();
             all.members.age = groups[..population].iter().map(|g| g.1).collect();
             let mut histories: Vec<Vec<Seen>> = vec![Vec::new(); population];
+
             for (letters, elapsed_minutes, suspect) in rounds {
                 all.round.elapsed_ms = elapsed_minutes * 60_000;
                 all.round.now_ms += all.round.elapsed_ms;
                 all.round.suspect = suspect;
                 let now_step = all.round.now_ms / 60_000 / step;
+
                 let letters: Vec<char> =
                     letters[..population].iter().map(|c| if suspect && *c == '-' { '?' } else { *c }).collect();
                 for (history, letter) in histories.iter_mut().zip(&letters) {
@@ -659,6 +696,7 @@ mod tests {
                         history.push((now_step, elapsed_minutes * 60_000, *letter == '+'));
                     }
                 }
+
                 let facts: Vec<_> = (0..population)
                     .map(|i| {
                         let reading = read(&histories[i], now_step, keep, 600_000, running * 60_000)
@@ -669,6 +707,7 @@ mod tests {
                 let expected = flags(&facts, &rule);
                 let points = all.settle::<Flags>(&config, &letters.iter().collect::<String>()).unwrap();
                 prop_assert_eq!(&points, &expected);
+
                 // In reverse order, the rows get the same points.
                 let mut turned = all.clone();
                 turned.round.now_ms -= turned.round.interval_ms;
@@ -676,6 +715,7 @@ mod tests {
                 turned.members.age.iter_mut().for_each(|age| *age -= 1);
                 let before: String = letters.iter().collect();
                 let straight = turned.clone().settle::<Flags>(&config, &before).unwrap();
+
                 turned.members.group.reverse();
                 turned.members.age.reverse();
                 turned.memory = turned.memory.chunks(40).rev().flatten().copied().collect();

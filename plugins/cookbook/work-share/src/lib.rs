@@ -52,6 +52,7 @@ fn nearest_share(work: u128, total: u128) -> u16 {
 impl WorkShare {
     fn reasons(&self) -> Vec<String> {
         let Self { label, points } = self;
+
         let share = |hundredths: u16| {
             let percent = match hundredths {
                 0 => "under 0.01".into(),
@@ -61,11 +62,13 @@ impl WorkShare {
             };
             format!("has {percent} % of the `{label}` of all paid nodes, and gets that share of {points} points")
         };
+
         let fixed = [
             "was not up, or is suspended".into(),
             format!("has no label `{label}` with a whole number; only the network's operator sets it"),
             format!("has no share, because its label `{label}` is not above 0"),
         ];
+
         fixed.into_iter().chain(shares().map(share)).collect()
     }
 }
@@ -77,6 +80,7 @@ impl Policy for WorkShare {
         if !label.starts_with(|c: char| c.is_ascii_lowercase()) || !label.chars().all(is_allowed) || label.len() > 32 {
             return Err("`label` must begin with a letter, and have at most 32 of a-z, 0-9 and _".into());
         }
+
         Ok(Self { label, points: config.integer("points", 1_000, 1..=1_000_000_000)? })
     }
 
@@ -96,10 +100,12 @@ impl RewardPolicy for WorkShare {
             Some(work) => Ok(u128::from(work.unsigned_abs())),
         };
         let total: u128 = members.rows().filter_map(|row| work_of(&row).ok()).sum();
+
         // Each member passes its fraction of a point on to the next. With a random start, it gets its exact share on
         // average, and all points are paid. Rounding down would pay nothing in a large network.
         let random = round.seed.iter().take(16).fold(0, |number, byte| number << 8 | u128::from(*byte));
         let mut fraction = random.checked_rem(total).unwrap_or(0);
+
         let settlement = Settlement::each(members, |row| match work_of(&row) {
             Err(why) => Pay::NOTHING.because(why),
             Ok(work) => {
@@ -108,6 +114,7 @@ impl RewardPolicy for WorkShare {
                 Pay::points((owed / total) as i64).because(Why::Share(nearest_share(work, total)))
             }
         });
+
         Ok(settlement.tariff(Tariff::USUAL))
     }
 }
@@ -127,12 +134,14 @@ mod tests {
         let mut cluster = Cluster::new(3);
         cluster.set_column("number.bytes", &[1, 2, 7]);
         let mut sums = [0; 3];
+
         for start in 0..10 {
             cluster.round.seed = [vec![0; 15], vec![start; 17]].concat();
             let points = cluster.settle::<WorkShare>(r#"{"points":2}"#, "+++").unwrap();
             assert_eq!(points.iter().sum::<i64>(), 2);
             sums = std::array::from_fn(|at| sums[at] + points[at]);
         }
+
         assert_eq!(sums, [2, 4, 14]);
     }
 

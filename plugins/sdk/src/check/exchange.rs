@@ -210,6 +210,7 @@ mod tests {
         ] {
             assert_eq!(reply.json(pointer), value, "{pointer}");
         }
+
         assert_eq!(Reply::bytes("\u{feff}7\n").json(""), Some("7"));
     }
 

@@ -123,6 +123,7 @@ mod tests {
         let values = [[1, 0, 2], [1, 2004, 0], [-7, 80, 0], [900, 50, 0], [0, 2, 1], [5, 0, 6]];
         cluster.members.extra =
             names.into_iter().zip(values).map(|(name, values)| Column { name, values: values.into() }).collect();
+
         let members = Members::new(&cluster.members, 3).unwrap();
         let read = |of: Results<'_>| -> Vec<_> {
             members
@@ -130,8 +131,10 @@ mod tests {
                 .map(|row| (of.outcome(&row), of.reason(&row), of.value(&row), of.duration_us(&row)))
                 .collect()
         };
+
         let merged = [(Outcome::Passed, 1, -7, 900), (Outcome::Failed, 2004, 80, 50), (Outcome::Unknown, 0, 0, 0)];
         assert_eq!(read(members.checks().unwrap()), merged);
+
         let by_seat = [(Outcome::Failed, 0, 5, 0), (Outcome::Unknown, 0, 0, 0), (Outcome::Passed, 0, 6, 0)];
         assert_eq!(read(members.checks_by(3).unwrap()), by_seat);
         assert!(members.checks_by(2).is_err());

@@ -29,7 +29,8 @@ impl Limit {
     #[must_use]
     #[inline]
     pub fn parse(text: &str) -> Option<Self> {
-        let (mut rest, mut us) = (text.trim_ascii(), 0_u64);
+        let mut rest = text.trim_ascii();
+        let mut us = 0_u64;
         while !rest.is_empty() {
             let (count, after) = rest.split_at_checked(rest.bytes().position(|byte| !byte.is_ascii_digit())?)?;
             let (unit, after) = after.split_at_checked(after.bytes().take_while(|b| !b.is_ascii_digit()).count())?;
@@ -37,6 +38,7 @@ impl Limit {
             us = us.checked_add(count.parse::<u64>().ok()?.checked_mul(*size)?)?;
             rest = after;
         }
+
         Self::from_us(us)
     }
 
@@ -104,14 +106,17 @@ pub fn excerpt(text: &str) -> String {
             shown.push_str("...");
             break;
         }
+
         let is_word = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '-');
         if letter == '}' && shown.trim_end_matches(is_word).ends_with('{') {
             shown.push('\\');
         }
+
         let is_invisible =
             matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
         if letter.is_control() || is_invisible { shown.extend(letter.escape_default()) } else { shown.push(letter) }
     }
+
     shown
 }
 
@@ -136,6 +141,7 @@ mod tests {
             let limit = Limit::parse(given).unwrap();
             assert_eq!((limit.to_string().as_str(), Limit::parse(shown)), (shown, Some(limit)), "{given}");
         }
+
         for wrong in ["", "6", "h", "0s", "-1s", "1.5h", "6H", "1h30", "3651d", "99999999999999999999s", "é"] {
             assert_eq!(Limit::parse(wrong), None, "{wrong}");
         }
@@ -146,6 +152,7 @@ mod tests {
         assert_eq!(excerpt("{\"ok\":é}\r\n"), "{\"ok\":é}\\r\\n");
         assert_eq!(excerpt("a\u{202e}"), "a\\u{202e}");
         assert_eq!(excerpt("{number}"), "{number\\}");
+
         for letter in ["x", "😀", "\u{9f}", "\u{feff}"] {
             let shown = excerpt(&letter.repeat(500));
             assert!(shown.len() <= 103 && shown.ends_with("..."), "{shown}");

@@ -68,8 +68,10 @@ mod tests {
         for seen in ["+-", "+-", "+-"] {
             cluster.judge::<Rule>("{}", seen).unwrap();
         }
+
         assert_eq!(cluster.standing(0), Standing::Good);
         assert_eq!(cluster.standing(1), Standing::Suspended);
+
         cluster.judge::<Rule>("{}", "++").unwrap();
         assert_eq!(cluster.standing(1), Standing::Good);
     }
