@@ -1,22 +1,25 @@
 //! Builds a component from a policy's source folder, with the language's own tools.
 //!
-//! The manifest determines the language: `Cargo.toml` Rust, `pingward.toml` C, `package.json` JavaScript. Builds are
-//! reproducible: the bytes depend on source and tools, not on the folder's path (`build/javascript.rs` explains an
-//! exception). Nothing is installed automatically: the error for a missing tool contains the command that installs it.
+//! The manifest determines the language: `Cargo.toml` Rust, `pingward.toml` C, `package.json` JavaScript,
+//! `pyproject.toml` Python. Builds in Rust and C are reproducible: the bytes depend on source and tools, not on the
+//! folder's path. The snapshot of an interpreter contains random seeds. Nothing is installed automatically: the error
+//! for a missing tool contains the command that installs it.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::base::text::decode;
+use kernel::base::text::{decode, lookalike_in_line};
 use kernel::policies::decide::Slot;
 use policy::contract;
+use serde::de::DeserializeOwned;
 
 use crate::pack::{Label, PackError};
 
 mod c;
 mod javascript;
+mod python;
 mod rust;
 mod typescript;
 
@@ -35,10 +38,12 @@ pub enum Language {
     C,
     /// JavaScript, with componentize-qjs under node.
     JavaScript,
+    /// Python, with componentize-py.
+    Python,
 }
 
 impl Language {
-    pub const ALL: [Self; 3] = [Self::Rust, Self::C, Self::JavaScript];
+    pub const ALL: [Self; 4] = [Self::Rust, Self::C, Self::JavaScript, Self::Python];
 
     /// The file that marks a folder as a package of this language.
     pub const fn manifest(self) -> &'static str {
@@ -46,6 +51,7 @@ impl Language {
             Self::Rust => "Cargo.toml",
             Self::C => "pingward.toml",
             Self::JavaScript => "package.json",
+            Self::Python => "pyproject.toml",
         }
     }
 
@@ -59,6 +65,8 @@ impl Language {
 
         let mut languages = Self::ALL.into_iter().filter(|language| dir.join(language.manifest()).is_file());
         match (languages.next(), languages.next()) {
+            // A project in another language may have a `pyproject.toml` for its scripts.
+            (Some(language), Some(Self::Python)) if !dir.join("rule.py").exists() => Ok(language),
             (Some(language), None) => Ok(language),
             (None, _) => Err(BuildError::NoPackage { dir: dir.to_path_buf() }),
             (Some(one), Some(other)) => {
@@ -100,8 +108,8 @@ struct CompilerOutput {
 pub enum BuildError {
     /// The folder has no manifest.
     #[error(
-        "{}: no Cargo.toml (Rust), pingward.toml (C) or package.json (JavaScript) here; `pingward policy new NAME --slot \
-         SLOT` makes a folder to start from", dir.display()
+        "{}: no Cargo.toml (Rust), pingward.toml (C), package.json (JavaScript) or pyproject.toml (Python) here; \
+         `pingward policy new NAME --slot SLOT` makes a folder to start from", dir.display()
     )]
     NoPackage {
         /// The folder.
@@ -201,6 +209,7 @@ pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<B
         Language::Rust => rust::build(dir, options)?,
         Language::C => c::build(dir, options)?,
         Language::JavaScript => javascript::build(dir, options)?,
+        Language::Python => python::build(dir, options)?,
     };
     if component.len() > COMPONENT_BYTES {
         return Err(BuildError::TooLarge { dir: dir.to_path_buf(), size: component.len() });
@@ -243,6 +252,17 @@ fn read(path: &Path) -> Result<String, BuildError> {
         Ok(text.into_owned())
     });
     read.map_err(|source| BuildError::File { path: path.to_path_buf(), source })
+}
+
+/// Reads the manifest `name`, which is written in TOML.
+fn parse_toml<T: DeserializeOwned>(dir: &Path, name: &str) -> Result<T, BuildError> {
+    let text = read(&dir.join(name))?;
+    toml::from_str(&text).map_err(|error| {
+        let found = error.span().and_then(|span| lookalike_in_line(&text, span.start));
+        let cause = found.map(|found| format!("\nthe line has {found}: {}", found.hint())).unwrap_or_default();
+        let reason = format!("{name}: {}{cause}", error.to_string().trim_end());
+        BuildError::Manifest { dir: dir.to_path_buf(), reason }
+    })
 }
 
 /// The slot that a manifest names.
@@ -299,8 +319,8 @@ mod tests {
             |dir: &Path| Language::of(dir).unwrap_err().to_string().replace(&dir.display().to_string(), "DIR");
         assert_eq!(
             error_text(dir),
-            "DIR: no Cargo.toml (Rust), pingward.toml (C) or package.json (JavaScript) here; `pingward policy new NAME \
-             --slot SLOT` makes a folder to start from"
+            "DIR: no Cargo.toml (Rust), pingward.toml (C), package.json (JavaScript) or pyproject.toml (Python) here; \
+             `pingward policy new NAME --slot SLOT` makes a folder to start from"
         );
 
         for language in Language::ALL {
@@ -310,6 +330,11 @@ mod tests {
         }
 
         fs::write(dir.join("Cargo.toml"), "").unwrap();
+        fs::write(dir.join("pyproject.toml"), "").unwrap();
+        assert_eq!(Language::of(dir).unwrap(), Language::Rust);
+        fs::write(dir.join("rule.py"), "").unwrap();
+        assert!(error_text(dir).contains("both Cargo.toml and pyproject.toml"));
+
         fs::write(dir.join("package.json"), "").unwrap();
         assert_eq!(
             error_text(dir),

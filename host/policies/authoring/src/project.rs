@@ -2,13 +2,14 @@
 //! language's tools installed.
 //!
 //! The project contains the SDK and the contract in its folder `pingward`, so the policy is built against the release
-//! that created it. To update, replace that folder with the one from a newer release.
+//! that created it. To update, replace that folder with the one from a newer release. A project in Python has no SDK,
+//! and has the contract in its folder `wit`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use kernel::policies::decide::Slot;
-use policy::contract::{AUTHORS_WIT, CHECK_WIT};
+use policy::contract::{AUTHORS_WIT, CHECK_WIT, world};
 use toml::Table;
 
 use crate::build::Language;
@@ -88,6 +89,15 @@ const C_FILES: [(&str, &str); 12] = files![
 const JS_FILES: [(&str, &str); 3] =
     files!["plugins/sdk-js/pingward.d.ts", "plugins/sdk-js/pingward.js", "plugins/sdk-js/serve.js"];
 
+/// Files that all projects in Python have.
+const PYTHON_FILES: [(&str, &str); 3] = [
+    ("codes.py", include_str!("../embedded/plugins/templates/python/codes.py")),
+    ("config_reader.py", include_str!("../embedded/plugins/templates/python/config_reader.py")),
+    ("requirements.txt", include_str!("../embedded/plugins/templates/python/requirements.txt")),
+];
+/// The last three entries are the bindings that componentize-py generates.
+const PYTHON_IGNORED: &str = "/.venv\n/target\n/*.wasm\n__pycache__\n/wit_world\n/componentize_py_*\n/poll_loop.py\n";
+
 macro_rules! template {
     ($folder:literal, $manifest:literal, $source:literal) => {
         Template {
@@ -123,6 +133,10 @@ const fn template(slot: Slot, language: Language) -> Template {
         (Slot::Reward, Language::JavaScript) => template!("reward-js", "package.json", "rule.js"),
         (Slot::Signing, Language::JavaScript) => template!("signing-js", "package.json", "rule.js"),
         (Slot::Check, Language::JavaScript) => template!("check-js", "package.json", "rule.js"),
+        (Slot::Ban, Language::Python) => template!("ban-python", "pyproject.toml", "rule.py"),
+        (Slot::Reward, Language::Python) => template!("reward-python", "pyproject.toml", "rule.py"),
+        (Slot::Signing, Language::Python) => template!("signing-python", "pyproject.toml", "rule.py"),
+        (Slot::Check, Language::Python) => template!("check-python", "pyproject.toml", "rule.py"),
     }
 }
 
@@ -181,6 +195,7 @@ pub fn project(dir: &Path, name: &str, slot: Slot, language: Language) -> Result
         Language::Rust => rust(slot, name)?,
         Language::C => c(slot, name),
         Language::JavaScript => javascript(slot, name),
+        Language::Python => python(slot, name),
     };
     files.push(("cases.toml".into(), cases.replace(template_name, name)));
 
@@ -245,6 +260,32 @@ fn javascript(slot: Slot, name: &str) -> Files {
         (".gitignore".into(), "/node_modules\n/target\n/*.wasm\n".into()),
     ];
     files.extend(sdk("plugins/sdk-js/", &JS_FILES));
+    files
+}
+
+fn python(slot: Slot, name: &str) -> Files {
+    let template = template(slot, Language::Python);
+    let test = match slot {
+        Slot::Ban => include_str!("../embedded/plugins/templates/ban-python/test_rule.py"),
+        Slot::Reward => include_str!("../embedded/plugins/templates/reward-python/test_rule.py"),
+        Slot::Signing => include_str!("../embedded/plugins/templates/signing-python/test_rule.py"),
+        Slot::Check => include_str!("../embedded/plugins/templates/check-python/test_rule.py"),
+    };
+
+    let wit = if slot == Slot::Check { "wit/check" } else { "wit" };
+    let page = include_str!("../embedded/plugins/templates/python/README.md")
+        .replace("-d wit -w ban-policy", &format!("-d {wit} -w {}", world(slot, false)))
+        .replace(cases(Slot::Ban).0, name);
+
+    let mut files: Files = vec![
+        ("pyproject.toml".into(), template.manifest.replace(cases(slot).0, name)),
+        ("rule.py".into(), template.source.replace(cases(slot).0, name)),
+        ("test_rule.py".into(), test.into()),
+        ("README.md".into(), page),
+        (".gitignore".into(), PYTHON_IGNORED.into()),
+    ];
+    files.extend(PYTHON_FILES.map(|(path, text)| (PathBuf::from(path), text.to_owned())));
+    files.extend(contract(Path::new("wit")));
     files
 }
 
@@ -359,6 +400,25 @@ mod tests {
             assert!(matches!(error, ProjectError::Name { .. }), "{name}");
         }
         assert!(!folder.path().join("x").exists());
+    }
+
+    #[test]
+    fn project_in_python_contains_the_contract_and_its_name() {
+        let folder = tempfile::tempdir().unwrap();
+        for slot in Slot::ALL {
+            let dir = folder.path().join(slot.to_string());
+            project(&dir, "tempo-7", slot, Language::Python).unwrap();
+            assert_eq!(Language::of(&dir).unwrap(), Language::Python);
+
+            let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
+            assert!(WIT_FILES.iter().all(|(path, text)| read(&format!("wit/{path}")) == *text));
+            assert!(PYTHON_FILES.iter().all(|(path, text)| read(path) == *text));
+            assert!(read("test_rule.py").contains("from rule import"));
+
+            for file in ["pyproject.toml", "rule.py", "README.md", "cases.toml"].map(read) {
+                assert!(file.contains("tempo-7") && !file.contains("my-"), "{file}");
+            }
+        }
     }
 
     #[test]

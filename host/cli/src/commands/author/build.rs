@@ -11,8 +11,8 @@ use commands::text::{note, pairs};
 /// Compile a policy into a component
 ///
 /// The folder must have the files that `policy new` creates. The language depends on the manifest: Cargo.toml for Rust,
-/// pingward.toml for C, package.json for JavaScript. The component is written into the folder as NAME.wasm. This
-/// command installs nothing; it reports missing tools.
+/// pingward.toml for C, package.json for JavaScript, pyproject.toml for Python. The component is written into the
+/// folder as NAME.wasm. This command installs nothing; it reports missing tools.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy build my-ban-rule

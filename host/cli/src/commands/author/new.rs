@@ -11,14 +11,15 @@ use kernel::policies::decide::Slot;
 
 /// Create a policy project that builds and passes its own test cases
 ///
-/// The folder NAME gets the source of a small policy, its cases and the SDK. Existing files are never overwritten. Edit
-/// the policy, then run `pingward policy build NAME`.
+/// The folder NAME gets the source of a small policy, its cases and the contract. Existing files are never overwritten.
+/// Edit the policy, then run `pingward policy build NAME`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy new my-ban-rule --slot ban
   pingward policy new rules/tempo --slot reward --lang c
   pingward policy new rules/letters --slot signing
-  pingward policy new my-check --slot check --lang js")]
+  pingward policy new my-check --slot check --lang js
+  pingward policy new my-pay --slot reward --lang python")]
 pub struct New {
     /// The project's folder; its last part is the policy's name
     name: PathBuf,
@@ -43,6 +44,14 @@ impl New {
             ),
             Language::C => (authoring::Language::C, "rule.c", String::new()),
             Language::Js => (authoring::Language::JavaScript, "rule.js", format!("first:    npm ci --prefix {dir}\n")),
+            Language::Python => (
+                authoring::Language::Python,
+                "rule.py",
+                format!(
+                    "first:    python3 -m venv {dir}/.venv && {dir}/.venv/bin/pip install -r {dir}/requirements.txt\n\
+                     test it:  without a build, as {dir}/README.md shows\n"
+                ),
+            ),
         };
 
         let name = self.name.file_name().and_then(|name| name.to_str()).unwrap_or_default();
@@ -67,4 +76,6 @@ pub enum Language {
     C,
     /// JavaScript, with node and componentize-qjs.
     Js,
+    /// Python, with componentize-py.
+    Python,
 }

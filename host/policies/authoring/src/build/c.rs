@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kernel::base::text::lookalike_in_line;
 use kernel::policies::decide::Slot;
 use policy::contract;
 use serde::Deserialize;
@@ -15,7 +14,8 @@ use wit_bindgen_core::Files;
 use wit_bindgen_core::wit_parser::Resolve;
 
 use super::{
-    BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, read, read_world_wit,
+    BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, parse_toml, read,
+    read_world_wit,
 };
 use crate::pack::{Label, pack};
 
@@ -62,12 +62,7 @@ impl Manifest {
         let name = Language::C.manifest();
         let wrong =
             |reason: String| BuildError::Manifest { dir: dir.to_path_buf(), reason: format!("{name}: {reason}") };
-        let text = read(&dir.join(name))?;
-        let manifest: Self = toml::from_str(&text).map_err(|error| {
-            let found = error.span().and_then(|span| lookalike_in_line(&text, span.start));
-            let cause = found.map(|found| format!("\nthe line has {found}: {}", found.hint())).unwrap_or_default();
-            wrong(format!("{}{cause}", error.to_string().trim_end()))
-        })?;
+        let manifest: Self = parse_toml(dir, name)?;
 
         // Name and version become part of the compiler's command line.
         let is_plain = |text: &str, max_len: usize| {
