@@ -33,8 +33,8 @@ pub fn blocks(page: &str) -> Vec<Block> {
                 let lines = &mut blocks.last_mut().unwrap().lines;
                 match lines.last_mut() {
                     Some(last) if last.contains("<<'END'") && !last.ends_with("\nEND") => *last += &format!("\n{line}"),
-                    Some(last) if last.starts_with("while ") && !last.ends_with("done") => {
-                        *last += &format!("\n{line}")
+                    Some(last) if last.ends_with("&&") || last.starts_with("while ") && !last.ends_with("done") => {
+                        *last += &format!("\n{line}");
                     }
                     Some(last) if last.ends_with('\\') => {
                         *last = format!("{} {}", last.trim_end_matches('\\').trim_end(), line.trim());

@@ -40,7 +40,9 @@ fn the_guide_is_short() {
 #[test]
 fn a_recipe_redirects_a_command_only_into_a_new_file() {
     for page in pages_for_users() {
-        for line in read(&page).lines().filter(|line| line.contains("pingward ") && !line.contains(['`', '|'])) {
+        // Completions are no data: their command cannot fail, and makes them again.
+        let is_recipe = |line: &&str| line.contains("pingward ") && !line.contains("pingward completions");
+        for line in read(&page).lines().filter(is_recipe).filter(|line| !line.contains(['`', '|'])) {
             let targets = line.split(" >").skip(1).filter_map(|rest| rest.split_whitespace().next());
             for target in targets.filter(|target| !target.starts_with("/dev/")) {
                 assert!(target.ends_with(".new"), "{}: write to NAME.new, and move that: {line}", page.display());

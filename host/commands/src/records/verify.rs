@@ -99,13 +99,19 @@ impl Verify {
             next = file.next_value()?;
         }
 
-        if let Some(failure) = faults(&file) {
-            return Err(with_other_records(failure, summary));
+        if let Some(refused) = summary.as_ref().filter(|summary| self.body.is_some() && summary.refused > 0) {
+            return Err(refused_file(refused));
         }
+        match faults(&file) {
+            Some(failure) if self.body.is_some() && summary.as_ref().is_some_and(|summary| summary.count > 0) => {
+                let hint = "--file belongs to one record: save that alone, with `pingward record get DIGEST --json`";
+                return Err(Failure { hint: Some(hint.into()), ..failure });
+            }
+            Some(failure) => return Err(with_other_records(failure, summary)),
+            None => {}
+        }
+
         let summary = summary.ok_or_else(unknown_signers)?;
-        if self.body.is_some() && summary.refused > 0 {
-            return Err(refused_file(&summary));
-        }
         if is_json { print_json(&summary, digests, times) } else { print(&summary.text()) }
     }
 

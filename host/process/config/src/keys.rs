@@ -206,7 +206,7 @@ keys! {
         "file with the credential that replaces `{secret}` in the requests of the check, relative to this file; empty = \
          none. Each checked node receives the credential. A reload reads it again";
 
-    "records.keep" = "all", FOLLOWER, KEEP: bool = types::KEEP, in records.keep,
+    "records.keep" = "all", RECORD_ROLES, KEEP: bool = types::KEEP, in records.keep,
         "`all` stores sealed records on this node, `none` deletes them on a follower, which then fetches each one on request";
     "records.keep_bytes" = 1_073_741_824, RECORD_ROLES, KEEP_BYTES: u64 = number(0, 1 << 50), in records.keep_bytes,
         "disk space for sealed records, bytes; the oldest are deleted first; 0 = no limit, the default of a validator. \

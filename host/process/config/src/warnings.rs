@@ -16,7 +16,9 @@ pub fn of_keys(values: &Values, role: Role) -> Vec<String> {
         let Some((value, location)) = values.configured(&entry.name) else { continue };
         let name = &entry.name;
 
-        if !entry.roles.contains(&role) {
+        // A validator accepts this key, but stores every record.
+        let is_overruled = role == Role::Validator && name == "records.keep" && value.to_bare_string() == "none";
+        if !entry.roles.contains(&role) || is_overruled {
             warnings.push(format!("{location}`{name}` is not read by a {role}"));
         } else if has_placeholder(entry.kind, &value.to_bare_string()) {
             warnings.push(format!("{location}`{name}` is taken literally: nothing replaces `~` or `${{…}}` in it"));
@@ -37,6 +39,10 @@ fn has_placeholder(kind: Kind, text: &str) -> bool {
 /// Names the variables that override nothing, although they nearly name a key. Their values may be secrets.
 pub fn of_variables(env: &[(String, String)]) -> Vec<String> {
     let warning = |(name, value): &(String, String)| {
+        // The keys named `config` are too far from what people mean by this one.
+        if name == "PINGWARD_CONFIG" {
+            return Some(format!("{}it has no effect; use --config", SourceLocation::Variable(name.clone())));
+        }
         if is_override(name) || is_of_container(name, value, env) {
             return None;
         }
