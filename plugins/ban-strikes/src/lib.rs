@@ -1,13 +1,16 @@
 //! The default ban policy: each miss in a row is a strike, and an answer clears all strikes.
 //!
 //! Config: `warn` (2), `suspend` (3), `ban` (5): strikes that cause this standing; `ban_rounds`: length of a ban.
-//! Without `ban_rounds`, a ban lasts 60 rounds, but at most an hour.
+//! Without `ban_rounds`, a ban lasts 60 rounds, but at most an hour. `out_of_turn` (true): see below.
 //!
+//! - A round in which a member answers out of turn is one strike too, even if it also answers its ping. Such an answer
+//!   belongs to no ping. A late or repeated answer is not out of turn.
 //! - An unknown presence, a suspect round or a miss during declared maintenance changes nothing.
 //! - After a ban, a member starts without strikes. It is on probation, and the host supervises it.
 
 use pingward_sdk::{
-    About, BanPolicy, Config, Judgement, Members, Memory, Policy, Presence, Round, Row, Standing, Verdict, reasons,
+    About, BanPolicy, Config, Judgement, Members, Memory, Policy, Presence, Round, Row, Standing, Verdict, fact,
+    reasons,
 };
 
 const DEFAULT_BAN_ROUNDS: u32 = 60;
@@ -21,6 +24,7 @@ pub struct Strikes {
     ban: u16,
     /// `None` if the config leaves it out.
     ban_rounds: Option<u32>,
+    out_of_turn: bool,
 }
 
 reasons! {
@@ -38,6 +42,13 @@ reasons! {
         Maintenance: "missed under declared maintenance: nothing moves",
         Answered: "answered again: strikes are zero",
         BannedForAnHour: format!("banned for an hour after {} misses in a row", rule.ban),
+        OutOfTurn: "answered out of turn",
+        WarnedOutOfTurn: format!("warned after {} strikes in a row, the last for an answer out of turn", rule.warn),
+        SuspendedOutOfTurn: format!(
+            "suspended after {} strikes in a row, the last for an answer out of turn",
+            rule.suspend
+        ),
+        BannedOutOfTurn: format!("banned after {} strikes in a row, the last for an answer out of turn", rule.ban),
     }
 }
 
@@ -56,11 +67,15 @@ impl Strikes {
     #[inline]
     fn judge_one(&self, round: &Round, row: &Row) -> Verdict {
         let before = self.strikes_before(row);
+        let is_out_of_turn = self.out_of_turn && row.facts & fact::OUT_OF_TURN != 0;
+
         match row.presence {
             Presence::Unknown => self.unmoved(round, row, before, Why::Unknown),
             Presence::Down if round.suspect => self.unmoved(round, row, before, Why::Unknown),
             Presence::Down if row.in_maintenance() => self.unmoved(round, row, before, Why::Maintenance),
             Presence::Down => self.missed(round, before.saturating_add(1)),
+            Presence::Up if is_out_of_turn && round.suspect => self.unmoved(round, row, before, Why::Unknown),
+            Presence::Up if is_out_of_turn => self.answered_out_of_turn(round, before.saturating_add(1)),
             Presence::Up => {
                 let reason = (before > 0).then_some(Why::Answered);
                 Verdict::new(Standing::Good).because(reason)
@@ -105,20 +120,39 @@ impl Strikes {
         };
         Verdict::new(standing).strikes(strikes).until(until).because(why)
     }
+
+    /// The strike counts as that of a miss does. Only its reason differs.
+    fn answered_out_of_turn(&self, round: &Round, strikes: u16) -> Verdict {
+        let why = if strikes >= self.ban {
+            Why::BannedOutOfTurn
+        } else if strikes >= self.suspend {
+            Why::SuspendedOutOfTurn
+        } else if strikes >= self.warn {
+            Why::WarnedOutOfTurn
+        } else {
+            Why::OutOfTurn
+        };
+        self.missed(round, strikes).because(why)
+    }
 }
 
 impl Policy for Strikes {
     fn configure(config: &mut Config) -> Result<Self, String> {
         let mut strikes = |key, default| config.integer(key, default, 1..=10_000).map(|value| value as u16);
-        let (warn, suspend, ban) = (strikes("warn", 2)?, strikes("suspend", 3)?, strikes("ban", 5)?);
+        let warn = strikes("warn", 2)?;
+        let suspend = strikes("suspend", 3)?;
+        let ban = strikes("ban", 5)?;
         let ban_rounds = Some(config.integer("ban_rounds", 0, 1..=100_000_000)? as u32).filter(|rounds| *rounds > 0);
+        let out_of_turn = config.boolean("out_of_turn", true)?;
+
         if warn > suspend {
             return Err(format!("`warn` ({warn}) is above `suspend` ({suspend}); nobody would be warned in time"));
         }
         if suspend > ban {
             return Err(format!("`suspend` ({suspend}) is above `ban` ({ban}); a ban would come first"));
         }
-        Ok(Self { warn, suspend, ban, ban_rounds })
+
+        Ok(Self { warn, suspend, ban, ban_rounds, out_of_turn })
     }
 
     fn about(&self) -> About {
@@ -137,6 +171,7 @@ pingward_sdk::export_ban!(Strikes);
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that fails may panic")]
 mod tests {
+    use pingward_sdk::Reason;
     use pingward_sdk::testing::{Cluster, describe};
 
     use super::*;
@@ -194,6 +229,35 @@ mod tests {
         let cluster =
             check(GOOD, 0, "--?m?-?m", &[GOOD, WARNED, WARNED, WARNED, WARNED, SUSPENDED, SUSPENDED, SUSPENDED]);
         assert_eq!((cluster.members.strikes[0], cluster.reasons[0]), (3, Why::Maintenance.into()));
+    }
+
+    /// The strikes and the reason after each round, which has a presence and facts.
+    fn with_facts(config: &str, rounds: &[(&str, u16)]) -> Vec<(u16, Reason)> {
+        let mut cluster = Cluster::new(1);
+        let judge = |&(seen, facts): &(&str, u16)| {
+            cluster.members.facts = vec![facts];
+            cluster.judge::<Strikes>(config, seen).unwrap();
+            (cluster.members.strikes[0], cluster.reasons[0])
+        };
+        rounds.iter().map(judge).collect()
+    }
+
+    #[test]
+    fn a_round_with_an_answer_out_of_turn_is_one_strike() {
+        let wrong = fact::OUT_OF_TURN;
+        let rounds = [("+", wrong), ("+", wrong), ("?", wrong), ("+", wrong), ("-", wrong), ("+", wrong)];
+        let expected = [
+            (1, Why::OutOfTurn),
+            (2, Why::WarnedOutOfTurn),
+            (2, Why::Unknown),
+            (3, Why::SuspendedOutOfTurn),
+            (4, Why::Suspended),
+            (5, Why::BannedOutOfTurn),
+        ];
+        assert_eq!(with_facts("{}", &rounds), expected.map(|(strikes, why)| (strikes, why.into())));
+
+        assert_eq!(with_facts(r#"{"out_of_turn":false}"#, &[("+", wrong)]), [(0, Reason::NONE)]);
+        assert_eq!(with_facts("{}", &[("+", fact::LATE | fact::STALE_NONCE)]), [(0, Reason::NONE)]);
     }
 
     #[test]

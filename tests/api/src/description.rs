@@ -260,7 +260,7 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         (
             Place::Field(_),
             "digest" | "component" | "config_digest" | "policy" | "decided_by" | "reward" | "ban" | "input" | "claim"
-            | "transfer" | "root" | "path" | "settlement" | "preview_digest",
+            | "transfer" | "root" | "path" | "settlement" | "preview_digest" | "component_digest",
         ) => DIGEST,
         (Place::Field(_), "owner" | "new_key" | "next_key" | "former_key" | "successor" | "super") => KEY,
         (Place::Field("KeyView" | "FormerKey" | "ApproverKey" | "ApproverView" | "Identity"), "key") => KEY,

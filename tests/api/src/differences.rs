@@ -40,7 +40,7 @@ async fn a_new_config_shows_its_differences_from_the_preview_to_the_rollback() {
     let preview = upload(&rig, "/v1/policies/ban?preview=true", &config).await.ok();
     assert_eq!(column(&preview["diff"], "text"), json!([RAISED]));
     assert_eq!(json!([preview["diff"][0]["old"], preview["diff"][0]["new"]]), json!([5, 40]));
-    assert_eq!(column(&preview["about"]["keys"], "value"), json!([2, 3, 40, 60]));
+    assert_eq!(column(&preview["about"]["keys"], "value"), json!([2, 3, 40, 60, true]));
     assert!(preview["about"]["reasons"].to_string().contains("after 40 misses in a row"), "{preview}");
     assert_eq!(rig.fingerprint(), before);
 

@@ -17,6 +17,7 @@ mod event_source;
 mod address_filter;
 mod balancers;
 mod builtins;
+mod compiler;
 mod console;
 mod event_streams;
 mod exports;

@@ -30,7 +30,7 @@ use self::list::ListCheck;
 use self::report::Report;
 pub(super) use self::report::redirect_target;
 use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK, default_component};
-use super::author::component::{create_engine_for, read_component, read_config, rejected, slot_of};
+use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 use crate::list_file::{ColumnOptions, ListFile, ReadingOptions};
 
 const DEFAULT_TIMEOUT: &str = "10s";
@@ -167,7 +167,7 @@ fn with_tls(config: String, component: &Path, transport: Transport) -> String {
 
 fn admit(component: &Path, config: &str) -> Result<policy::Admitted, Failure> {
     let bytes = read_component(component)?;
-    let engine = create_engine_for(&bytes)?;
+    let engine = create_engine()?;
 
     policy::admit(&engine, Slot::Check, &bytes, config, &Settings::default().policy_limits()).map_err(|findings| {
         let failure = match slot_of(&engine, &bytes, component) {

@@ -186,7 +186,8 @@ impl Demo {
             duration: self.duration.map(Duration::from_secs),
             policies,
             data_dir: self.data_dir.clone(),
-            compiler: compiler::node_compiler(),
+            // A note would disturb the screen.
+            compiler: super::author::component::user_compiler(|_| {}),
         })
     }
 }

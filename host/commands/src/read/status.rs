@@ -188,8 +188,13 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
 
 fn super_rows(group: &GroupStatus) -> Rows {
     let voters = field(&group.voters);
+    let mut supers = group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters);
+    if group.voters_outside_rounds > 0 {
+        supers += &format!("; {} no part in rounds", pluralize(&group.voters_outside_rounds, "takes", "take"));
+    }
+
     let mut rows = vec![
-        ("supers", group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters)),
+        ("supers", supers),
         ("queue", pluralize(&group.queue, "node", "nodes")),
         ("followers", format!("{} connected to this super", group.connected)),
     ];

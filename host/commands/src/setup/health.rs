@@ -31,7 +31,7 @@ pub struct Health {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Probe {
-    /// Has it opened its data and prepared its policies?
+    /// Has it opened its data?
     Started,
     /// Does the process answer?
     Live,

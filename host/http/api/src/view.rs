@@ -127,7 +127,7 @@ use serde::Serialize;
 use serde_json::Value;
 pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
 pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
-pub use staging::{DryRunView, PolicyWarnings, RemovedView, StagedView, TrialView};
+pub use staging::{DryRunView, PolicyWarnings, Rehearsed, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateFilter, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{

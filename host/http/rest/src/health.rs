@@ -30,7 +30,7 @@ pub async fn problems() -> Json<ProblemTable> {
     Json(problem::table())
 }
 
-/// Returns 200 once the node has opened its data and prepared its policies, and 503 before.
+/// Returns 200 once the node has opened its data, and 503 before. `/readyz` also waits for the active policies.
 #[utoipa::path(get, path = "/startupz", tag = "health", responses((status = 200, description = "`ok`", content_type = "text/plain", body = String)))]
 pub async fn startupz() -> &'static str {
     "ok\n"

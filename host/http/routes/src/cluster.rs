@@ -39,10 +39,10 @@ pub async fn members(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<Members>, Problem> {
-    let group = app.part.group.clone();
+    let part = std::sync::Arc::clone(&app.part);
     let read = app.read(app.await_freshness(query.level()).await?, move |state| {
-        let (index, members) = group.members_with_index()?;
-        Ok::<_, Problem>((Some(index), Members { members: member_views(&members, state) }))
+        let (index, members) = part.group.members_with_index()?;
+        Ok::<_, Problem>((Some(index), Members { members: member_views(&members, &part, state) }))
     });
     Ok(Tagged::uncached(read.await?.transpose()?))
 }
@@ -272,7 +272,7 @@ fn change_problem(error: ChangeError) -> Problem {
 }
 
 /// All members, ordered by replica number.
-fn member_views(members: &[raft::Member], state: &kernel::State) -> Vec<MemberView> {
+fn member_views(members: &[raft::Member], part: &supernode::SuperPart, state: &kernel::State) -> Vec<MemberView> {
     let is_leader_known = members.iter().any(|member| member.leader);
     let view = |member: &raft::Member| MemberView {
         node: member.key.to_string(),
@@ -286,6 +286,7 @@ fn member_views(members: &[raft::Member], state: &kernel::State) -> Vec<MemberVi
         reachable: member.reachable,
         silent_ms: member.since_answer.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
         problem: member.problem.clone(),
+        in_rounds: member.seat.map(|seat| !part.seats_outside_rounds(state).contains(&seat)),
     };
 
     members.iter().map(view).collect()

@@ -33,6 +33,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
 
     let (voters, voters_answering) = health.voters();
     let checked = part.checks.latest();
+    let own_part = std::sync::Arc::clone(&app.part);
     let pool = app.caches.pool.clone();
     let last_checks = checked.map(|checked| RoundChecks::from(&checked.checks.counts()));
 
@@ -75,6 +76,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 records: RecordsState::of(state, &health).to_string(),
                 voters: Some(voters),
                 voters_answering,
+                voters_outside_rounds: own_part.seats_outside_rounds(state).len(),
                 validators_connected: Some(health.validators.iter().filter(|(_, connected)| *connected).count()),
                 service_checks: (state.check_mode() != CheckMode::Off).then(|| ChecksStatus {
                     mode: state.check_mode().name().into(),

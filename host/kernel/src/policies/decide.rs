@@ -102,12 +102,65 @@ pub struct Description {
     #[cbor(n(7), default, skip_if = "core::ops::Not::not")]
     pub reads_authors: bool,
     /// Whether it imports WASI, and the host gives it constant answers. Otherwise every call of WASI is a fault.
-    /// [Staging](crate::State::answers_wasi) fixes this.
+    /// [Staging](crate::State::wasi_answers) fixes this.
     #[cbor(n(8), default, skip_if = "core::ops::Not::not")]
     pub answers_wasi: bool,
+    /// Whether it also imports the wall clock, and that shows the time of the call. Otherwise reading it is a fault.
+    #[cbor(n(9), default, skip_if = "core::ops::Not::not")]
+    pub answers_clock: bool,
+}
+
+/// Which of a policy's calls of WASI return. A policy keeps those that it was staged with, so that nodes of all releases
+/// decide alike, and audits meet the same faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WasiAnswers {
+    None,
+    /// Those that a language's runtime needs.
+    Runtime,
+    /// Also the wall clock.
+    Clock,
+}
+
+impl WasiAnswers {
+    /// What a policy gets if it is staged with this release.
+    pub const NEWEST: Self = Self::Clock;
+
+    /// From the two fields in which it is stored and sent.
+    pub const fn of(answers_wasi: bool, answers_clock: bool) -> Self {
+        match (answers_wasi, answers_clock) {
+            (false, _) => Self::None,
+            (true, false) => Self::Runtime,
+            (true, true) => Self::Clock,
+        }
+    }
+
+    pub fn has_runtime(self) -> bool {
+        self >= Self::Runtime
+    }
+
+    pub fn has_clock(self) -> bool {
+        self >= Self::Clock
+    }
+
+    pub const fn feature(self) -> Feature {
+        match self {
+            Self::None => Feature::Original,
+            Self::Runtime => Feature::WasiAnswers,
+            Self::Clock => Feature::WallClock,
+        }
+    }
 }
 
 impl Description {
+    pub const fn wasi_answers(&self) -> WasiAnswers {
+        WasiAnswers::of(self.answers_wasi, self.answers_clock)
+    }
+
+    #[must_use]
+    pub fn with_wasi_answers(self, answers: WasiAnswers) -> Self {
+        Self { answers_wasi: answers.has_runtime(), answers_clock: answers.has_clock(), ..self }
+    }
+
     /// The newest feature that nodes need to provide the policy's inputs.
     pub fn feature(&self) -> Feature {
         // A new field must not compile without a decision about its feature.
@@ -120,11 +173,11 @@ impl Description {
             extra: _,
             transport: _,
             reads_authors,
-            answers_wasi,
+            answers_wasi: _,
+            answers_clock: _,
         } = self;
         let authors = if *reads_authors { Feature::AuthorFacts } else { Feature::Original };
-        let wasi = if *answers_wasi { Feature::WasiAnswers } else { Feature::Original };
-        self.column_features().fold(authors.max(wasi), Ord::max)
+        self.column_features().fold(authors.max(self.wasi_answers().feature()), Ord::max)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::base::limits::{
 };
 use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
+use crate::policies::decide::WasiAnswers;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::{
     ChangeLogEntry, ChangeSubject, Chunk, ClusterEvent, Digest, Effects, Feature, PolicyEventKind, PolicyStep, Ready,
@@ -76,12 +77,14 @@ impl State {
         Ok(Reply::Received { bytes: chunk.size })
     }
 
-    /// Whether a policy gets answers from WASI if it is staged now. A known policy keeps its behaviour: validators of an
+    /// The answers that a policy gets from WASI if it is staged now. A known policy keeps its behaviour: validators of an
     /// earlier release may run it, and no moment of a change would be the same on all validators.
-    pub fn answers_wasi(&self, policy: &Digest) -> bool {
+    pub fn wasi_answers(&self, policy: &Digest) -> WasiAnswers {
         match self.policies.get(policy) {
-            Some(row) => row.description.answers_wasi,
-            None => self.has(Feature::WasiAnswers),
+            Some(row) => row.description.wasi_answers(),
+            None if self.has(Feature::WallClock) => WasiAnswers::Clock,
+            None if self.has(Feature::WasiAnswers) => WasiAnswers::Runtime,
+            None => WasiAnswers::None,
         }
     }
 

@@ -53,6 +53,7 @@ impl NativePolicy {
             transport: (name == "check").then_some(Transport::Http),
             reads_authors: name == "quota",
             answers_wasi: false,
+            answers_clock: false,
         };
         Self { name: name.into(), numbers, description }
     }

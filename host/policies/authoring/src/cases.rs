@@ -8,6 +8,7 @@
 //! - A batch: the records that a signing policy gets, and the expected verdict on each.
 //! - Replies: what services send to a check, and the expected verdict on each.
 
+use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Fault, FaultKind, LogLine, Slot};
 use kernel::{Settings, Standing};
 use policy::{Engine, Findings, admit, prepare};
@@ -51,7 +52,7 @@ pub struct Case {
     source: Source,
     /// Overrides the config in the file.
     config: Option<String>,
-    answers_wasi: bool,
+    wasi_answers: WasiAnswers,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,7 +134,7 @@ pub fn cases(text: &str) -> Result<Vec<Case>, CaseError> {
     let cases: Vec<Case> = file
         .case
         .into_iter()
-        .map(|keys| Case { keys, source: source.clone(), config: None, answers_wasi: true })
+        .map(|keys| Case { keys, source: source.clone(), config: None, wasi_answers: WasiAnswers::NEWEST })
         .collect();
 
     for case in &cases {
@@ -165,8 +166,8 @@ impl Case {
 
     /// The same case of one call, with the behaviour of WASI under which a cluster made that call.
     #[must_use]
-    pub fn with_wasi_answers(self, answers_wasi: bool) -> Self {
-        Self { answers_wasi, ..self }
+    pub fn with_wasi_answers(self, wasi_answers: WasiAnswers) -> Self {
+        Self { wasi_answers, ..self }
     }
 
     fn error(&self, message: impl Into<String>) -> CaseError {
@@ -359,7 +360,7 @@ impl Case {
         if self.is_call() {
             // `prepare` skips the self-test of `admit`: a case with one call may show why the policy fails that test.
             let policy = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
-            return self.run_call(slot, &config, settings, &policy.with_wasi_answers(self.answers_wasi));
+            return self.run_call(slot, &config, settings, &policy.with_wasi_answers(self.wasi_answers));
         }
 
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;

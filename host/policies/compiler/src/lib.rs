@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 
 use config::builtin;
 use net::keys::NodeKey;
-use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions};
+use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions, UserCompiler};
 
 /// The hidden command that makes this program a compiler: see [`policy::compile_for_parent`].
 pub const COMMAND: &str = "compile-component";
 /// Folder of the cache, in the data folder.
-const FOLDER: &str = "compiled";
+pub const FOLDER: &str = "compiled";
 /// Context string from which the cache's key is derived.
 const PURPOSE: &[u8] = b"pingward compiled cache 1";
 /// Maximum number of compiler threads for a policy author. More threads gain little, and each one uses part of the
@@ -29,21 +29,21 @@ const SELF: &str = "/proc/self/exe";
 /// A compiler in a child process, for a node. The running program must support [`COMMAND`], as `pingward` does, because
 /// the child runs the same program.
 pub fn node_compiler() -> Compiler {
-    compiler_with(CompileLimits::default())
+    Compiler::Child(child_with(CompileLimits::default()))
 }
 
-/// A compiler for a policy author. It uses more threads, because the author waits for the result and this machine runs
-/// no rounds.
-pub fn author_compiler() -> Compiler {
+/// A compiler for commands. It uses more threads, because its user waits for the result. See [`UserCompiler`].
+pub fn user_compiler(open_cache: fn() -> Option<Cache>, announce: fn(usize)) -> Compiler {
     let threads = std::thread::available_parallelism().map_or(1, |all| all.get().min(MAX_AUTHOR_THREADS));
-    compiler_with(CompileLimits { threads: u8::try_from(threads).unwrap_or(1), ..CompileLimits::default() })
+    let child = child_with(CompileLimits { threads: u8::try_from(threads).unwrap_or(1), ..CompileLimits::default() });
+    Compiler::ForUser(UserCompiler { child, open_cache, announce })
 }
 
-fn compiler_with(limits: CompileLimits) -> Compiler {
+fn child_with(limits: CompileLimits) -> Child {
     let own_file = Path::new(SELF);
     let program = if own_file.exists() { Ok(own_file.to_owned()) } else { std::env::current_exe() };
     let program = program.unwrap_or_else(|_| PathBuf::from("pingward"));
-    Compiler::Child(Child { program, arguments: vec![COMMAND.into()], limits })
+    Child { program, arguments: vec![COMMAND.into()], limits }
 }
 
 /// The cache in a node's data folder. The key that authenticates it is derived from the node's own key, so there is no

@@ -74,7 +74,7 @@ impl ReplayPolicies {
 impl Policies for ReplayPolicies {
     fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, Box<dyn Error>> {
         let prepared = self.compiled.get(&policy).cloned().unwrap_or_else(|| self.compile(state, policy))?;
-        let prepared = prepared.with_wasi_answers(state.answers_wasi(&policy));
+        let prepared = prepared.with_wasi_answers(state.wasi_answers(&policy));
 
         let limits = state.meta.settings.policy_limits();
         Ok(Box::new(prepared.with_limits(LimitSettings {

@@ -24,6 +24,7 @@ use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
 use kernel::base::plain;
 use kernel::checks::result::Verdict;
 use kernel::policies::columns::{EXTRA, is_extra};
+use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Description, FaultKind, LimitSettings, PolicyLimits, Slot};
 use wasmtime::component::Component;
 use wasmtime::component::types::ComponentItem;
@@ -97,21 +98,21 @@ pub fn admit(
     config: &str,
     limits: &LimitSettings,
 ) -> Result<Admitted, Findings> {
-    admit_for_cluster(engine, slot, bytes, config, limits, true)
+    admit_for_cluster(engine, slot, bytes, config, limits, WasiAnswers::NEWEST)
 }
 
-/// Like [`admit`], for a cluster that may not [answer WASI](kernel::State::answers_wasi).
+/// Like [`admit`], for a cluster that may not [answer WASI](kernel::State::wasi_answers).
 pub fn admit_for_cluster(
     engine: &Engine,
     slot: Slot,
     bytes: &[u8],
     config: &str,
     limits: &LimitSettings,
-    answers_wasi: bool,
+    answers: WasiAnswers,
 ) -> Result<Admitted, Findings> {
     let component = check_contract(engine, slot, bytes)?;
     check_resources(&component, limits)?;
-    let program = check_start(engine, slot, &component, limits, answers_wasi)?;
+    let program = check_start(engine, slot, &component, limits, answers)?;
     let imports_wasi = program.imports_wasi();
     let description = check_config(&program, config, limits)?;
     check_description(slot, &description, limits)?;
@@ -141,7 +142,7 @@ pub fn prepare(
     limits: &LimitSettings,
 ) -> Result<PreparedPolicy, Findings> {
     let component = check_contract(engine, slot, bytes)?;
-    let program = check_start(engine, slot, &component, &PERMISSIVE_LIMITS, true)?;
+    let program = check_start(engine, slot, &component, &PERMISSIVE_LIMITS, WasiAnswers::NEWEST)?;
     let description = check_config(&program, config, &PERMISSIVE_LIMITS)?;
     Ok(PreparedPolicy::new(Arc::new(program), description, *limits))
 }
@@ -356,14 +357,14 @@ fn check_start(
     slot: Slot,
     component: &Component,
     limits: &LimitSettings,
-    answers_wasi: bool,
+    answers: WasiAnswers,
 ) -> Result<Program, Findings> {
     let type_hint =
         format!("build it against the {} of this release: its types must match exactly", contract::file(slot));
     let type_hint = type_hint.as_str();
     let program = Program::link(engine, slot, component)
         .map_err(|error| Findings::one("start", plain::shortened(&format!("{error:#}"), 300), type_hint))?
-        .with_wasi_answers(answers_wasi);
+        .with_wasi_answers(answers);
 
     match program.instantiate(&empty_call_limits(limits)).result {
         Ok(()) => Ok(program),

@@ -18,6 +18,7 @@ use std::time::SystemTime;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::Digest;
 use kernel::base::format::hex;
+use kernel::base::limits::COMPONENT_BYTES;
 use parking_lot::Mutex;
 use sha2::Sha256;
 
@@ -30,6 +31,8 @@ pub const CACHE_FILES: usize = 32;
 pub const CACHE_BYTES: u64 = 4 * ARTEFACT_BYTES as u64;
 /// Extension of cached files.
 const EXTENSION: &str = "compiled";
+/// Extension of the components themselves, which their digest in the name authenticates.
+const COMPONENT_EXTENSION: &str = "wasm";
 /// Extension of a file that is still being written.
 const DRAFT_EXTENSION: &str = "draft";
 /// Domain separation: no other use of the key produces the same tag.
@@ -90,8 +93,21 @@ impl Cache {
 
     /// Marks the code of a component as recently used, if it is cached.
     pub(crate) fn touch(&self, component: Digest, engine: &Fingerprint) {
-        let _best_effort =
-            File::open(self.path(component, engine)).and_then(|file| file.set_modified(SystemTime::now()));
+        for path in [self.path(component, engine), self.component_path(component)] {
+            let _best_effort = File::open(path).and_then(|file| file.set_modified(SystemTime::now()));
+        }
+    }
+
+    /// A component, if it is stored and undamaged.
+    pub(crate) fn component(&self, digest: Digest) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let file = File::open(self.component_path(digest)).ok()?;
+        file.take(COMPONENT_BYTES as u64).read_to_end(&mut bytes).ok()?;
+        (Digest::of(&bytes) == digest).then_some(bytes)
+    }
+
+    pub(crate) fn put_component(&self, bytes: &[u8]) {
+        self.store(&self.component_path(Digest::of(bytes)), &[bytes]);
     }
 
     /// Warns about an unusable file and removes it.
@@ -101,25 +117,28 @@ impl Cache {
         let _best_effort = fs::remove_file(&path);
     }
 
-    /// Stores code, and removes the least recently used files beyond the limits.
     pub(crate) fn put(&self, component: Digest, engine: &Fingerprint, code: &[u8]) {
+        let tag: [u8; TAG_BYTES] = self.tag(component, engine, code).finalize().into_bytes().into();
+        self.store(&self.path(component, engine), &[&tag, code]);
+    }
+
+    /// Writes a file, and removes the least recently used ones beyond the limits.
+    fn store(&self, path: &Path, parts: &[&[u8]]) {
         let _writing = self.writing.lock();
-        let path = self.path(component, engine);
-        if let Err(error) = self.write(&path, component, engine, code) {
-            (self.warn)(&path, &format!("cannot write the file: {error}; the next start compiles the component again"));
+        if let Err(error) = self.write(path, parts) {
+            (self.warn)(path, &format!("cannot write the file: {error}; the next start compiles the component again"));
         }
         self.evict();
     }
 
-    fn write(&self, path: &Path, component: Digest, engine: &Fingerprint, code: &[u8]) -> io::Result<()> {
+    fn write(&self, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
         let draft = path.with_extension(DRAFT_EXTENSION);
         // A draft may be left over from a crash. Usually there is none, and this fails.
         let _best_effort = fs::remove_file(&draft);
 
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-        let tag: [u8; TAG_BYTES] = self.tag(component, engine, code).finalize().into_bytes().into();
-        let written = file.write_all(&tag).and_then(|()| file.write_all(code)).and_then(|()| file.sync_all());
+        let written = parts.iter().try_for_each(|part| file.write_all(part)).and_then(|()| file.sync_all());
 
         let renamed = written.and_then(|()| fs::rename(&draft, path));
         if renamed.is_err() {
@@ -135,7 +154,7 @@ impl Cache {
             if path.extension().is_some_and(|ending| ending == DRAFT_EXTENSION) {
                 // No draft is in use: this runs after writing, and only one file is written at a time.
                 let _best_effort = fs::remove_file(&path);
-            } else if path.extension().is_some_and(|ending| ending == EXTENSION)
+            } else if path.extension().is_some_and(|ending| ending == EXTENSION || ending == COMPONENT_EXTENSION)
                 && let Ok(metadata) = fs::symlink_metadata(&path)
             {
                 files.push((metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH), path, metadata.len()));
@@ -158,6 +177,10 @@ impl Cache {
     fn path(&self, component: Digest, engine: &Fingerprint) -> PathBuf {
         let engine = hex(engine.get(..8).unwrap_or_default()).to_string();
         self.dir.join(format!("{}-{engine}.{EXTENSION}", hex(&component.0)))
+    }
+
+    fn component_path(&self, component: Digest) -> PathBuf {
+        self.dir.join(format!("{}.{COMPONENT_EXTENSION}", hex(&component.0)))
     }
 
     fn tag(&self, component: Digest, engine: &Fingerprint, code: &[u8]) -> Hmac<Sha256> {

@@ -25,8 +25,8 @@ use kernel::base::plain;
 use kernel::policies::upload::is_large;
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::cache::Cache;
 use crate::engine::Reservation;
-
 use crate::finding::Findings;
 
 pub(crate) mod child;
@@ -54,6 +54,23 @@ pub enum Compiler {
     InProcess,
     /// In a separate process with limits.
     Child(Child),
+    /// Like [`Self::Child`], for the commands of a user, which share one cache.
+    ForUser(UserCompiler),
+}
+
+/// Compiles a slow component once for all commands of a user.
+#[derive(Clone, Debug)]
+pub struct UserCompiler {
+    pub child: Child,
+    /// `None` if the user has no usable folder. Only a slow component makes it create one.
+    pub open_cache: fn() -> Option<Cache>,
+    /// Gets the size of a slow component when its compilation begins.
+    pub announce: fn(usize),
+}
+
+/// Whether a component of this size compiles in a fraction of a second, as all built-in ones do.
+pub const fn compiles_quickly(size: usize) -> bool {
+    size < 512 << 10
 }
 
 /// A program that calls [`compile_for_parent`](crate::compile_for_parent) when it is started with these arguments.

@@ -105,6 +105,7 @@ pub(crate) fn description(description: types::Description) -> Description {
         transport: None,
         reads_authors: false,
         answers_wasi: false,
+        answers_clock: false,
     }
 }
 

@@ -23,7 +23,7 @@ use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, Wa
 
 use crate::cache::Cache;
 use crate::compile::child::{self, panic_message};
-use crate::compile::{Child, CompileError, Compiler, check_build_can_compile};
+use crate::compile::{Child, CompileError, Compiler, UserCompiler, check_build_can_compile, compiles_quickly};
 use crate::sandbox::{
     EVALUATIONS, EvaluationGate, INSTANCES, MEMORIES, RESIDENT_BYTES, STACK_BYTES, TABLE_ELEMENTS, TABLES,
 };
@@ -152,6 +152,18 @@ impl Engine {
         }
     }
 
+    /// Keeps a component itself in the cache, for a node that would have to download it again.
+    pub fn store_component(&self, bytes: &[u8]) {
+        if let Some(cache) = &self.inner.options.cache {
+            cache.put_component(bytes);
+        }
+    }
+
+    /// A component that [`Self::store_component`] has kept.
+    pub fn stored_component(&self, digest: Digest) -> Option<Vec<u8>> {
+        self.inner.options.cache.as_ref()?.component(digest)
+    }
+
     /// Loads a component. If it must be compiled, this blocks while another thread compiles one of its size.
     pub(crate) fn load(&self, bytes: &[u8]) -> Result<Component, CompileError> {
         let digest = Digest::of(bytes);
@@ -198,6 +210,7 @@ impl Engine {
         let code = match &options.compiler {
             _ if options.trusted.contains(&bytes) => self.trusted_code(digest, bytes)?,
             Compiler::Child(child) => self.compile_in_child(child, bytes)?,
+            Compiler::ForUser(user) => self.compile_for_user(user, digest, bytes)?,
             Compiler::InProcess => self.compile_in_process(bytes)?,
         };
         let component = self.load_machine_code(&code).map_err(|error| CompileError::Refused(format!("{error:#}")))?;
@@ -215,6 +228,29 @@ impl Engine {
             Entry::Occupied(code) => Ok(code.get().clone()),
             Entry::Vacant(place) => Ok(place.insert(self.compile_in_process(bytes)?).clone()),
         }
+    }
+
+    fn compile_for_user(&self, user: &UserCompiler, digest: Digest, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
+        /// The demo has an engine for each node, and all need the same component at once.
+        static COMPILING: Mutex<()> = Mutex::new(());
+
+        if compiles_quickly(bytes.len()) {
+            return self.compile_in_child(&user.child, bytes);
+        }
+
+        let _compiling = COMPILING.lock();
+        let cache = (user.open_cache)();
+        let cached = cache.as_ref().and_then(|cache| cache.get(digest, &self.inner.fingerprint));
+        if let Some(code) = cached.filter(|code| self.load_machine_code(code).is_ok()) {
+            return Ok(code);
+        }
+
+        (user.announce)(bytes.len());
+        let code = self.compile_in_child(&user.child, bytes)?;
+        if let Some(cache) = cache {
+            cache.put(digest, &self.inner.fingerprint, &code);
+        }
+        Ok(code)
     }
 
     fn compile_in_child(&self, child: &Child, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {

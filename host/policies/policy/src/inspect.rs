@@ -121,5 +121,6 @@ fn truncate_texts(description: Description) -> Description {
         transport: description.transport,
         reads_authors: description.reads_authors,
         answers_wasi: description.answers_wasi,
+        answers_clock: description.answers_clock,
     }
 }

@@ -27,13 +27,13 @@ mod wasi;
 pub mod contract;
 mod convert;
 
-pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, SyntheticRehearsal};
+pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, RehearsalResult, SyntheticRehearsal};
 pub use admit::self_test::round_calls;
 pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster, prepare};
 pub use annotations::annotation;
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};
 pub use compile::child::compile_for_parent;
-pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler};
+pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler, UserCompiler, compiles_quickly};
 pub use engine::{Engine, EngineError, EngineOptions, engine_name};
 pub use finding::{Finding, Findings};
 pub use inspect::{DescribeError, Inspection, inspect};

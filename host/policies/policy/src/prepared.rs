@@ -10,6 +10,7 @@ use kernel::checks::exchange::{REQUEST_BYTES, Reply, Request, Seed};
 use kernel::checks::result::Verdict;
 use kernel::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward, Slot,
+    WasiAnswers,
 };
 use kernel::records::review::Review;
 use wasmtime::component::{Component, Linker};
@@ -34,10 +35,10 @@ const REQUEST_OUTPUT_BYTES: u64 = 2 * REQUEST_BYTES as u64;
 #[derive(Clone)]
 pub(crate) struct Program {
     engine: Engine,
-    /// `None` if the component does not import WASI.
-    with_answers: Option<Arc<World>>,
-    without_answers: Arc<World>,
-    answers_wasi: bool,
+    /// One for each kind of answers that makes a difference to the component, in their order.
+    worlds: Arc<[(WasiAnswers, World)]>,
+    /// The index of the one in use.
+    current: usize,
 }
 
 enum World {
@@ -82,34 +83,42 @@ impl World {
 impl Program {
     /// Links a component, with the answers of WASI. The error names a missing or mismatched import or export.
     pub(crate) fn link(engine: &Engine, slot: Slot, component: &Component) -> wasmtime::Result<Self> {
-        let link = |calls: Calls<'_>| World::link(engine, slot, component, calls).map(Arc::new);
-        let without_answers = link(Calls::Fail(wasi::STAGED_EARLIER))?;
+        let link = |calls: Calls<'_>| World::link(engine, slot, component, calls);
+        let mut worlds = vec![(WasiAnswers::None, link(Calls::Fail(wasi::STAGED_EARLIER))?)];
 
-        let mut with_answers = None;
-        if imports(engine, component).iter().any(|name| is_wasi(name)) {
+        let imports = imports(engine, component);
+        let imports_wasi = imports.iter().any(|name| is_wasi(name));
+        let imports_clock = imports.iter().any(|name| name.starts_with(wasi::WALL_CLOCK));
+        let useful = [imports_wasi.then_some(WasiAnswers::Runtime), imports_clock.then_some(WasiAnswers::Clock)];
+
+        for answers in useful.into_iter().flatten() {
             // Release 0.10.0 admitted imports of any type, so a wrong one must not keep a policy from loading.
-            with_answers = Some(link(Calls::Answer).or_else(|error| {
+            let world = link(Calls::Answer(answers)).or_else(|error| {
                 let error = plain::shortened(&format!("{error:#}"), 300);
                 link(Calls::Fail(&format!("its imports differ from WASI 0.2: {error}")))
-            })?);
+            })?;
+            worlds.push((answers, world));
         }
 
-        Ok(Self { engine: engine.clone(), answers_wasi: with_answers.is_some(), with_answers, without_answers })
+        Ok(Self { engine: engine.clone(), current: worlds.len() - 1, worlds: worlds.into() })
     }
 
-    pub(crate) const fn imports_wasi(&self) -> bool {
-        self.with_answers.is_some()
+    pub(crate) fn imports_wasi(&self) -> bool {
+        self.worlds.len() > 1
     }
 
-    pub(crate) fn with_wasi_answers(&self, answers_wasi: bool) -> Self {
-        Self { answers_wasi: answers_wasi && self.imports_wasi(), ..self.clone() }
+    /// Gives it those of `answers` that it has a use for.
+    pub(crate) fn with_wasi_answers(&self, answers: WasiAnswers) -> Self {
+        let current = self.worlds.iter().skip(1).filter(|(linked, _)| *linked <= answers).count();
+        Self { current, ..self.clone() }
+    }
+
+    fn linked(&self) -> &(WasiAnswers, World) {
+        self.worlds.get(self.current).expect("`current` counts the worlds after the first")
     }
 
     fn world(&self) -> &World {
-        match &self.with_answers {
-            Some(world) if self.answers_wasi => world,
-            _ => &self.without_answers,
-        }
+        &self.linked().1
     }
 
     /// Creates an instance and drops it, which checks the types and runs the guest's start function.
@@ -150,15 +159,14 @@ impl Program {
             Ok(description.map(|description| Ok(Description { reads_authors, ..convert::description(description) })))
         }));
 
-        if let Ok(description) = &mut run.result {
-            description.answers_wasi = self.answers_wasi;
-        }
+        run.result = run.result.map(|description| description.with_wasi_answers(self.linked().0));
         run
     }
 
     fn settle(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Reward> {
         let World::Reward(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
+            store.data_mut().wasi.time_ms = call.round.now_ms;
             let extra = convert::extra(call.members);
             let round = convert::round(call.round);
             let members = convert::members(call.members, &extra);
@@ -171,6 +179,7 @@ impl Program {
     fn judge(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Judgement> {
         let World::Ban(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
+            store.data_mut().wasi.time_ms = call.round.now_ms;
             let extra = convert::extra(call.members);
             let round = convert::round(call.round);
             let members = convert::members(call.members, &extra);
@@ -189,6 +198,7 @@ impl Program {
                 )));
             };
             return self.engine.run(limits, |store| {
+                store.data_mut().wasi.time_ms = review.context.ordered_ms;
                 let instance = world.instantiate(&mut *store)?;
                 instance.pingward_authors_signing().call_review(store, review.config, &records, context)
             });
@@ -196,6 +206,7 @@ impl Program {
 
         let World::Signing(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
+            store.data_mut().wasi.time_ms = review.context.ordered_ms;
             let records = convert::records(review.records);
             let instance = world.instantiate(&mut *store)?;
             let policy = instance.pingward_policy_signing();
@@ -212,6 +223,7 @@ impl Program {
     ) -> Evaluation<Vec<Request>> {
         let World::Check(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
+            store.data_mut().wasi.time_ms = now_ms;
             let seeds: Vec<&[u8]> = seeds.iter().map(Seed::as_slice).collect();
             let instance = world.instantiate(&mut *store)?;
             let requests = instance.pingward_check_check().call_prepare(store, config, now_ms, &seeds)?;
@@ -222,6 +234,7 @@ impl Program {
     fn judge_replies(&self, config: &str, replies: &[Reply], limits: &PolicyLimits) -> Evaluation<Vec<Verdict>> {
         let World::Check(world) = self.world() else { return self.wrong_slot() };
         flatten(self.engine.run(limits, |store| {
+            store.data_mut().wasi.time_ms = replies.iter().map(|reply| reply.received_us / 1_000).max().unwrap_or(0);
             let headers = convert::headers(replies);
             let replies = convert::replies(replies, &headers);
             let instance = world.instantiate(&mut *store)?;
@@ -259,10 +272,10 @@ impl PreparedPolicy {
         Self { limits, ..self.clone() }
     }
 
-    /// The same policy, with the [`Description::answers_wasi`] that a cluster has stored for it.
-    pub fn with_wasi_answers(&self, answers_wasi: bool) -> Self {
-        let program = self.program.with_wasi_answers(answers_wasi);
-        let description = Description { answers_wasi: program.answers_wasi, ..self.description.clone() };
+    /// The same policy, with the [`Description::wasi_answers`] that a cluster has stored for it.
+    pub fn with_wasi_answers(&self, answers: WasiAnswers) -> Self {
+        let program = self.program.with_wasi_answers(answers);
+        let description = self.description.clone().with_wasi_answers(program.linked().0);
         Self::new(Arc::new(program), description, self.limits)
     }
 

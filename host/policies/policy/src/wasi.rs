@@ -2,6 +2,7 @@
 //! other function ends the call. A policy thus runs with any standard library, and learns nothing about the machine.
 
 use kernel::base::plain;
+use kernel::policies::decide::WasiAnswers;
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, Linker, ResourceType};
 
@@ -16,9 +17,15 @@ mod panics;
 pub(crate) use answers::{Exit, WasiState};
 pub(crate) use output::Stream;
 
+/// The interface of the date and time, without its version.
+pub(crate) const WALL_CLOCK: &str = "wasi:clocks/wall-clock";
+
 /// Why a function has no answer in any policy.
-const FORBIDDEN: &str = "a policy has no wall clock, files, input or network. Use the time that the call passes";
-/// Why no function has an answer in a policy without [`answers_wasi`](kernel::policies::decide::Description).
+const FORBIDDEN: &str = "a policy has no files, input or network";
+/// The same for [`WasiAnswers::Runtime`].
+const FORBIDDEN_WITH_CLOCK: &str =
+    "a policy has no wall clock, files, input or network. Use the time that the call passes";
+/// Why no function has an answer with [`WasiAnswers::None`].
 pub(crate) const STAGED_EARLIER: &str = "every call of WASI fails in a policy that is staged while a super runs 0.10.0. \
     In Rust, printing, a panic and `HashMap` call WASI. Upgrade all supers, then stage a new version of the policy";
 
@@ -26,7 +33,7 @@ pub(crate) const STAGED_EARLIER: &str = "every call of WASI fails in a policy th
 #[derive(Clone, Copy)]
 pub(crate) enum Calls<'a> {
     /// The functions of `answers` return, and all others fail.
-    Answer,
+    Answer(WasiAnswers),
     /// All functions fail, for this reason.
     Fail(&'a str),
 }
@@ -46,8 +53,9 @@ pub(crate) fn link(linker: &mut Linker<Guest>, component: &Component, calls: Cal
             let ComponentItem::ComponentFunc(_) = export.ty else { continue };
 
             let reason = match calls {
-                Calls::Answer if answers::link(&mut linked, interface, name)? => continue,
-                Calls::Answer => FORBIDDEN,
+                Calls::Answer(given) if answers::link(&mut linked, interface, name, given)? => continue,
+                Calls::Answer(given) if given.has_clock() => FORBIDDEN,
+                Calls::Answer(_) => FORBIDDEN_WITH_CLOCK,
                 Calls::Fail(reason) => reason,
             };
             let text = fault_text(interface, name, reason);

@@ -60,3 +60,13 @@ pub struct SuperPart {
     pub in_memory: bool,
     pub metrics: Arc<SuperMetrics>,
 }
+
+impl SuperPart {
+    /// The supers without a report in the last round, and this one while it compiles an active policy.
+    pub fn seats_outside_rounds(&self, state: &kernel::State) -> Vec<kernel::Seat> {
+        let is_compiling = self.policies.is_compiling_active(state);
+        let outside =
+            state.meta.seats.iter().filter(|row| !row.reported || is_compiling && row.holder.node == self.node);
+        outside.map(|row| row.seat).collect()
+    }
+}

@@ -32,12 +32,13 @@ mod waiting;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use api::problem::{Code, Problem};
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::policies::upload::is_large;
-use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat};
+use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat, State};
 use parking_lot::RwLock;
 use policy::{Engine, Findings, PreparedPolicy};
 use tokio::task::JoinError;
@@ -61,10 +62,15 @@ struct Inner {
     node: NodeId,
     engine: Engine,
     prepared: RwLock<BTreeMap<Digest, Preparation>>,
-    /// Allows one change at a time: two reloads would mix their uploads and activations.
+    /// Keeps two reloads from mixing their activations. Requests do not take it, and nothing slow happens under it.
     change_lock: tokio::sync::Mutex<()>,
-    /// Takes its place for staging a large candidate, so that an urgent correction does not wait for minutes.
-    large_candidate_lock: tokio::sync::Mutex<()>,
+    /// One upload at a time for small components, and one for large ones, which must not delay an urgent correction.
+    small_upload_lock: tokio::sync::Mutex<()>,
+    large_upload_lock: tokio::sync::Mutex<()>,
+    /// Whether something compiles the policies that are missing, as it does from a super's start on.
+    compiles_missing: AtomicBool,
+    /// Makes [`PolicyManager::run`] try failed compilations again.
+    retry: tokio::sync::watch::Sender<()>,
     /// `None` until the start has loaded the config. Code that also reads the state takes this lock first.
     file: parking_lot::Mutex<Option<config_file::LoadedFile>>,
     /// The time limit of policies that a test has set.
@@ -122,7 +128,10 @@ impl PolicyManager {
             engine,
             prepared: RwLock::default(),
             change_lock: tokio::sync::Mutex::new(()),
-            large_candidate_lock: tokio::sync::Mutex::new(()),
+            small_upload_lock: tokio::sync::Mutex::new(()),
+            large_upload_lock: tokio::sync::Mutex::new(()),
+            compiles_missing: AtomicBool::new(false),
+            retry: tokio::sync::watch::Sender::new(()),
             file: parking_lot::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
             deadline_ms: RwLock::new(None),
@@ -151,6 +160,16 @@ impl PolicyManager {
             Some(Preparation::Ready(prepared)) => Some(prepared.clone()),
             Some(Preparation::Failed { .. }) | None => None,
         })
+    }
+
+    /// Whether a policy of the state still waits for its first compilation since this super has started.
+    pub fn is_compiling(&self, policy: &Digest) -> bool {
+        self.inner.compiles_missing.load(Ordering::Relaxed) && !self.read_prepared(|all| all.contains_key(policy))
+    }
+
+    /// Whether this super cannot settle a round yet, because it is compiling an active policy.
+    pub fn is_compiling_active(&self, state: &State) -> bool {
+        Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.active).any(|policy| self.is_compiling(&policy))
     }
 
     /// The components whose cached code must outlast any number of candidates.

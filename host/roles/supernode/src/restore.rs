@@ -260,7 +260,7 @@ fn write_cluster(
         warnings.push(format!("cannot move {}: {error}; move it away before the next restore", old.display()));
         None
     });
-    warnings.extend(old_folders::take_back_notifications(&config.data_dir).err());
+    warnings.extend(old_folders::take_back_own_files(&config.data_dir).err());
 
     let round = cluster.meta.settled;
     let report = RestoreStatus::of(&cluster).unconfirmed;

@@ -1,17 +1,20 @@
 //! Prepares the signing policies that a super sends, and reports the results to it.
 //!
-//! A large component arrives over a connection of its own, so batches and heartbeats do not wait for it.
+//! A large component arrives over a connection of its own, so batches and heartbeats do not wait for it. It is kept on disk,
+//! so a restart downloads nothing.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::Digest;
 use kernel::base::limits::{COMPONENT_BYTES, STAGE_S};
+use kernel::policies::decide::WasiAnswers;
 use net::call::{CallError, answer_within};
 use net::dial::Dialer;
 use net::retry::RetryDelay;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::spawn_blocking;
 use wire::pb;
 use wire::pb::statements_client::StatementsClient;
 use wire::records::{FromValidator, write_validator_message};
@@ -30,13 +33,8 @@ pub(crate) struct PolicyLoader {
     dialer: Dialer,
     source: PeerAddress,
     out: mpsc::Sender<pb::FromValidator>,
-    /// Locked during a download. While a component is being prepared, policies with other configs share it.
-    last_download: Mutex<Weak<Download>>,
-}
-
-struct Download {
-    digest: Digest,
-    bytes: Vec<u8>,
+    /// Is closed when the large policy that came last has been prepared.
+    last_turn: parking_lot::Mutex<Option<oneshot::Receiver<()>>>,
 }
 
 impl PolicyLoader {
@@ -46,7 +44,7 @@ impl PolicyLoader {
         source: PeerAddress,
         out: mpsc::Sender<pb::FromValidator>,
     ) -> Arc<Self> {
-        Arc::new(Self { signer, dialer, source, out, last_download: Mutex::default() })
+        Arc::new(Self { signer, dialer, source, out, last_turn: parking_lot::Mutex::default() })
     }
 
     pub(crate) async fn prepare(
@@ -54,40 +52,63 @@ impl PolicyLoader {
         policy: Digest,
         component: Vec<u8>,
         config: String,
-        answers_wasi: bool,
+        wasi_answers: WasiAnswers,
     ) {
-        let error = self.signer.prepare(policy, component, config, answers_wasi).await.err().map(|why| why.to_string());
+        let error = self.signer.prepare(policy, component, config, wasi_answers).await.err().map(|why| why.to_string());
         if let Some(why) = &error {
             tracing::error!(%policy, why, "signing policy cannot run on this validator");
         }
         self.report(policy, error).await;
     }
 
-    pub(crate) async fn download_and_prepare(
+    /// Large policies take turns in the order of these calls, because the leader sends the active one first.
+    pub(crate) fn prepare_large(
         self: Arc<Self>,
         policy: Digest,
         component: Digest,
         config: String,
-        answers_wasi: bool,
-    ) {
-        // Each new leader sends all policies again.
-        if self.signer.is_prepared(&policy, answers_wasi) {
-            return self.report(policy, None).await;
-        }
+        wasi_answers: WasiAnswers,
+    ) -> impl Future<Output = ()> + use<> {
+        let (turn, ended) = oneshot::channel();
+        let earlier = self.last_turn.lock().replace(ended);
 
-        let download = tokio::select! {
-            download = self.download(component) => download,
-            // The next stream starts the download again.
-            () = self.out.closed() => return,
-        };
-        self.prepare(policy, download.bytes.clone(), config, answers_wasi).await;
+        async move {
+            let _turn = turn;
+            // Each new leader sends all policies again.
+            let is_prepared = self.signer.is_prepared(&policy, wasi_answers);
+            // Another config needs no compiler, and may be urgent.
+            let is_compiled = self.signer.prepared_components().contains(&component);
+
+            let wait = async {
+                if let Some(earlier) = earlier {
+                    let _closed = earlier.await;
+                }
+            };
+            let work = async {
+                if is_prepared {
+                    return self.report(policy, None).await;
+                }
+                tokio::select! {
+                    bytes = self.fetch(component) => Arc::clone(&self).prepare(policy, bytes, config, wasi_answers).await,
+                    // The next stream starts the download again.
+                    () = self.out.closed() => {}
+                }
+            };
+
+            if is_compiled {
+                tokio::join!(wait, work);
+            } else {
+                wait.await;
+                work.await;
+            }
+        }
     }
 
-    /// Retries until the super answers. The signer verifies the digest.
-    async fn download(&self, digest: Digest) -> Arc<Download> {
-        let mut last = self.last_download.lock().await;
-        if let Some(download) = last.upgrade().filter(|download| download.digest == digest) {
-            return download;
+    /// Reads a component from the disk, or downloads it until the super answers. The signer verifies the digest.
+    async fn fetch(&self, digest: Digest) -> Vec<u8> {
+        let engine = self.signer.engine();
+        if let Ok(Some(bytes)) = spawn_blocking(move || engine.stored_component(digest)).await {
+            return bytes;
         }
 
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
@@ -99,9 +120,10 @@ impl PolicyLoader {
             tokio::time::sleep(retry.after_failure()).await;
         };
 
-        let download = Arc::new(Download { digest, bytes });
-        *last = Arc::downgrade(&download);
-        download
+        let engine = self.signer.engine();
+        let copy = bytes.clone();
+        let _best_effort = spawn_blocking(move || engine.store_component(&copy)).await;
+        bytes
     }
 
     async fn request(&self, digest: Digest) -> Result<Vec<u8>, CallError> {

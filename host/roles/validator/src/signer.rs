@@ -28,6 +28,7 @@ use std::time::Duration;
 
 pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
 use futures_util::future::BoxFuture;
+use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use kernel::records::attempts::LostAttempts;
 use kernel::records::order::{Batch, BatchContents};
@@ -296,13 +297,17 @@ impl Signer {
     }
 
     /// Whether a signing policy can run on this validator.
-    pub fn is_prepared(&self, digest: &Digest, answers_wasi: bool) -> bool {
+    pub fn is_prepared(&self, digest: &Digest, wasi_answers: WasiAnswers) -> bool {
         let policies = self.inner.policies.borrow();
         let Some(Preparation::Ready(ready)) = policies.get(digest) else { return false };
-        ready.policy.description().answers_wasi == answers_wasi
+        ready.policy.description().wasi_answers() == wasi_answers
     }
 
-    fn prepared_components(&self) -> Vec<Digest> {
+    pub(crate) fn engine(&self) -> Engine {
+        self.inner.engine.clone()
+    }
+
+    pub(crate) fn prepared_components(&self) -> Vec<Digest> {
         let mut components = Vec::new();
         for preparation in self.inner.policies.borrow().values() {
             if let Preparation::Ready(ready) = preparation {
@@ -318,9 +323,9 @@ impl Signer {
         digest: Digest,
         component: Vec<u8>,
         config: String,
-        answers_wasi: bool,
+        wasi_answers: WasiAnswers,
     ) -> Result<(), PrepareError> {
-        if self.is_prepared(&digest, answers_wasi) {
+        if self.is_prepared(&digest, wasi_answers) {
             return Ok(());
         }
 
@@ -336,7 +341,7 @@ impl Signer {
         let in_use = self.prepared_components();
         let compiled = tokio::task::spawn_blocking(move || {
             engine.keep_cached(&in_use);
-            let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?.with_wasi_answers(answers_wasi);
+            let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?.with_wasi_answers(wasi_answers);
             Ok(Ready { policy, component: component_digest, config: config.into() })
         });
 

@@ -342,16 +342,11 @@ impl SuperStreams {
                     self.stale.notify_one();
                     self.signer.apply_setup(*set);
                 }
-                ToValidator::Policy { digest, component, config, answers_wasi } => {
-                    self.signer.spawn(Arc::clone(&loader).prepare(digest, component, config, answers_wasi));
+                ToValidator::Policy { digest, component, config, wasi_answers } => {
+                    self.signer.spawn(Arc::clone(&loader).prepare(digest, component, config, wasi_answers));
                 }
-                ToValidator::LargePolicy { digest, component, config, answers_wasi } => {
-                    self.signer.spawn(Arc::clone(&loader).download_and_prepare(
-                        digest,
-                        component,
-                        config,
-                        answers_wasi,
-                    ));
+                ToValidator::LargePolicy { digest, component, config, wasi_answers } => {
+                    self.signer.spawn(Arc::clone(&loader).prepare_large(digest, component, config, wasi_answers));
                 }
                 ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
                 ToValidator::BecomeCollector { batch, attempt } => {

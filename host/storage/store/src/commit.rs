@@ -107,7 +107,7 @@ impl Store {
         let replacements = replaced_key::among(writes);
         if let Some(meta) = meta.filter(|meta| meta.level.has(Feature::DeletedRowsInHistory)) {
             bytes.statements.get_or_insert(0);
-            deleted::move_to_history(&transaction, writes, &replacements, meta.applied, &mut bytes)?;
+            deleted::move_to_history(&transaction, writes, &replacements, meta.level, meta.applied, &mut bytes)?;
         }
 
         let level = meta.map(|meta| meta.level).unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::members::Profile;
-use kernel::{LogIndex, RowWrite};
+use kernel::{FeatureLevel, LogIndex, RowWrite};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -18,6 +18,7 @@ pub(crate) fn move_to_history(
     transaction: &WriteTransaction,
     writes: &[RowWrite],
     replacements: &BTreeMap<usize, Replacement>,
+    level: FeatureLevel,
     index: LogIndex,
     bytes: &mut HistoryBytes,
 ) -> Result<(), StoreError> {
@@ -63,7 +64,7 @@ pub(crate) fn move_to_history(
 
             let old = stored(COMPONENTS, &digest.0)?;
             if let Some(row) = components.get(digest).copied().or(old.as_deref()) {
-                bytes.span += past_policy::write_component(transaction, index, digest, row)?;
+                bytes.span += past_policy::write_component(transaction, level, index, digest, row)?;
             }
         }
     }

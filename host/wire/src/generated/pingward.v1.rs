@@ -3127,6 +3127,9 @@ pub mod to_validator {
         /// Whether the policy gets constant answers from WASI. Otherwise every call of WASI is a fault.
         #[prost(bool, tag = "5")]
         pub answers_wasi: bool,
+        /// Whether its wall clock also shows the time of the batch. Otherwise reading that clock is a fault.
+        #[prost(bool, tag = "6")]
+        pub answers_clock: bool,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Batch {

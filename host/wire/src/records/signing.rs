@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kernel::base::limits::OPEN_BATCHES;
 use kernel::policies::decide::LimitSettings;
+use kernel::policies::decide::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::copies::Holdings;
 use kernel::records::order::{Batch, BatchContents};
@@ -110,10 +111,10 @@ pub enum ToValidator {
         /// Its config, exactly in the form that was hashed.
         config: String,
         /// As in the policy's stored description.
-        answers_wasi: bool,
+        wasi_answers: WasiAnswers,
     },
     /// Like [`Self::Policy`], with the digest of a component that would hold up the batches on this stream.
-    LargePolicy { digest: Digest, component: Digest, config: String, answers_wasi: bool },
+    LargePolicy { digest: Digest, component: Digest, config: String, wasi_answers: WasiAnswers },
     /// A batch to judge.
     Batch(Box<Batch>, Box<BatchContents>),
     /// Makes the validator the collector of a batch's signatures.
@@ -248,18 +249,20 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             limits: encode(&set.limits),
             policies: set.policies.iter().map(|digest| digest.0.to_vec()).collect(),
         }),
-        ToValidator::Policy { digest, component, config, answers_wasi } => What::Policy(Policy {
+        ToValidator::Policy { digest, component, config, wasi_answers } => What::Policy(Policy {
             digest: digest.0.to_vec(),
             component: component.clone(),
             config: config.clone(),
-            answers_wasi: *answers_wasi,
+            answers_wasi: wasi_answers.has_runtime(),
+            answers_clock: wasi_answers.has_clock(),
             component_digest: Vec::new(),
         }),
-        ToValidator::LargePolicy { digest, component, config, answers_wasi } => What::Policy(Policy {
+        ToValidator::LargePolicy { digest, component, config, wasi_answers } => What::Policy(Policy {
             digest: digest.0.to_vec(),
             component: Vec::new(),
             config: config.clone(),
-            answers_wasi: *answers_wasi,
+            answers_wasi: wasi_answers.has_runtime(),
+            answers_clock: wasi_answers.has_clock(),
             component_digest: component.0.to_vec(),
         }),
         ToValidator::Batch(batch, contents) => {
@@ -295,13 +298,13 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
             digest: read_digest(&policy.digest)?,
             component: read_digest(&policy.component_digest)?,
             config: policy.config,
-            answers_wasi: policy.answers_wasi,
+            wasi_answers: WasiAnswers::of(policy.answers_wasi, policy.answers_clock),
         },
         What::Policy(policy) => ToValidator::Policy {
             digest: read_digest(&policy.digest)?,
             component: policy.component,
             config: policy.config,
-            answers_wasi: policy.answers_wasi,
+            wasi_answers: WasiAnswers::of(policy.answers_wasi, policy.answers_clock),
         },
         What::Batch(batch) => ToValidator::Batch(
             Box::new(decode(&batch.batch, "a batch that cannot be read")?),

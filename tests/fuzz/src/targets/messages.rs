@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use kernel::checks::service::Service;
+use kernel::policies::decide::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
@@ -134,8 +135,18 @@ fn fuzz_messages_of_validators() {
     messages(sent, |message| records::write_validator_message(&message), records::read_validator_message);
     let received = [
         ToValidator::Welcome { cluster, lost },
-        ToValidator::LargePolicy { digest: policy, component: policy, config: "{}".into(), answers_wasi: true },
-        ToValidator::Policy { digest: policy, component: vec![0; 8], config: "{}".into(), answers_wasi: true },
+        ToValidator::LargePolicy {
+            digest: policy,
+            component: policy,
+            config: "{}".into(),
+            wasi_answers: WasiAnswers::NEWEST,
+        },
+        ToValidator::Policy {
+            digest: policy,
+            component: vec![0; 8],
+            config: "{}".into(),
+            wasi_answers: WasiAnswers::NEWEST,
+        },
         ToValidator::BecomeCollector { batch: 4, attempt: 1 },
     ];
     messages(received, |message| records::write_super_message(&message), records::read_super_message);

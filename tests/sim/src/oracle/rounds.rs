@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::round::{OpenRound, PartialReport, Presence, guard};
+use kernel::round::{OpenRound, PartialReport, Presence, fact, guard};
 use kernel::{ClusterEvent, Command, LogIndex, MemberNumber, NodeId, RoundId, RoundRecord, Settle, Standing};
 
 use crate::MS;
@@ -120,6 +120,10 @@ impl World {
         self.count(if trusted { "rounds trusted" } else { "rounds suspect" });
         self.oracle.settled_us.push(self.now_us);
         self.check_partials(settle);
+        // All simulated followers are honest, and the default ban policy gives a strike for this fact.
+        if settle.report.facts.iter().any(|facts| facts & fact::OUT_OF_TURN != 0) {
+            self.oracle.report_violation(format!("an honest answer was out of turn in round {}", settle.round));
+        }
         let Some(opened_us) = self.oracle.opened_us.get(&(settle.term, settle.round)).copied() else {
             return self.oracle.report_violation(format!(
                 "round {} was settled in term {} and never opened",

@@ -124,7 +124,10 @@ impl World {
                 // The newest walk counts pongs for other rounds as unsolicited.
                 let at = at.or_else(|| process.walks.len().checked_sub(1));
                 if let Some(active) = at.and_then(|at| process.walks.get_mut(at)) {
-                    active.walk.receive_pong(&node, &pong, now_us);
+                    // Some answers arrive twice, as from a follower that repeats them to be sure.
+                    for _ in 0..=u8::from(pong.nonce.is_multiple_of(4)) {
+                        active.walk.receive_pong(&node, &pong, now_us);
+                    }
                 }
             }
             FromFollower::Alive => self.send_to_follower(id, from, stream, ToFollower::Alive.into()),

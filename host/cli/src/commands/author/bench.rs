@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::fault::explain_fault;
 use super::overrides::SettingOverrides;
-use crate::commands::author::component::{create_engine_for, read_component, read_config, rejected, slot_of};
+use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 
 /// Measure the cost of a policy, and compare it with the default policy of its slot
 ///
@@ -60,7 +60,7 @@ impl Bench {
     pub fn run(self) -> Result<(), Failure> {
         let bytes = read_component(&self.file)?;
         let config = read_config(&self.config)?;
-        let engine = create_engine_for(&bytes)?;
+        let engine = create_engine()?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,

@@ -1,4 +1,4 @@
-//! The user's cache of compiled components, with which the commands for authors compile an interpreter only once.
+//! The user's cache of compiled components, with which all commands together compile an interpreter only once.
 //!
 //! The cache is not in the project's folder: it contains native code, and a project may come from somebody else.
 
@@ -10,15 +10,8 @@ use std::path::{Path, PathBuf};
 
 use policy::Cache;
 
-/// Smaller components compile in a fraction of a second, so they are not worth the disk space.
-const MIN_BYTES: usize = 512 << 10;
-
-/// `None` if the component is small, or the user has no usable folder. A cache only saves time, so its errors are not
-/// reported.
-pub fn for_component(bytes: &[u8]) -> Option<Cache> {
-    if bytes.len() < MIN_BYTES {
-        return None;
-    }
+/// `None` if the user has no usable folder. A cache only saves time, so its errors are not reported.
+pub fn open() -> Option<Cache> {
     let folder_in = |variable| env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
     let folder = folder_in("XDG_CACHE_HOME").or_else(|| Some(folder_in("HOME")?.join(".cache")))?.join("pingward");
     let key = read_or_create_key(&folder)?;

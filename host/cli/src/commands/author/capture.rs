@@ -13,12 +13,13 @@ use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{note, pluralize, print};
 use kernel::policies::columns::Inputs;
+use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
 use kernel::{Digest, Settings};
 use serde_json::json;
 
 use super::fault::{smallest_text, write_new_file};
-use crate::commands::author::component::{create_engine_for, read_component};
+use crate::commands::author::component::{create_engine, read_component};
 
 /// Maximum number of rounds in a file.
 const MAX_ROUNDS: u64 = 100;
@@ -169,7 +170,7 @@ fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> Str
 /// Runs the cases. If one fails with the same fault as in its round, it is reduced to the fewest members that cause the
 /// fault. The inner result is an error if a decision differs from the recorded one.
 fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Result<(), Failure>, Failure> {
-    let engine = create_engine_for(bytes)?;
+    let engine = create_engine()?;
     let location = file.display().to_string();
 
     let mut different = 0;
@@ -177,7 +178,7 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
         let parsed_cases = authoring::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
         for parsed_case in parsed_cases {
             let result = parsed_case
-                .with_wasi_answers(case.answers_wasi(bytes))
+                .with_wasi_answers(case.wasi_answers(bytes))
                 .run(&engine, case.inputs.slot, bytes)
                 .map_err(|error| Failure::plain(error.to_string()).at(&location))?;
 
@@ -240,8 +241,9 @@ impl CapturedCase {
     }
 
     /// The round's own component runs as it did in the round, and any other as if it were staged today.
-    fn answers_wasi(&self, component: &[u8]) -> bool {
-        self.view.answers_wasi || Digest::of(component).to_string() != self.view.component
+    fn wasi_answers(&self, component: &[u8]) -> WasiAnswers {
+        let is_own = Digest::of(component).to_string() == self.view.component;
+        if is_own { self.view.wasi_answers() } else { WasiAnswers::NEWEST }
     }
 
     /// Reduces the case to the fewest members that cause its fault.
@@ -255,7 +257,7 @@ impl CapturedCase {
         let limits = inputs.settings.policy_limits();
         let policy = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits)
             .map_err(|findings| Failure::plain(findings.to_string()))?
-            .with_wasi_answers(self.answers_wasi(bytes));
+            .with_wasi_answers(self.wasi_answers(bytes));
         let Some(smallest) = (FailedCall { inputs, names, fault }).minimize(&policy) else { return Ok(()) };
 
         self.fault_text = smallest_text(&smallest);

@@ -1,5 +1,6 @@
 //! `policy check`: checks whether nodes would accept a component.
 
+use api::view::{Rehearsed, to_json};
 use std::path::{Path, PathBuf};
 
 use authoring::FailedCall;
@@ -11,12 +12,12 @@ use commands::text::{pairs, sentences};
 use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
-use policy::{REHEARSAL_TIME, SyntheticRehearsal};
+use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 
 use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text, reasons_text};
 use super::overrides::SettingOverrides;
-use crate::commands::author::component::{create_engine_for, read_component, read_config, rejected, slot_of};
+use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
 ///
@@ -49,7 +50,7 @@ impl Check {
         let settings = self.under.settings()?;
         let limits = settings.policy_limits();
 
-        let engine = create_engine_for(&bytes)?;
+        let engine = create_engine()?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,
@@ -68,7 +69,9 @@ impl Check {
         let description = &admitted.description;
         let rehearsal =
             SyntheticRehearsal { slot, policy: &admitted.policy, config: &config, settings: &settings, classes: &[] };
-        let warnings: Vec<String> = rehearsal.run(REHEARSAL_TIME).iter().map(ToString::to_string).collect();
+        let RehearsalResult { fault, rounds, reached_ban } = rehearsal.run(REHEARSAL_TIME);
+        let rehearsed = Rehearsed { simulated_rounds: Some(rounds), reached_ban, ..Rehearsed::default() };
+        let warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
 
         let mut answer = description_json(description);
         if let Some(fields) = answer.as_object_mut() {
@@ -78,6 +81,7 @@ impl Check {
                 ("component".into(), admitted.component.to_string().into()),
                 ("config".into(), serde_json::from_str(&config).unwrap_or_default()),
                 ("config_digest".into(), admitted.config_digest.to_string().into()),
+                ("rehearsed".into(), to_json(&Slot::OF_ROUNDS.contains(&slot).then_some(rehearsed))),
                 ("warnings".into(), warnings.clone().into()),
             ]);
         }
@@ -92,6 +96,7 @@ impl Check {
         ];
         if Slot::OF_ROUNDS.contains(&slot) {
             rows.extend([("memory", memory_text(description)), ("extra columns", join_or_none(&description.extra))]);
+            rows.push(("rehearsed", rehearsed.text()));
         } else {
             rows.extend(description.transport.map(|transport| ("transport", transport.name().into())));
             rows.push(("reasons", reasons_text(description)));
@@ -135,7 +140,7 @@ pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Set
         Component::File(file) => read_component(file)?,
         Component::Builtin(name) => read_component(Path::new(&format!("builtin:{name}")))?,
     };
-    let admitted = policy::admit(&create_engine_for(&bytes)?, slot, &bytes, &source.config, &settings.policy_limits());
+    let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits());
     admitted
         .map(|_| ())
         .map_err(|findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings))

@@ -13,21 +13,18 @@ use kernel::base::limits::COMPONENT_BYTES;
 use kernel::policies::decide::Slot;
 use kernel::policies::upload::is_large;
 
+/// The engine of every command.
 pub fn create_engine() -> Result<policy::Engine, Failure> {
-    create_engine_with(None)
+    let announce = |size: usize| {
+        if is_large(size) {
+            note(&format!("compiling {} MB; that can take a minute, and is needed only once", size / 1_000_000));
+        }
+    };
+    compiler::engine(user_compiler(announce), None).map_err(|error| Failure::plain(error.to_string()))
 }
 
-/// An engine that keeps the code of this component for the next command, if compiling it takes long.
-pub fn create_engine_for(component: &[u8]) -> Result<policy::Engine, Failure> {
-    if is_large(component.len()) {
-        note(&format!("loading {} MB; the first time, compiling can take a minute", component.len() / 1_000_000));
-    }
-    create_engine_with(super::cache::for_component(component))
-}
-
-fn create_engine_with(cache: Option<policy::Cache>) -> Result<policy::Engine, Failure> {
-    compiler::engine(compiler::author_compiler(), cache)
-        .map_err(|error| Failure::plain(format!("cannot start the engine: {error}")))
+pub fn user_compiler(announce: fn(usize)) -> policy::Compiler {
+    compiler::user_compiler(super::cache::open, announce)
 }
 
 /// A failure that lists the findings: as text, and for programs like the API's problem `not_admitted`.

@@ -11,7 +11,7 @@ use kernel::checks::exchange::Transport;
 use kernel::policies::decide::{Description, Slot};
 use serde_json::Value;
 
-use crate::commands::author::component::{create_engine_for, read_component, read_config, rejected};
+use crate::commands::author::component::{create_engine, read_component, read_config, rejected};
 
 /// Show a component's SHA-256, size, imports, exports and description
 #[derive(Debug, Args)]
@@ -33,7 +33,7 @@ impl Inspect {
         let config = read_config(&self.config)?;
         let location = self.file.display().to_string();
         let limits = Settings::default().policy_limits();
-        match policy::inspect(&create_engine_for(&bytes)?, &bytes, &config, &limits) {
+        match policy::inspect(&create_engine()?, &bytes, &config, &limits) {
             Ok(inspection) => self.output.print(&inspection_json(&inspection), |_| inspection_text(&inspection)),
             Err(findings) => Err(rejected("this is not a component", &findings).at(location)),
         }

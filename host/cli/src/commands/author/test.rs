@@ -17,7 +17,7 @@ use serde_json::json;
 use super::capture::MAX_CASES_BYTES;
 use super::fault::explain_fault;
 use crate::commands::author::check::explain_self_test_fault;
-use crate::commands::author::component::{create_engine_for, read_component, read_config, slot_of};
+use crate::commands::author::component::{create_engine, read_component, read_config, slot_of};
 
 /// Run a policy's test cases, and show where its decisions differ from the expected ones
 ///
@@ -56,7 +56,7 @@ impl Test {
         let config = self.config.as_deref().map(read_config).transpose()?;
         let cases = authoring::cases(&text).map_err(|error| case_failure(&error, &location))?;
 
-        let engine = create_engine_for(&bytes)?;
+        let engine = create_engine()?;
         let slot = match self.slot {
             Some(slot) => slot,
             None => slot_of(&engine, &bytes, &self.file)?,

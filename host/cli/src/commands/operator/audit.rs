@@ -50,8 +50,7 @@ impl Audit {
         store.restore_backup(&backup).map_err(store_failed)?;
         drop(backup);
 
-        let engine = compiler::engine(compiler::author_compiler(), None);
-        let engine = engine.map_err(|error| Failure::plain(error.to_string()))?;
+        let engine = crate::commands::author::component::create_engine()?;
 
         let is_terminal = std::io::stderr().is_terminal();
         let mut shown = None;

@@ -106,6 +106,11 @@ fn members_text(answer: &view::Members) -> String {
     for member in &answer.members {
         if let Some(problem) = &member.problem {
             text.push_str(&format!("\n{} cannot participate: {problem}\n", field(&member.name)));
+        } else if member.in_rounds == Some(false) && member.reachable != Some(false) {
+            text.push_str(&format!(
+                "\n{} takes no part in rounds yet, and may be compiling its policies; wait before you stop another super\n",
+                field(&member.name)
+            ));
         }
     }
     text

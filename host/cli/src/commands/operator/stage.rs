@@ -99,13 +99,24 @@ impl Stage {
         let config = config.unwrap_or_else(|| "{}".into());
         let component = self.file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
-        let component = match component {
-            Some(component) => component,
-            None => active_component(&api, self.slot).await?,
-        };
+        let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
+        let began = Instant::now();
         if config != "{}" {
             note(&publicity_note(self.slot));
         }
+
+        let component = match component {
+            Some(component) => component,
+            None => {
+                let digest = active_component(&api, self.slot).await?;
+                if !self.dry_run
+                    && let Some(answer) = Box::pin(upload::send_digest(&api, &route, &digest, &config)).await?
+                {
+                    return Box::pin(self.finish(&api, answer, began.elapsed())).await;
+                }
+                download_component(&api, &digest).await?
+            }
+        };
 
         if self.dry_run {
             let client = api.clone();
@@ -125,8 +136,6 @@ impl Stage {
             }
         }
 
-        let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
-        let began = Instant::now();
         let answer = Box::pin(upload::send(&api, &route, &component, &config)).await?;
         if self.dry_run {
             return self.connection.output.show(&answer, |answer| dry_run_text(self.slot, answer));
@@ -171,15 +180,19 @@ fn publicity_note(slot: Slot) -> String {
     }
 }
 
-/// Downloads the component of a slot's active policy. With it, a dry run can cover the whole history on this machine.
-async fn active_component(api: &ApiClient, slot: Slot) -> Result<Vec<u8>, Failure> {
+/// The digest of the component of a slot's active policy.
+async fn active_component(api: &ApiClient, slot: Slot) -> Result<String, Failure> {
     let policies: PoliciesView = api.read("/v1/policies").await?;
     let active = policies.slots.get(slot).active.as_ref().ok_or_else(|| {
         Failure::usage(format!("the {slot} slot has no active policy"), "name a component file, or builtin:NAME")
     })?;
+    Ok(active.component.clone())
+}
 
+/// With the component, a dry run can cover the whole history on this machine.
+async fn download_component(api: &ApiClient, digest: &str) -> Result<Vec<u8>, Failure> {
     let api = api.clone();
-    let route = format!("/v1/history/components/{}", active.component);
+    let route = format!("/v1/history/components/{digest}");
     let download = tokio::task::spawn_blocking(move || fetch(&api, &route));
     download.await.map_err(|error| Failure::plain(format!("the download failed: {error}")))?
 }
@@ -200,6 +213,7 @@ fn staged_text(answer: &StagedView) -> String {
         let label = if memory.is_some() { "memory" } else { "strikes" };
         rows.push((label, format!("if it is activated now, {text}")));
     }
+    rows.extend(answer.rehearsed.as_ref().map(|rehearsed| ("rehearsed", rehearsed.text())));
     rows.push(("ready", format!("{ready} of {supers}{others}")));
     rows.extend(answer.approvals.as_ref().map(|approvals| ("approvers", signers_text(approvals))));
 

@@ -170,7 +170,7 @@ impl RecordedCall {
         let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..inputs.settings.policy_limits() };
         let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
             .map_err(|findings| findings.to_string())?
-            .with_wasi_answers(view.answers_wasi);
+            .with_wasi_answers(view.wasi_answers());
         let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its rows")?;
 
         // Whether a call ends in time depends on the machine.

@@ -33,6 +33,9 @@ pub struct MemberView {
     pub silent_ms: Option<u64>,
     /// Why it cannot participate in the group; null if no problem is known.
     pub problem: Option<String>,
+    /// Whether it takes part in rounds. It does not after a start, while it compiles the active policies; other supers see
+    /// that with the next round. Null for a learner.
+    pub in_rounds: Option<bool>,
 }
 
 /// The group of supers.

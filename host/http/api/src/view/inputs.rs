@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kernel::policies::decide::Tariff;
+use kernel::policies::decide::WasiAnswers;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -40,6 +41,9 @@ pub struct InputsView {
     /// Whether the policy got constant answers from WASI. If this is absent, every call of WASI was a fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers_wasi: bool,
+    /// Whether its wall clock showed `now_ms`. If this is absent, reading that clock was a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub answers_clock: bool,
     /// SHA-256 of the policy's complete input, for all members.
     pub input: String,
     /// Time of the settlement, ms since 1970.
@@ -64,6 +68,13 @@ pub struct InputsView {
     pub tariff: Option<TariffView>,
     /// The members, in the order of the policy's input.
     pub members: Vec<InputRow>,
+}
+
+impl InputsView {
+    /// The answers that the policy got from WASI.
+    pub const fn wasi_answers(&self) -> WasiAnswers {
+        WasiAnswers::of(self.answers_wasi, self.answers_clock)
+    }
 }
 
 /// Why a policy's answer was discarded.

@@ -1,5 +1,6 @@
 //! The answers to the upload of a policy, as JSON.
 
+use kernel::base::format::pluralize;
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,45 @@ pub struct StagedView {
     #[serde(default)]
     #[schema(required = true)]
     pub warnings: Vec<String>,
+    /// What the policy was tried on; null for a check.
+    pub rehearsed: Option<Rehearsed>,
+}
+
+/// What a policy was tried on. A fault can hide in any branch that these calls have not reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Rehearsed {
+    /// Rounds with invented members. In some, one member stays down, and another returns. Null for a signing policy.
+    pub simulated_rounds: Option<u64>,
+    /// Rounds of this cluster: the last one, or none. Null for a signing policy.
+    pub past_rounds: Option<u64>,
+    /// Whether the member that stays down was banned. Null unless it is a ban policy.
+    pub reached_ban: Option<bool>,
+    /// Recently signed records. Null unless it is a signing policy.
+    pub records: Option<u64>,
+}
+
+impl Rehearsed {
+    /// Such as "on 56 simulated rounds and the last real one, with a ban".
+    pub fn text(&self) -> String {
+        match self.records {
+            Some(0) => return "on no record, because none was signed lately; use `pingward policy test` first".into(),
+            Some(records) => return format!("on {}", pluralize(&records, "signed record", "signed records")),
+            None => {}
+        }
+
+        let simulated = pluralize(&self.simulated_rounds.unwrap_or(0), "simulated round", "simulated rounds");
+        let past = match self.past_rounds {
+            Some(0) => " and no real one",
+            Some(_) => " and the last real one",
+            None => "",
+        };
+        let ban = match self.reached_ban {
+            Some(true) => ", with a ban",
+            Some(false) => ", in which nobody was banned",
+            None => "",
+        };
+        format!("on {simulated}{past}{ban}")
+    }
 }
 
 /// The result of trying a stored policy.
@@ -61,6 +101,8 @@ pub struct StagedView {
 pub struct PolicyWarnings {
     /// What to know before its activation, as in the answer to its upload.
     pub warnings: Vec<String>,
+    /// What the policy was tried on; null for a check, and while this super is compiling it.
+    pub rehearsed: Option<Rehearsed>,
 }
 
 /// A candidate that was replaced by a newer one.

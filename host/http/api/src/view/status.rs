@@ -180,6 +180,10 @@ pub struct GroupStatus {
     pub voters: Option<usize>,
     /// Number of voters that answer; null if this super does not know.
     pub voters_answering: Option<usize>,
+    /// Number of supers that take no part in rounds, for example while they compile their policies.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub voters_outside_rounds: usize,
     /// Number of validators that are connected to this super.
     // Older releases do not send this field.
     #[schema(value_type = usize)]

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use api::view::{
-    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView,
-    TrialView, name_of, non_empty, replicas,
+    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, PolicyWarnings, RemovedView,
+    ShadowView, StagedView, TrialView, name_of, non_empty, replicas,
 };
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, FromRequest as _, Multipart, Request, State};
@@ -53,6 +53,8 @@ pub struct StageBody {
     component: Vec<u8>,
     /// In place of `component`: the name of a component that is built into this super, such as `ban-strikes`.
     builtin: Option<String>,
+    /// In place of `component`: the SHA-256 of a component that the cluster has already.
+    component_digest: Option<String>,
     /// The policy's whole config, as JSON or TOML. The default is `{}`, or the default config of a built-in component.
     /// The config is public: for a check's credential, write `{secret}` and set the supers' `checks.secret_file`.
     config: Option<String>,
@@ -132,7 +134,7 @@ async fn stage_policy(
     app.require(slot.feature()).await?;
     let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
-    let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
+    let PolicyWarnings { warnings, rehearsed } = super::warnings::of_staged(app, slot, staged.policy, config).await?;
 
     let view = app.read(Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
@@ -157,6 +159,7 @@ async fn stage_policy(
             about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
             diff: Difference::to_active(slot, row.into(), state),
             warnings,
+            rehearsed,
         })
     });
 
@@ -245,6 +248,7 @@ async fn try_check(app: &App, node: NodeId, check: &Admitted, config: &str) -> R
 #[derive(Default)]
 struct StageForm {
     component: Option<Arc<[u8]>>,
+    component_digest: Option<Digest>,
     builtin: Option<String>,
     config: Option<String>,
     dry_run: bool,
@@ -264,12 +268,16 @@ impl StageForm {
         let form = Multipart::from_request(request, &()).await;
         let mut form = form.map_err(|error| bad(error.body_text()))?;
 
-        let Self { mut component, mut builtin, mut config, mut dry_run } = Self::default();
+        let Self { mut component, mut component_digest, mut builtin, mut config, mut dry_run } = Self::default();
         while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {
             let name = field.name().unwrap_or_default().to_string();
             let bytes = field.bytes().await.map_err(|error| bad(error.body_text()))?;
             match name.as_str() {
                 "component" if component.is_none() => component = Some(Arc::from(&bytes[..])),
+                "component_digest" if component_digest.is_none() => {
+                    let digest = String::from_utf8_lossy(&bytes).parse::<Digest>();
+                    component_digest = Some(digest.map_err(|error| bad(format!("component_digest: {error}")))?);
+                }
                 "builtin" if builtin.is_none() => builtin = Some(String::from_utf8_lossy(&bytes).into_owned()),
                 "config" if config.is_none() => {
                     let text = decode(&bytes).map_err(|error| bad(format!("config: {error}; {}", error.hint())))?;
@@ -279,22 +287,36 @@ impl StageForm {
                     let value = String::from_utf8_lossy(&bytes).parse::<bool>();
                     dry_run |= value.map_err(|_| bad("dry_run: expected `true` or `false`".into()))?;
                 }
-                "component" | "builtin" | "config" => return Err(bad(format!("{name}: this part occurs twice"))),
+                "component" | "component_digest" | "builtin" | "config" => {
+                    return Err(bad(format!("{name}: this part occurs twice")));
+                }
                 other => {
                     return Err(bad(format!(
-                        "unknown part `{other}`; the parts are `component`, `builtin`, `config` and `dry_run`"
+                        "unknown part `{other}`; the parts are `component`, `component_digest`, `builtin`, `config` and `dry_run`"
                     )));
                 }
             }
         }
 
-        Ok(Self { component, builtin, config, dry_run })
+        Ok(Self { component, component_digest, builtin, config, dry_run })
     }
 
     /// The component and the config that the form names.
     async fn resolve(self, app: &App, slot: Slot) -> Result<(Arc<[u8]>, String), Problem> {
         let bad = |detail: String| Problem::new(Code::BadForm, detail);
-        match (self.component, self.builtin, self.config) {
+        let component = match (self.component, self.component_digest) {
+            (Some(_), Some(_)) => return Err(bad("component_digest: not valid together with `component`".into())),
+            (None, Some(digest)) => {
+                let stored = move |state: &Cluster| state.components.get(&digest).cloned();
+                let stored = app.read(app.await_linearizable().await?, stored).await?.body;
+                Some(stored.ok_or_else(|| {
+                    bad("component_digest: the cluster has no such component".into()).hint("send it as `component`")
+                })?)
+            }
+            (component, None) => component,
+        };
+
+        match (component, self.builtin, self.config) {
             (Some(component), None, config) => Ok((component, config.unwrap_or_else(|| "{}".into()))),
             (None, Some(name), config) => {
                 let of_slot = || builtin::ALL.iter().filter(|builtin| builtin.slot == slot);

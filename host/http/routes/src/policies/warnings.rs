@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use api::problem::{Code, Problem};
-use api::view::PolicyWarnings;
+use api::view::{PolicyWarnings, Rehearsed};
 use axum::extract::State;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::records::fee::FeeChange;
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, Rehearsal};
 use kernel::{Command, Digest};
-use policy::{PreparedPolicy, REHEARSAL_TIME, SyntheticRehearsal};
+use policy::{PreparedPolicy, REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
@@ -55,14 +55,14 @@ pub async fn warnings(
     });
     let config = config.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))?;
     let warnings = of_staged(&app, slot, digest, &config).await?;
-    app.read(freshness, move |_| PolicyWarnings { warnings }).await
+    app.read(freshness, move |_| warnings).await
 }
 
 /// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
-pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<Vec<String>, Problem> {
-    let Some(policy) = app.part.policies.prepared(&digest) else { return Ok(Vec::new()) };
+pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<PolicyWarnings, Problem> {
+    let Some(policy) = app.part.policies.prepared(&digest) else { return Ok(PolicyWarnings::default()) };
     if slot == Slot::Check {
-        return Ok(app.part.checks.secret_warnings(policy, config).await);
+        return Ok(PolicyWarnings { warnings: app.part.checks.secret_warnings(policy, config).await, rehearsed: None });
     }
 
     if slot == Slot::Signing {
@@ -84,8 +84,9 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     blocking(move || {
         let synthetic =
             SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
-        let fault = synthetic.run(REHEARSAL_TIME);
+        let RehearsalResult { fault, rounds, reached_ban } = synthetic.run(REHEARSAL_TIME);
         let round = last_round(&group, &store, digest).map_err(store_failed)?;
+        let past_rounds = Some(round.is_some().into());
         let concern = round.as_ref().and_then(|round| round.run(&policy));
         // The synthetic rehearsal says more about a fault.
         let concern = concern.filter(|concern| fault.is_none() || !matches!(concern, Concern::Fails(_)));
@@ -96,7 +97,9 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
             warnings.extend(fee_change(&group, round, digest, &policy).map(|change| change.to_string()));
         }
         warnings.extend(group.read(|state| state.unreadable_numbers(&digest)).iter().map(ToString::to_string));
-        Ok(warnings)
+
+        let rehearsed = Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, records: None };
+        Ok(PolicyWarnings { warnings, rehearsed: Some(rehearsed) })
     })
     .await?
 }
@@ -110,8 +113,18 @@ fn fee_change(group: &Group, round: Option<Rehearsal>, digest: Digest, policy: &
 }
 
 /// Runs a signing policy on the latest signed records, with the validators' limits.
-fn of_signing(group: &Group, store: &Store, policy: &PreparedPolicy, config: &str) -> Result<Vec<String>, StoreError> {
-    let Some(batches) = group.read(SigningRehearsal::batches) else { return Ok(Vec::new()) };
+fn of_signing(
+    group: &Group,
+    store: &Store,
+    policy: &PreparedPolicy,
+    config: &str,
+) -> Result<PolicyWarnings, StoreError> {
+    let result = |warnings, records| PolicyWarnings {
+        warnings,
+        rehearsed: Some(Rehearsed { records: Some(records), ..Rehearsed::default() }),
+    };
+    let Some(batches) = group.read(SigningRehearsal::batches) else { return Ok(result(Vec::new(), 0)) };
+
     let mut records = Vec::new();
     for batch in batches {
         if let Some(Command::Order(order)) = store.entry(batch.log_index)? {
@@ -122,8 +135,14 @@ fn of_signing(group: &Group, store: &Store, policy: &PreparedPolicy, config: &st
     let rehearsal = group.read(|state| SigningRehearsal::gather(state, records));
     let policy = policy.with_limits(group.read(|state| state.call_settings().policy_limits()));
     let started = Instant::now();
-    let concerns = rehearsal.run(&policy, config, || started.elapsed() < REHEARSAL_TIME);
-    Ok(concerns.iter().map(ToString::to_string).collect())
+    let mut tried = 0;
+    let after_record = || {
+        tried += 1;
+        started.elapsed() < REHEARSAL_TIME
+    };
+
+    let concerns = rehearsal.run(&policy, config, after_record);
+    Ok(result(concerns.iter().map(ToString::to_string).collect(), tried))
 }
 
 /// `None` if there is nothing to try, as before the first round.

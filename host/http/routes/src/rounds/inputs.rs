@@ -276,6 +276,7 @@ impl RebuiltCall<'_> {
             reasons: self.row.description.reasons.clone(),
             engine: self.settle.engine.clone(),
             answers_wasi: self.row.description.answers_wasi,
+            answers_clock: self.row.description.answers_clock,
             input: self.input.to_string(),
             now_ms: round.now_ms,
             elapsed_ms: round.elapsed_ms,

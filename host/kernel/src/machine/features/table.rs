@@ -350,6 +350,12 @@ features! {
     LongTermLimits = 10,
     /// The only working member is [judged](crate::round::lone), and the state notes that a banned follower runs again.
     LoneBans = 10,
+
+    // Release 0.12.0
+    /// The wall clock of a newly staged policy shows the time of its call.
+    WallClock = 11,
+    /// History stores a component compressed and in pieces.
+    PackedComponents = 11,
 }
 
 #[cfg(test)]

@@ -12,11 +12,12 @@ use crate::NodeId;
 use crate::round::fact;
 use crate::round::link::{ANSWER_SHARE, AttemptId, Doubts, LinkResults, Path, PathState, Silence};
 
-/// A control that has no answer yet.
+/// A control that was sent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ControlPing {
     position: u32,
     attempt: AttemptId,
+    is_answered: bool,
 }
 
 impl Walk {
@@ -86,19 +87,23 @@ impl Walk {
         let index = self.queue.len().saturating_add(self.sent_controls);
         let nonce = Draw::of(&self.secret, &self.open, index as u32, 0).nonces[0];
         self.sent_controls += 1;
-        self.controls.insert(nonce, ControlPing { position, attempt });
+        self.controls.insert(nonce, ControlPing { position, attempt, is_answered: false });
         Some(PingOut { node: *self.queue.get(position as usize)?, nonce })
     }
 
-    /// Stores an answer to a control. Returns `false` if no open control of this member has this nonce.
-    pub(super) fn note_control_answer(&mut self, node: &NodeId, nonce: u64, at_us: u64) -> bool {
-        let Some(control) = self.controls.get(&nonce).copied() else { return false };
+    /// Stores an answer to a control, and returns whether it is the first. `None` if no control of this member has this
+    /// nonce.
+    pub(super) fn note_control_answer(&mut self, node: &NodeId, nonce: u64, at_us: u64) -> Option<bool> {
+        let control = self.controls.get_mut(&nonce)?;
         if self.queue.get(control.position as usize) != Some(node) {
-            return false;
+            return None;
         }
-        self.controls.remove(&nonce);
-        self.link.note_answer(control.attempt, at_us);
-        true
+
+        let is_first = !core::mem::replace(&mut control.is_answered, true);
+        if is_first {
+            self.link.note_answer(control.attempt, at_us);
+        }
+        Some(is_first)
     }
 
     /// The fact that says why this super may have caused a member's `result`; 0 if it cannot have.

@@ -138,20 +138,24 @@ impl Walk {
 
         let index = member.pings.into_iter().flatten().find(|index| {
             let ping = self.schedule.get(*index as usize);
-            ping.is_some_and(|m| m.nonce == nonce && !matches!(m.state, PingState::Waiting | PingState::Absent))
+            ping.is_some_and(|m| m.nonce == nonce && m.state != PingState::Waiting)
         });
         let ping = match index {
             Some(index) if is_current => self.schedule.get_mut(index as usize),
             Some(_) | None => None,
         };
         let Some(ping) = ping else {
-            let is_control = is_current && is_pong && self.note_control_answer(node, nonce, at_us);
-            return if is_control {
-                MessageResult::Noted
-            } else {
-                self.count_unsolicited(node, MessageResult::UnknownNonce)
+            // A follower cannot tell a control from a ping, so no answer to one is out of turn.
+            return match is_current.then(|| self.note_control_answer(node, nonce, at_us)).flatten() {
+                Some(true) => MessageResult::Noted,
+                Some(false) => self.count_unsolicited(node, MessageResult::Dropped),
+                None => self.count_unsolicited(node, MessageResult::UnknownNonce),
             };
         };
+        // The member knows the nonce, so the ping has reached it before its stream was lost.
+        if ping.state == PingState::Absent {
+            return self.count_unsolicited(node, MessageResult::Dropped);
+        }
 
         if let Some(attempt) = ping.attempt {
             self.link.note_answer(attempt, at_us);

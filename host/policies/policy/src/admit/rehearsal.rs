@@ -1,7 +1,7 @@
 //! Runs an admitted policy forward in time, to find faults that the single calls of the self-test cannot show: a pay
-//! day above `guardrails.points_member`, or a limit that only the cluster's size exceeds.
+//! day above `guardrails.points_member`, a limit that only the cluster's size exceeds, or a mistake in the code that bans.
 //!
-//! The members are synthetic and answer in every round. A fault is therefore a warning, and no reason for a refusal.
+//! The members are synthetic. A fault is therefore a warning, and no reason for a refusal.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use kernel::base::format::{format_duration, pluralize};
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
-use kernel::{Digest, Settings};
+use kernel::{Digest, Settings, Standing};
 
 /// The usual time limit of a rehearsal. Only reward policies with memory need all of it.
 pub const REHEARSAL_TIME: Duration = Duration::from_secs(1);
@@ -28,6 +28,14 @@ const RUN_ROUNDS: [u64; 6] = [32, 128, 512, 2_048, 8_192, 32_768];
 const FEW_MEMBERS: usize = 10;
 /// The row of [`sample`] with a member that is up and in good standing.
 const HEALTHY_ROW: usize = 1;
+/// The row of a member that is down.
+const DOWN_ROW: usize = 0;
+/// Most rounds of the run in which a member stays down until it is banned.
+const OUTAGE_ROUNDS: u64 = 32_768;
+/// Rounds that follow the ban, and those of the whole run of a reward policy.
+const RETURN_ROUNDS: u64 = 16;
+/// The other member of that run is down for this many rounds, which by default suspends it.
+const SHORT_OUTAGE_ROUNDS: u64 = 3;
 
 /// A policy, and the cluster in which it would run.
 pub struct SyntheticRehearsal<'a> {
@@ -48,23 +56,126 @@ pub struct RehearsalFault {
     pub rounds: u64,
     pub interval_ms: u64,
     pub members: usize,
+    /// Whether a member was down in that run.
+    pub has_outage: bool,
+}
+
+/// What a rehearsal has tried and found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RehearsalResult {
+    /// The first deterministic fault.
+    pub fault: Option<RehearsalFault>,
+    /// The rounds of all runs.
+    pub rounds: u64,
+    /// Whether the member that stays down was banned; `None` unless it is a ban policy.
+    pub reached_ban: Option<bool>,
 }
 
 impl SyntheticRehearsal<'_> {
-    /// The first deterministic fault. No call starts after `time`. Slots that decide no rounds have no rehearsal.
-    pub fn run(&self, time: Duration) -> Option<RehearsalFault> {
-        let deadline = Instant::now() + time;
+    /// Runs the policy with healthy members, and then with outages. In each part, no call starts after `time`. Slots that
+    /// decide no rounds have no rehearsal.
+    pub fn run(&self, time: Duration) -> RehearsalResult {
+        let mut result =
+            RehearsalResult { reached_ban: (self.slot == Slot::Ban).then_some(false), ..Default::default() };
+        if Slot::OF_ROUNDS.contains(&self.slot) {
+            let fault = self.run_healthy(Instant::now() + time, &mut result.rounds);
+            result.fault = fault.or_else(|| self.run_outages(Instant::now() + time, &mut result));
+        }
+        result
+    }
+
+    fn run_healthy(&self, deadline: Instant, tried: &mut u64) -> Option<RehearsalFault> {
         let all = if self.classes.is_empty() { &[0; FEW_MEMBERS][..] } else { self.classes };
         let few: Vec<u32> = all.iter().step_by(all.len().div_ceil(FEW_MEMBERS)).copied().collect();
         // Only a policy with memory can save up points, so the others show their pay day in the shortest run.
         let saves_points = self.slot == Slot::Reward && self.policy.description().memory_bytes > 0;
         let runs = RUN_ROUNDS.into_iter().take(if saves_points { RUN_ROUNDS.len() } else { 1 });
         let mut runs = [(all, FULL_ROUNDS)].into_iter().chain(runs.map(|rounds| (few.as_slice(), rounds)));
-        runs.find_map(|(classes, rounds)| self.run_until_pay_day(classes, rounds, deadline))
+        runs.find_map(|(classes, rounds)| self.run_until_pay_day(classes, rounds, deadline, tried))
     }
 
-    fn run_until_pay_day(&self, classes: &[u32], rounds: u64, deadline: Instant) -> Option<RehearsalFault> {
-        let mut inputs = self.first_inputs(classes);
+    /// The first member stays down until it is banned, and then returns. The second is down for a few rounds. As in a
+    /// cluster, each round gets the strikes and standings of the one before.
+    fn run_outages(&self, deadline: Instant, result: &mut RehearsalResult) -> Option<RehearsalFault> {
+        let classes: Vec<u32> =
+            self.classes.iter().copied().cycle().chain([0; FEW_MEMBERS]).take(FEW_MEMBERS).collect();
+        let interval_ms = self.settings.interval_ms;
+        let mut before = self.inputs(&classes, |_| false);
+        let mut last_round = if self.slot == Slot::Ban { OUTAGE_ROUNDS } else { RETURN_ROUNDS };
+
+        for round in (1..).take_while(|_| Instant::now() < deadline) {
+            let is_down = |at| at == 0 && result.reached_ban != Some(true) || at == 1 && round <= SHORT_OUTAGE_ROUNDS;
+            let mut inputs = self.inputs(&classes, is_down);
+            inputs.members.strikes = before.members.strikes;
+            inputs.members.standing = before.members.standing;
+            inputs.memory = before.memory;
+            inputs.round.number = PAY_DAY_ROUND + round;
+            inputs.round.now_ms = PAY_DAY_MS.saturating_add(round.saturating_mul(interval_ms));
+            inputs.round.seed = Digest::of(&round.to_le_bytes());
+            // The other runs show the pay, with the cluster's number of members.
+            inputs.settings.points_member = u64::MAX;
+
+            result.rounds += 1;
+            match self.decide(&mut inputs) {
+                Ok(true) if result.reached_ban == Some(false) => {
+                    result.reached_ban = Some(true);
+                    last_round = round + RETURN_ROUNDS;
+                }
+                Err(fault) if fault.kind.is_deterministic() => {
+                    return Some(RehearsalFault {
+                        fault,
+                        rounds: round,
+                        interval_ms,
+                        members: FEW_MEMBERS,
+                        has_outage: true,
+                    });
+                }
+                Ok(_) | Err(_) => {}
+            }
+
+            if round >= last_round {
+                break;
+            }
+            before = inputs;
+        }
+        None
+    }
+
+    /// Makes the decisions of a round the inputs of the next, and returns whether the first member was banned.
+    fn decide(&self, inputs: &mut Inputs) -> Result<bool, Fault> {
+        if self.slot == Slot::Reward {
+            inputs.memory = inputs.reward(self.policy).result?.memory;
+            return Ok(false);
+        }
+
+        let judgement = inputs.judge(self.policy).result?;
+        let is_banned = judgement.standing.first() == Some(&Standing::Banned.code());
+        let memory_bytes = self.policy.description().memory_bytes as usize;
+        inputs.members.strikes = judgement.strikes;
+        inputs.memory = judgement.memory;
+
+        let members = inputs.members.standing.iter_mut().zip(&mut inputs.members.strikes);
+        for (at, ((standing, strikes), decided)) in members.zip(judgement.standing).enumerate() {
+            if decided == Standing::Banned.code() {
+                // The ban is skipped: a member is in no call during it.
+                *standing = Standing::Probation.code();
+                *strikes = 0;
+                inputs.memory.iter_mut().skip(at * memory_bytes).take(memory_bytes).for_each(|byte| *byte = 0);
+            } else if *standing != Standing::Probation.code() || decided == Standing::Suspended.code() {
+                *standing = decided;
+            }
+        }
+        Ok(is_banned)
+    }
+
+    fn run_until_pay_day(
+        &self,
+        classes: &[u32],
+        rounds: u64,
+        deadline: Instant,
+        tried: &mut u64,
+    ) -> Option<RehearsalFault> {
+        let mut inputs = self.inputs(classes, |_| false);
         let interval_ms = self.settings.interval_ms;
         // A fixed pool can fit the cluster, but not a few members. Without memory, the run with all members shows the pay.
         if classes.len() < self.classes.len() && self.policy.description().memory_bytes == 0 {
@@ -81,18 +192,19 @@ impl SyntheticRehearsal<'_> {
             inputs.round.now_ms = PAY_DAY_MS.saturating_sub(remaining * interval_ms);
             inputs.round.seed = Digest::of(&round.to_le_bytes());
 
-            let memory = match self.slot {
-                Slot::Reward => inputs.reward(self.policy).result.map(|reward| reward.memory),
-                Slot::Ban => inputs.judge(self.policy).result.map(|judgement| judgement.memory),
-                Slot::Signing | Slot::Check => return None,
-            };
-            match memory {
-                Ok(memory) => inputs.memory = memory,
+            *tried += 1;
+            match self.decide(&mut inputs) {
                 Err(fault) if fault.kind.is_deterministic() => {
-                    return Some(RehearsalFault { fault, rounds: round, interval_ms, members: classes.len() });
+                    return Some(RehearsalFault {
+                        fault,
+                        rounds: round,
+                        interval_ms,
+                        members: classes.len(),
+                        has_outage: false,
+                    });
                 }
                 // A timeout may come from this machine. As in a cluster, the memory stays.
-                Err(_) => {}
+                Ok(_) | Err(_) => {}
             }
 
             inputs.members.age.iter_mut().for_each(|age| *age += 1);
@@ -100,7 +212,7 @@ impl SyntheticRehearsal<'_> {
         None
     }
 
-    fn first_inputs(&self, classes: &[u32]) -> Inputs {
+    fn inputs(&self, classes: &[u32], is_down: impl Fn(usize) -> bool) -> Inputs {
         let (round, members, memory) = sample(self.policy.description());
         let interval_ms = self.settings.interval_ms;
         let round = RoundInput { interval_ms, elapsed_ms: interval_ms, ..round };
@@ -109,7 +221,8 @@ impl SyntheticRehearsal<'_> {
         let settings = self.settings.clone();
         let sample = Inputs { slot, config, round, members, memory, settings };
 
-        let mut inputs = sample.select_rows(&vec![HEALTHY_ROW; classes.len()]);
+        let rows: Vec<usize> = (0..classes.len()).map(|at| if is_down(at) { DOWN_ROW } else { HEALTHY_ROW }).collect();
+        let mut inputs = sample.select_rows(&rows);
         let members = &mut inputs.members;
         members.class = classes.to_vec();
         members.group = (0..).take(classes.len()).collect();
@@ -125,8 +238,9 @@ impl fmt::Display for RehearsalFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "in a rehearsal with {}, the policy failed after {} ({}): {}. A round with a fault decides nothing. ",
+            "in a rehearsal with {}{}, the policy failed after {} ({}): {}. A round with a fault decides nothing. ",
             pluralize(&self.members, "member", "members"),
+            if self.has_outage { ", of which one stays down" } else { "" },
             pluralize(&self.rounds, "round", "rounds"),
             format_duration(self.rounds * self.interval_ms),
             self.fault
@@ -183,7 +297,53 @@ mod tests {
         let settings = Settings { points_member, interval_ms: 10_000, ..Settings::default() };
         let rehearsal =
             SyntheticRehearsal { slot: Slot::Reward, policy: &policy, config: "{}", settings: &settings, classes };
-        rehearsal.run(time).map(|fault| fault.to_string())
+        rehearsal.run(time).fault.map(|fault| fault.to_string())
+    }
+
+    /// Bans at the fifth strike, or fails there.
+    struct Strikes {
+        description: Description,
+        has_mistake: bool,
+    }
+
+    impl Policy for Strikes {
+        fn description(&self) -> &Description {
+            &self.description
+        }
+
+        fn reward(&self, _: &Call<'_>) -> Evaluation<Reward> {
+            unreachable!()
+        }
+
+        fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+            let members = call.members.presence.iter().zip(&call.members.strikes);
+            let strikes: Vec<u16> =
+                members.map(|(presence, before)| if *presence == 0 { before + 1 } else { 0 }).collect();
+            if self.has_mistake && strikes.contains(&5) {
+                return Evaluation::native(Err(Fault::new(FaultKind::Trap, "a mistake")));
+            }
+
+            let standing = strikes.iter().map(|strikes| if *strikes == 5 { 3 } else { 0 }).collect();
+            let count = strikes.len();
+            let until = vec![0; count];
+            Evaluation::native(Ok(Judgement { strikes, standing, until, reasons: vec![0; count], memory: Vec::new() }))
+        }
+    }
+
+    #[test]
+    fn a_member_stays_down_until_it_is_banned_and_then_returns() {
+        let run = |has_mistake| {
+            let policy = Strikes { description: Description::default(), has_mistake };
+            let settings = Settings::default();
+            SyntheticRehearsal { slot: Slot::Ban, policy: &policy, config: "{}", settings: &settings, classes: &[] }
+                .run(LONG)
+        };
+
+        let rounds = FULL_ROUNDS + RUN_ROUNDS[0] + 5 + RETURN_ROUNDS;
+        assert_eq!(run(false), RehearsalResult { fault: None, rounds, reached_ban: Some(true) });
+
+        let warning = run(true).fault.unwrap().to_string();
+        assert!(warning.contains("one stays down, the policy failed after 5 rounds"), "{warning}");
     }
 
     const LONG: Duration = Duration::from_secs(3_600);

@@ -1,15 +1,16 @@
-//! The functions of WASI 0.2 that return. Each answer depends only on the guest's earlier calls in the same evaluation.
+//! The functions of WASI 0.2 that return. Each answer depends only on the evaluation's input and the guest's earlier calls.
 //!
 //! Invariant: decisions depend on these answers and on their fuel, so a change of either needs a new feature.
 #![allow(clippy::disallowed_macros, reason = "the code that wasmtime derives has debug assertions")]
 
 use kernel::Digest;
+use kernel::policies::decide::WasiAnswers;
 use wasmtime::component::{ComponentNamedList, ComponentType, Lift, LinkerInstance, Lower, Resource};
 use wasmtime::{StoreContextMut, Trap, WasmBacktrace};
 
 use super::clock::{self, Clock};
 use super::output::{Output, Stream};
-use super::{FORBIDDEN, fault_text};
+use super::{FORBIDDEN_WITH_CLOCK, WALL_CLOCK, fault_text};
 use crate::sandbox::Guest;
 
 /// Fuel for each call. The host's work costs fuel, so that an endless loop of calls ends alike on every machine.
@@ -36,13 +37,15 @@ const READY: u32 = 3;
 /// What WASI remembers during one evaluation.
 pub(crate) struct WasiState {
     pub(crate) output: Output,
+    /// What the wall clock shows throughout the call, ms since 1970. It stays 0 in `describe`, which has no time.
+    pub(crate) time_ms: u64,
     clock: Clock,
     random_blocks: u64,
 }
 
 impl WasiState {
     pub(crate) fn new(log_bytes: u64) -> Self {
-        Self { output: Output::new(log_bytes), clock: Clock::new(READY), random_blocks: 0 }
+        Self { output: Output::new(log_bytes), time_ms: 0, clock: Clock::new(READY), random_blocks: 0 }
     }
 
     /// The blocks differ from each other, because a guest may draw until it gets a suitable number.
@@ -78,8 +81,19 @@ struct Datetime {
     nanoseconds: u32,
 }
 
+impl Datetime {
+    const fn of_ms(ms: u64) -> Self {
+        Self { seconds: ms / 1_000, nanoseconds: (ms % 1_000) as u32 * 1_000_000 }
+    }
+}
+
 /// Defines a function if it has an answer, and returns whether it has one.
-pub(super) fn link(linked: &mut LinkerInstance<'_, Guest>, interface: &str, name: &str) -> wasmtime::Result<bool> {
+pub(super) fn link(
+    linked: &mut LinkerInstance<'_, Guest>,
+    interface: &str,
+    name: &str,
+    given: WasiAnswers,
+) -> wasmtime::Result<bool> {
     let Some((unversioned, _)) = interface.split_once("@0.2.") else { return Ok(false) };
     let function = Function { linked, name };
 
@@ -134,9 +148,12 @@ pub(super) fn link(linked: &mut LinkerInstance<'_, Guest>, interface: &str, name
             function.runs(|guest, (pollable,): (Handle,)| clock_of(guest).wait(&[pollable.rep()]).map(drop))
         }
         ("wasi:io/poll", "poll") => function.runs(poll),
-        ("wasi:clocks/wall-clock", "now") => {
-            let fault = fault_text(interface, name, FORBIDDEN);
-            function.runs(move |guest, ()| wall_clock(guest, &fault))
+
+        (WALL_CLOCK, "now") if given.has_clock() => function.returns(|wasi| Datetime::of_ms(wasi.time_ms)),
+        (WALL_CLOCK, "resolution") if given.has_clock() => function.returns(|_| Datetime::of_ms(1)),
+        (WALL_CLOCK, "now") => {
+            let fault = fault_text(interface, name, FORBIDDEN_WITH_CLOCK);
+            function.runs(move |guest, ()| earlier_wall_clock(guest, &fault))
         }
 
         _ => return Ok(false),
@@ -211,10 +228,10 @@ fn poll(guest: &mut Context<'_>, (pollables,): (Vec<Handle>,)) -> wasmtime::Resu
     Ok((clock_of(guest).wait(&pollables)?,))
 }
 
-/// A constant date would silently spoil a rule, so the wall clock is a fault. But Go's garbage collector reads it for its
-/// statistics, and a policy would fail as soon as its heap reaches 4 MiB. The names of functions are part of the component,
-/// so every machine recognises the same calls.
-fn wall_clock(guest: &mut Context<'_>, fault: &str) -> wasmtime::Result<(Datetime,)> {
+/// With [`WasiAnswers::Runtime`], the wall clock is a fault. But Go's garbage collector reads it for its statistics, and a
+/// policy would fail as soon as its heap reaches 4 MiB. The names of functions are part of the component, so every machine
+/// recognises the same calls.
+fn earlier_wall_clock(guest: &mut Context<'_>, fault: &str) -> wasmtime::Result<(Datetime,)> {
     let stack = WasmBacktrace::capture(&*guest);
     if !stack.frames().iter().any(|frame| frame.func_name() == Some("runtime.gcMarkTermination")) {
         wasmtime::bail!("{fault}");

@@ -27,7 +27,7 @@ fn default_policies_are_admitted() {
         (Slot::Signing, SIGN_BASIC, "sign-basic"),
     ] {
         let admitted = admit(engine(), slot, bytes, "{}", &limits).unwrap();
-        assert_eq!((admitted.description.name.as_str(), admitted.description.version.as_str()), (name, "0.1.0"));
+        assert_eq!(admitted.description.name, name);
         assert_eq!(admitted.component, Digest::of(bytes));
         assert_eq!(admitted.digest, Digest::of_policy(Digest::of(bytes), Digest::of(b"{}")));
         assert!(bytes.len() < 100 << 10, "{name} has {} bytes", bytes.len());
@@ -114,15 +114,17 @@ fn component_of_another_world_is_rejected() {
 }
 
 #[test]
-fn an_import_of_wasi_is_admitted_and_the_wall_clock_is_a_fault_that_names_it() {
+fn an_import_of_wasi_is_admitted_and_the_wall_clock_was_a_fault_that_names_it() {
     let mut guest = valid_guest();
     guest.imports = "import wasi:clocks/wall-clock@0.2.6;";
     guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (param i32)))"#.into();
     assert!(guest.admit().unwrap().imports_wasi && !valid_guest().admit().unwrap().imports_wasi);
 
     guest.before = "(call $now (i32.const 256))".into();
+    assert!(guest.admit().unwrap().description.answers_clock);
+    let earlier = kernel::policies::decide::WasiAnswers::Runtime;
     assert_rejected(
-        guest.admit(),
+        policy::admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &crate::guests::limits(), earlier),
         "self-test",
         &["trap: it called `wasi:clocks/wall-clock@0.2.6#now`", "no wall clock"],
     );
@@ -239,14 +241,14 @@ fn inspect_shows_components_that_admission_would_reject() {
     let inspection = inspect(engine(), BAN_STRIKES, "{}", &limits).unwrap();
     assert_eq!((inspection.slot, inspection.world().as_deref()), (Some(Slot::Ban), Some("ban-policy")));
     assert_eq!((inspection.wit_version.as_deref(), inspection.wit_versions), (Some("1.0.0"), "1.0.x"));
-    assert_eq!((inspection.name.as_deref(), inspection.version.as_deref()), (Some("ban-strikes"), Some("0.1.0")));
+    assert_eq!((inspection.name.as_deref(), inspection.version.as_deref()), (Some("ban-strikes"), Some("0.2.0")));
     assert!(inspection.description.unwrap().starts_with("Misses in a row"));
     assert_eq!(inspection.imports, ["pingward:policy/log@1.0.0#write"]);
     assert_eq!(
         (inspection.size, inspection.digest, inspection.revision),
         (BAN_STRIKES.len(), Digest::of(BAN_STRIKES), None)
     );
-    assert_eq!(inspection.describe_result.unwrap().reasons.len(), 8);
+    assert_eq!(inspection.describe_result.unwrap().reasons.len(), 12);
 
     let inspection = inspect(engine(), BAN_STRIKES, "[]", &limits).unwrap();
     assert!(inspection.describe_result.unwrap_err().to_string().contains("no JSON object"));

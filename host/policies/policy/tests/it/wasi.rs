@@ -1,6 +1,7 @@
 //! The constant answers of WASI, their limits, and policies that get none.
 
 use kernel::Feature;
+use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
 use policy::{PreparedPolicy, admit_for_cluster, prepare};
 
@@ -53,7 +54,6 @@ fn every_call_gets_the_same_time_and_random_bytes_and_its_output_is_logged() {
          (call $expect (call $now) (i64.const 3600_000_002_000))
          (call $random (i64.const 8) (i32.const 256))
          (call $expect (i64.load (i32.load (i32.const 256))) (i64.const 0xa63f41d436a19f7c))
-         (call $runtime.gcMarkTermination)
          (call $print (i32.const 6))",
     ));
 
@@ -92,20 +92,44 @@ fn open_resources_are_limited() {
 fn a_policy_that_was_staged_without_answers_fails_at_every_call_of_wasi() {
     let guest = guest("(drop (call $now))");
     let policy = prepared(&guest);
-    assert_eq!(policy.description().feature(), Feature::WasiAnswers);
+    assert_eq!(policy.with_wasi_answers(WasiAnswers::Runtime).description().feature(), Feature::WasiAnswers);
 
-    let earlier = policy.with_wasi_answers(false);
+    let earlier = policy.with_wasi_answers(WasiAnswers::None);
     assert_eq!(earlier.description().feature(), Feature::Original);
     assert_eq!(run(&earlier.with_limits(limits())).result.unwrap_err().kind, FaultKind::Trap);
-    assert!(run(&earlier.with_wasi_answers(true)).result.is_ok());
+    assert!(run(&earlier.with_wasi_answers(WasiAnswers::NEWEST)).result.is_ok());
 
-    let admitted = admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &limits(), false);
+    let admitted = admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &limits(), WasiAnswers::None);
     assert_rejected(admitted, "self-test", &["monotonic-clock@0.2.6#now", "Upgrade all supers"]);
 }
 
 #[test]
+fn the_wall_clock_shows_the_time_of_the_round_unless_the_policy_was_staged_before_it_did() {
+    let now_ms = sample(prepared(&valid_guest()).description()).0.now_ms;
+    let policy = prepared(&guest(&format!(
+        "(call $date (i32.const 256))
+         (call $date (i32.const 256))
+         (call $expect (i64.load (i32.const 256)) (i64.const {}))
+         (call $expect (i64.load32_u (i32.const 264)) (i64.const {}))",
+        now_ms / 1_000,
+        now_ms % 1_000 * 1_000_000
+    )));
+    assert_eq!(policy.description().feature(), Feature::WallClock);
+    run(&policy).result.unwrap();
+
+    let fault = run(&policy.with_wasi_answers(WasiAnswers::Runtime)).result.unwrap_err();
+    assert!(fault.kind == FaultKind::Trap && fault.message.contains("has no wall clock"), "{fault}");
+
+    let collector = prepared(&guest("(call $runtime.gcMarkTermination)"));
+    run(&collector.with_wasi_answers(WasiAnswers::Runtime)).result.unwrap();
+}
+
+#[test]
 fn a_policy_without_wasi_needs_no_feature() {
-    assert_eq!(prepared(&valid_guest()).with_wasi_answers(true).description().feature(), Feature::Original);
+    assert_eq!(
+        prepared(&valid_guest()).with_wasi_answers(WasiAnswers::NEWEST).description().feature(),
+        Feature::Original
+    );
 }
 
 #[test]

@@ -6,23 +6,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kernel::policies::SlotRow;
+use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use kernel::policies::upload::is_large;
 use kernel::{ClusterEvent, Command, Digest, State, Unready};
 use net::retry::doubled;
-use policy::{Engine, Findings, PreparedPolicy, admit, prepare};
+use policy::{Engine, Findings, PreparedPolicy, admit, compiles_quickly, prepare};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
+use super::config_file::LoadedFile;
 use super::{PolicyError, PolicyManager, Preparation, ignore_retryable, lines};
 
 /// Wait before the first retry of a failed compilation. It doubles with each retry.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
 /// Longest wait between two retries.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
+/// How often a start looks whether the active policies are compiled.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a policy of the state cannot run on this super. The message is reported to the group.
 #[derive(Debug, thiserror::Error)]
@@ -37,24 +42,51 @@ enum CompileError {
 type Selection = fn(&State, Digest) -> bool;
 
 impl PolicyManager {
-    /// Compiles the policies of the state that are not compiled on this super. Removes compiled policies that the state
-    /// no longer contains. `known` contains the state's policies at the last call; this function updates it.
-    pub async fn compile_missing(&self, known: &mut BTreeSet<Digest>) -> Result<(), PolicyError> {
-        self.compile_selected(known, |_, _| true).await
-    }
-
-    /// Compiles the policies that a start waits for. Large candidates could delay it by minutes, so [`Self::run`]
-    /// compiles them later.
+    /// Compiles the policies that take no time. [`Self::run`] must follow, and compiles the others.
     pub async fn compile_for_start(&self) -> Result<(), PolicyError> {
-        let is_awaited = |state: &State, policy: Digest| {
-            let Some(row) = state.policies.get(&policy) else { return false };
-            let slot = &state.slot(row.slot).row;
-            essential_policies(slot).contains(&policy) || !has_large_component(state, policy)
-        };
-        self.compile_selected(&mut BTreeSet::new(), is_awaited).await
+        self.inner.compiles_missing.store(true, Ordering::Relaxed);
+        self.compile_selected(&mut BTreeSet::new(), is_quick).await
     }
 
+    /// Waits until each active policy is compiled or has failed. Which ones are active can change meanwhile.
+    pub(crate) async fn wait_for_active(&self) {
+        while self.inner.group.read(|state| self.is_compiling_active(state)) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Whether the first round after a start may have to wait for the compiler.
+    pub(crate) fn is_start_slow(&self) -> bool {
+        let has_slow_file = self.file().as_ref().is_some_and(LoadedFile::has_slow_policy);
+        self.inner.group.read(|state| {
+            let is_slow = |policy: &Digest| is_active(state, *policy) && !is_quick(state, *policy);
+            state.policies.keys().any(is_slow) || has_slow_file && state.meta.settled.0 == 0
+        })
+    }
+
+    /// Compiles the selected policies that are missing here, and removes those that the state no longer contains. `known`
+    /// has the state's policies at the last call, and is updated.
     async fn compile_selected(&self, known: &mut BTreeSet<Digest>, selects: Selection) -> Result<(), PolicyError> {
+        // A compilation can take minutes, in which a rollback may make another policy the most urgent.
+        let mut tried = BTreeSet::new();
+        while let Some(policy) = self.compile_next(known, selects, &tried).await? {
+            tried.insert(policy);
+        }
+
+        // Repeat acknowledgements that the group did not accept earlier.
+        for policy in self.unacknowledged(selects) {
+            ignore_retryable(self.acknowledge(policy).await)?;
+        }
+        Ok(())
+    }
+
+    /// Compiles the most urgent policy that is not among `tried`, and returns it.
+    async fn compile_next(
+        &self,
+        known: &mut BTreeSet<Digest>,
+        selects: Selection,
+        tried: &BTreeSet<Digest>,
+    ) -> Result<Option<Digest>, PolicyError> {
         let now = Instant::now();
         let seat = self.seat();
         let needs_no_work = |preparation: &Preparation| match preparation {
@@ -65,26 +97,27 @@ impl PolicyManager {
             all.iter().filter(|(_, preparation)| needs_no_work(preparation)).map(|(digest, _)| *digest).collect()
         });
 
-        let (all, missing, limits) = self.inner.group.read(|state| {
+        let (all, next, limits) = self.inner.group.read(|state| {
             let all: BTreeSet<Digest> = state.policies.keys().copied().collect();
-            let mut missing: Vec<_> = state
+            let missing = state
                 .policies
                 .iter()
-                .filter(|(digest, _)| !up_to_date.contains(digest) && selects(state, **digest))
+                .filter(|(digest, _)| {
+                    !up_to_date.contains(digest) && !tried.contains(digest) && selects(state, **digest)
+                })
                 .filter_map(|(digest, row)| {
                     let bytes = state.components.get(&row.component)?;
                     let was_admitted = seat.is_some_and(|seat| row.ready_seats.contains(&seat));
                     Some((*digest, row.slot, Arc::clone(bytes), row.config.clone(), was_admitted))
-                })
-                .collect();
+                });
 
-            // Compile active policies first, then scheduled ones, then candidates. A leader whose active policies are
-            // not compiled delays its rounds.
-            missing.sort_by_key(|(digest, slot, ..)| {
+            // Compile active policies first, then scheduled ones, then those of a rollback, then candidates. A leader
+            // whose active policies are not compiled delays its rounds.
+            let next = missing.min_by_key(|(digest, slot, ..)| {
                 let row = &state.slot(*slot).row;
-                (row.active != Some(*digest), row.scheduled.is_none_or(|next| next.policy != Some(*digest)))
+                [row.active, row.target(), row.previous].map(|urgent| urgent != Some(*digest))
             });
-            (all, missing, state.meta.settings.policy_limits())
+            (all, next, state.meta.settings.policy_limits())
         });
 
         for removed in known.difference(&all) {
@@ -99,47 +132,40 @@ impl PolicyManager {
             prepared.retain(|digest, preparation| needs_no_work(preparation) || known.contains(digest))
         });
 
-        for (digest, slot, bytes, config, was_admitted) in missing {
-            match self.compile(slot, bytes, config, limits, was_admitted).await {
-                Ok(policy) => {
-                    let policy = policy.with_wasi_answers(self.inner.group.read(|state| state.answers_wasi(&digest)));
-                    self.update_prepared(|all| all.insert(digest, Preparation::Ready(policy)));
-                    tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
-                    ignore_retryable(self.acknowledge(digest).await)?;
-                }
-                Err(error) => {
-                    let why = error.to_string();
-                    let wait = self.update_prepared(|all| record_failure(all, digest));
-                    tracing::error!(
-                        slot = slot.name(), policy = %digest, why, again_ms = wait.as_millis() as u64,
-                        "a policy of the cluster cannot run on this super; retrying later, or at once on SIGHUP"
-                    );
-                    // If there is no leader, the failure is reported after the next attempt.
-                    ignore_retryable(self.report_unready(digest, &why).await)?;
-                }
+        let Some((digest, slot, bytes, config, was_admitted)) = next else { return Ok(None) };
+        match self.compile(slot, bytes, config, limits, was_admitted).await {
+            Ok(policy) => {
+                let policy = policy.with_wasi_answers(self.inner.group.read(|state| state.wasi_answers(&digest)));
+                self.update_prepared(|all| all.insert(digest, Preparation::Ready(policy)));
+                tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
+                ignore_retryable(self.acknowledge(digest).await)?;
+            }
+            Err(error) => {
+                let why = error.to_string();
+                let wait = self.update_prepared(|all| record_failure(all, digest));
+                tracing::error!(
+                    slot = slot.name(), policy = %digest, why, again_ms = wait.as_millis() as u64,
+                    "a policy of the cluster cannot run on this super; retrying later, or at once on SIGHUP"
+                );
+                // If there is no leader, the failure is reported after the next attempt.
+                ignore_retryable(self.report_unready(digest, &why).await)?;
             }
         }
-
-        // Repeat acknowledgements that the group did not accept earlier.
-        for policy in self.unacknowledged(selects) {
-            ignore_retryable(self.acknowledge(policy).await)?;
-        }
-        Ok(())
+        Ok(Some(digest))
     }
 
     /// A super that lags may not notice that a policy was removed, and staged again at a higher feature level.
     pub(super) fn follow_wasi_answers(&self) {
-        let stored: Vec<(Digest, bool)> = self
-            .inner
-            .group
-            .read(|state| state.policies.iter().map(|(digest, row)| (*digest, row.description.answers_wasi)).collect());
+        let stored: Vec<(Digest, WasiAnswers)> = self.inner.group.read(|state| {
+            state.policies.iter().map(|(digest, row)| (*digest, row.description.wasi_answers())).collect()
+        });
 
-        for (digest, answers_wasi) in stored {
+        for (digest, wasi_answers) in stored {
             if let Some(policy) = self.prepared(&digest)
-                && policy.description().answers_wasi != answers_wasi
+                && policy.description().wasi_answers() != wasi_answers
             {
                 self.update_prepared(|all| {
-                    all.insert(digest, Preparation::Ready(policy.with_wasi_answers(answers_wasi)))
+                    all.insert(digest, Preparation::Ready(policy.with_wasi_answers(wasi_answers)))
                 });
             }
         }
@@ -190,10 +216,12 @@ impl PolicyManager {
         }
     }
 
-    /// Retries all failed compilations at once.
+    /// Retries all failed compilations at once, and waits for the quick ones.
     pub async fn retry_failed(&self) -> Result<(), PolicyError> {
         self.update_prepared(|all| all.retain(|_, preparation| matches!(preparation, Preparation::Ready(_))));
-        self.compile_missing(&mut BTreeSet::new()).await
+        let compiled = self.compile_selected(&mut BTreeSet::new(), is_quick).await;
+        self.inner.retry.send_replace(());
+        compiled
     }
 
     /// When the next retry of a compilation or an acknowledgement is due; `None` = nothing must be retried.
@@ -227,6 +255,7 @@ impl PolicyManager {
     async fn keep_compiled(&self, selects: Selection, draining: &CancellationToken) -> Result<(), PolicyError> {
         let mut cluster_events = self.inner.group.events();
         let mut applied = self.inner.group.applied();
+        let mut retry = self.inner.retry.subscribe();
         let mut known = BTreeSet::new();
 
         loop {
@@ -248,6 +277,7 @@ impl PolicyManager {
                 let event = tokio::select! {
                     () = draining.cancelled() => return Ok(()),
                     () = retry_due => break,
+                    _ = retry.changed() => break,
                     changed = applied.changed() => {
                         // A starting super receives the state as a snapshot, for which there are no events.
                         if changed.is_err() {
@@ -279,11 +309,19 @@ fn may_concern_policies(event: &ClusterEvent) -> bool {
     matches!(event, ClusterEvent::Policy { .. })
 }
 
+fn is_active(state: &State, policy: Digest) -> bool {
+    state.policies.get(&policy).is_some_and(|row| state.slot(row.slot).row.active == Some(policy))
+}
+
+fn is_quick(state: &State, policy: Digest) -> bool {
+    state.policies.get(&policy).is_some_and(|row| compiles_quickly(state.uploaded_bytes(&row.component)))
+}
+
 fn has_large_component(state: &State, policy: Digest) -> bool {
     state.policies.get(&policy).is_some_and(|row| is_large(state.uploaded_bytes(&row.component)))
 }
 
-/// The policies that can decide a round without a further request. A rollback does not wait for the compiler.
+/// The policies that can decide a round without a further request.
 pub(super) fn essential_policies(slot: &SlotRow) -> Vec<Digest> {
     [slot.active, slot.target(), slot.previous].into_iter().flatten().collect()
 }

@@ -31,6 +31,12 @@ pub(super) struct LoadedFile {
     pub loaded: Instant,
 }
 
+impl LoadedFile {
+    pub fn has_slow_policy(&self) -> bool {
+        self.policies.values().filter_map(|policy| policy.change.as_ref()).any(PendingChange::is_slow)
+    }
+}
+
 /// The policy of one slot in the file.
 #[derive(Clone)]
 pub(super) struct FilePolicy {
@@ -121,12 +127,16 @@ impl PolicyManager {
     pub(crate) async fn reload_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
         let _guard = self.inner.change_lock.lock().await;
         self.load_file(config).await?;
-        self.apply_file().await
+        self.apply_locked_file().await
     }
 
-    /// Applies the edits of the loaded file as far as the cluster accepts them now, and logs the other differences. Once
-    /// the super has started, the caller must hold the change lock.
+    /// Applies the edits of the loaded file as far as the cluster accepts them now, and logs the other differences.
     pub(crate) async fn apply_file(&self) -> Result<ReloadResult, PolicyError> {
+        let _guard = self.inner.change_lock.lock().await;
+        self.apply_locked_file().await
+    }
+
+    async fn apply_locked_file(&self) -> Result<ReloadResult, PolicyError> {
         if !self.inner.group.read(State::is_created) {
             return Ok(ReloadResult::default());
         }
@@ -242,6 +252,9 @@ impl PolicyManager {
 
         let (is_wanted, settings_version) =
             self.inner.group.read(|state| (change.ending(state).is_none(), state.meta.settings_version));
+        if !is_wanted {
+            change.end_staging();
+        }
         if !is_wanted || matches!(before, Some(ProposalResult::Refused { .. })) && tried == settings_version {
             return Ok(());
         }
@@ -288,7 +301,7 @@ impl PolicyManager {
         let policy = digest_of(builtin.component, builtin.config);
         if !self.inner.group.read(|state| state.policies.contains_key(&policy))
             && let Err(findings) =
-                self.stage(slot, Arc::from(builtin.component), builtin.config, AuthMethod::File, None).await?
+                self.stage_candidate(slot, Arc::from(builtin.component), builtin.config, AuthMethod::File, None).await?
         {
             tracing::warn!(
                 slot = slot.name(),

@@ -4,17 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::PolicySource;
+use futures_util::FutureExt as _;
 use kernel::operator::config_file::{FileKey, FileValue};
 use kernel::policies::decide::Slot;
 use kernel::{AuthMethod, Digest, Operation, Rejection, Reply, RoundId, State};
+use parking_lot::Mutex;
+use policy::{Findings, compiles_quickly};
+use tokio_util::task::AbortOnDropHandle;
 
-use super::staging::{digest_of, unexpected_reply};
+use super::staging::{Staged, digest_of, unexpected_reply};
 use super::waiting::{Obstacle, Waiting};
 use super::{PolicyError, PolicyManager, ProposalResult, Scheduled, lines};
 use crate::group::GroupError;
 
 /// How often a change that waits is compared with the state.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+type StagingResult = Result<Result<Staged, Findings>, PolicyError>;
 
 /// A policy that is to become the active one of its slot.
 #[derive(Clone)]
@@ -29,12 +35,32 @@ pub(super) struct PendingChange {
     obstacle: Option<Obstacle>,
     /// The last settled round when the cluster last rejected a step.
     rejected_in: Option<RoundId>,
+    /// The task that stages a slow component. It ends with the last copy of this change.
+    staging: Arc<Mutex<Option<AbortOnDropHandle<StagingResult>>>>,
 }
 
 impl PendingChange {
     pub fn new(slot: Slot, source: &PolicySource, bytes: Arc<[u8]>, by: AuthMethod) -> Self {
         let policy = digest_of(&bytes, &source.config);
-        Self { slot, policy, source: source.clone(), bytes, by, obstacle: None, rejected_in: None }
+        Self {
+            slot,
+            policy,
+            source: source.clone(),
+            bytes,
+            by,
+            obstacle: None,
+            rejected_in: None,
+            staging: Arc::default(),
+        }
+    }
+
+    pub fn is_slow(&self) -> bool {
+        !compiles_quickly(self.bytes.len())
+    }
+
+    /// Stops staging a component that nobody wants any more.
+    pub fn end_staging(&self) {
+        *self.staging.lock() = None;
     }
 
     /// The result if the slot has the policy, or if the file no longer asks for it.
@@ -100,11 +126,12 @@ impl PolicyManager {
         let needs_staging = group.read(|state| {
             change.ending(state).is_none() && state.policies.get(&policy).is_none_or(|row| row.slot != slot)
         });
-        if needs_staging
-            && let Err(findings) =
-                self.stage(slot, Arc::clone(&change.bytes), &change.source.config, change.by, None).await?
-        {
-            return Ok(change.refused(lines(&findings)));
+        if needs_staging || change.staging.lock().is_some() {
+            match self.stage_change(change).await.transpose()? {
+                None => return Ok(change.wait_for(Obstacle::Compiling)),
+                Some(Err(findings)) => return Ok(change.refused(lines(&findings))),
+                Some(Ok(_)) => {}
+            }
         }
 
         // This super's own acknowledgement may complete the majority.
@@ -125,6 +152,22 @@ impl PolicyManager {
             return Err(unexpected_reply("activating", &reply));
         };
         Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, memory, strikes_reset }))
+    }
+
+    /// `None` while a slow component is staged in a task of its own, so that other changes go on.
+    async fn stage_change(&self, change: &PendingChange) -> Option<StagingResult> {
+        let manager = self.clone();
+        let PendingChange { slot, source, bytes, by, .. } = change.clone();
+        let stage = async move { manager.stage_candidate(slot, bytes, &source.config, by, None).await };
+        if !change.is_slow() {
+            return Some(stage.await);
+        }
+
+        let mut staging = change.staging.lock();
+        let task = staging.get_or_insert_with(|| AbortOnDropHandle::new(tokio::spawn(stage)));
+        let ended = task.now_or_never()?;
+        *staging = None;
+        Some(ended.unwrap_or(Err(PolicyError::Compiler)))
     }
 
     /// Decides whether a failed step ends the change or is repeated.

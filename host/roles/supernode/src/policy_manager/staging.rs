@@ -79,16 +79,23 @@ impl PolicyManager {
     /// [`PolicyError`] when the group has ended. An invalid component is not an error: the result is then
     /// [`ProposalResult::Refused`].
     pub async fn swap(&self, slot: Slot, source: &PolicySource, by: AuthMethod) -> Result<ProposalResult, PolicyError> {
-        let _guard = self.inner.change_lock.lock().await;
         let bytes = match self.read_source(source).await? {
             Ok(bytes) => bytes,
             Err(refused) => return Ok(refused),
         };
 
         let mut change = PendingChange::new(slot, source, bytes, by);
-        let began = Instant::now();
+        let mut began = Instant::now();
         loop {
-            match self.advance(&mut change).await? {
+            let guard = self.inner.change_lock.lock().await;
+            let result = self.advance(&mut change).await?;
+            drop(guard);
+
+            match result {
+                ProposalResult::Waiting(Waiting { obstacle: Obstacle::Compiling, .. }) => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                    began = Instant::now();
+                }
                 ProposalResult::Waiting(Waiting { obstacle, .. })
                     if !matches!(obstacle, Obstacle::Approvers { .. }) && began.elapsed() < READY_TIMEOUT =>
                 {
@@ -103,21 +110,6 @@ impl PolicyManager {
     /// compiles and acknowledges it. `config` is canonical JSON. Returns the findings if the component fails admission.
     /// See `protocol.md#policy-changes`.
     pub async fn stage_candidate(
-        &self,
-        slot: Slot,
-        bytes: Arc<[u8]>,
-        config: &str,
-        by: AuthMethod,
-        author: Option<Author>,
-    ) -> Result<Result<Staged, Findings>, PolicyError> {
-        let lock = if is_large(bytes.len()) { &self.inner.large_candidate_lock } else { &self.inner.change_lock };
-        let _guard = lock.lock().await;
-        self.stage(slot, bytes, config, by, author).await
-    }
-
-    /// Admits a component, uploads and stages it through the log, and acknowledges it. Returns the findings if it fails
-    /// admission.
-    pub(super) async fn stage(
         &self,
         slot: Slot,
         bytes: Arc<[u8]>,
@@ -152,6 +144,9 @@ impl PolicyManager {
                 self.require("a check with two requests", Feature::SecondCheckRequest)?;
             }
         }
+
+        let lock = if is_large(bytes.len()) { &self.inner.large_upload_lock } else { &self.inner.small_upload_lock };
+        let _guard = lock.lock().await;
 
         let policy = admitted.digest;
         self.upload(admitted.component, &bytes).await?;
@@ -211,8 +206,8 @@ impl PolicyManager {
         let group = self.inner.group.clone();
         self.with_engine(bytes.len(), move |engine| {
             let policy = Digest::of_policy(Digest::of(&bytes), Digest::of(config.as_bytes()));
-            let answers_wasi = group.read(|state| state.answers_wasi(&policy));
-            admit_for_cluster(engine, slot, &bytes, &config, &limits, answers_wasi)
+            let wasi_answers = group.read(|state| state.wasi_answers(&policy));
+            admit_for_cluster(engine, slot, &bytes, &config, &limits, wasi_answers)
         })
         .await
         .map_err(|_| PolicyError::Compiler)

@@ -10,6 +10,8 @@ use super::staging::unexpected_reply;
 use super::{PolicyError, PolicyManager};
 use crate::group::GroupError;
 
+/// With its command, a piece stays below a power of two, to which the log's file rounds its rows up.
+const PIECE_BYTES: usize = CHUNK_BYTES - (1 << 10);
 /// How often an upload continues after a piece was lost or out of order.
 const RETRIES: u32 = 5;
 /// Another super's upload counts as abandoned after this time without a piece.
@@ -18,11 +20,15 @@ const IDLE_TIME: Duration = Duration::from_secs(3);
 impl PolicyManager {
     /// Uploads the part of a component that the cluster lacks.
     pub(super) async fn upload(&self, component: Digest, bytes: &[u8]) -> Result<(), PolicyError> {
+        if self.inner.group.read(|state| state.policies.values().any(|row| row.component == component)) {
+            return Ok(());
+        }
+
         let size = u32::try_from(bytes.len()).expect("admission limits the size");
         let mut offset = 0;
         let mut retries = RETRIES;
 
-        while let Some(piece) = bytes.get(offset..).and_then(|rest| rest.chunks(CHUNK_BYTES).next()) {
+        while let Some(piece) = bytes.get(offset..).and_then(|rest| rest.chunks(PIECE_BYTES).next()) {
             let chunk = Chunk { component, size, offset: offset as u32, bytes: piece.to_vec() };
             let end = offset + piece.len();
 

@@ -18,6 +18,8 @@ pub struct Waiting {
 pub enum Obstacle {
     /// Too few approvers have signed. `missing` has the names of the others.
     Approvers { signed: u32, needed: u32, missing: Vec<String> },
+    /// This super is still compiling or uploading the policy.
+    Compiling,
     /// Too few supers have compiled the policy.
     Supers { ready: usize, all: usize },
     /// Too few validators have compiled the signing policy.
@@ -56,6 +58,7 @@ impl Waiting {
                 format!("has {signed} of {needed} approvals, so it is only staged"),
                 format!("approvers ({}) run `pingward policy approve {slot} {policy} --key FILE`", missing.join(", ")),
             ),
+            Obstacle::Compiling => ("is being compiled and sent to the supers".into(), "wait a few minutes".into()),
             Obstacle::Supers { ready, all } => (
                 format!("waits for a majority of the supers: {ready} of {all} have compiled it"),
                 "start the supers that are down, and see `pingward policy list` for those that cannot run it".into(),

@@ -40,10 +40,13 @@ pub(super) fn move_away(data_dir: &Path) -> io::Result<PathBuf> {
     create_private_dir(data_dir).map(|()| old)
 }
 
-/// Moves the open alerts and the undelivered notifications from `data.old` back into the data folder. They belong to this
-/// machine's hooks, which outlast the cluster's state. The error is a warning for the operator.
-pub(super) fn take_back_notifications(data_dir: &Path) -> Result<(), String> {
+/// Moves the open alerts, the undelivered notifications and the compiled policies from `data.old` back into the data folder.
+/// They belong to this machine, and outlast the cluster's state. The error is a warning for the operator.
+pub(super) fn take_back_own_files(data_dir: &Path) -> Result<(), String> {
     let old = data_dir.with_added_extension("old");
+    // Without them, the next start only takes longer.
+    let _best_effort = fs::rename(old.join(compiler::FOLDER), data_dir.join(compiler::FOLDER));
+
     let move_files = || -> io::Result<()> {
         for entry in fs::read_dir(&old)? {
             let name = entry?.file_name();

@@ -129,7 +129,7 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
     files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
 
     let mut warnings = Vec::from_iter(overridden.as_ref().map(ToString::to_string));
-    warnings.extend(old_folders::take_back_notifications(&config.data_dir).err());
+    warnings.extend(old_folders::take_back_own_files(&config.data_dir).err());
     Ok(Rejoined { cluster: token.cluster, replaced, missed_rounds, warnings })
 }
 

@@ -104,7 +104,8 @@ impl Supernode {
         let is_prepared = needed.iter().all(|policy| self.policies.prepared(policy).is_some());
         if is_prepared || self.peers.others(self.node).is_empty() {
             self.unprepared_us = None;
-            return true;
+            // Nobody else can lead, and a late round is better than one without pay.
+            return !needed.iter().any(|policy| self.policies.is_compiling(policy));
         }
 
         let first = self.unprepared_us.is_none();

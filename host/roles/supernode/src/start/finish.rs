@@ -34,8 +34,8 @@ pub(super) struct Startup {
 }
 
 impl Startup {
-    /// Prepares the policies, opens the API, and starts `rounds`. A super that waits to be added to a cluster has no
-    /// state yet. It opens its API at once, and does the rest in a task, once it has joined.
+    /// Prepares the policies, opens the API, and starts `rounds`. A super that waits to be added to a cluster, or for
+    /// the compiler, opens its API at once, and does the rest in a task.
     pub async fn finish(self, base: Base, context: &Arc<Context>, rounds: Box<Supernode>) -> anyhow::Result<Node> {
         let group = self.part.group.clone();
         let tasks = base.tasks.clone();
@@ -45,7 +45,9 @@ impl Startup {
         self.part.policies.load_file(&config).await?;
         self.part.policies.set_new_super(self.replica.joins);
         let has_state = group.read(State::is_created);
-        let prepared = if has_state && group.exclusion().is_none() { self.prepare(&config).await } else { Ok(()) };
+        let is_quick = has_state && !self.part.policies.is_start_slow();
+        let prepared =
+            if is_quick && group.exclusion().is_none() { self.prepare(&config, &tasks).await } else { Ok(()) };
         self.part.alerts.begin_watching();
 
         // A super that is excluded from its group serves only its own API, which shows the reason. This is checked
@@ -58,24 +60,24 @@ impl Startup {
 
         let running = base.finish(context, Some(self.grpc))?.with_replica(self.part.clone());
         let events = context.events.clone();
-        if has_state {
+        if is_quick {
             self.run_policies(events, &tasks);
             tasks.spawn("the super's loop", Box::pin(rounds.run()));
             return Ok(running);
         }
 
-        if self.waits_for_operator {
+        if self.waits_for_operator && !has_state {
             self.replica.addresses.log_waiting(&config, self.part.node);
         }
         tasks.clone().spawn("joining", async move {
             let draining = tasks.draining();
             tokio::select! {
                 () = draining.cancelled() => return anyhow::Ok(()),
-                joined = group.wait_until_joined() => joined?,
+                joined = async { if has_state { Ok(()) } else { group.wait_until_joined().await } } => joined?,
             }
             tokio::select! {
                 () = draining.cancelled() => return Ok(()),
-                prepared = self.prepare(&config) => prepared?,
+                prepared = self.prepare(&config, &tasks) => prepared?,
             }
 
             self.run_policies(events, &tasks);
@@ -84,13 +86,19 @@ impl Startup {
         Ok(running)
     }
 
-    async fn prepare(&self, config: &Config) -> anyhow::Result<()> {
+    async fn prepare(&self, config: &Config, tasks: &Tasks) -> anyhow::Result<()> {
         let part = &self.part;
         let replica = &self.replica;
+
+        // A reload can set it again while the compiler works.
+        part.listed.set(config);
 
         // Compile the active policies before any round opens, even if this super reported them as ready before it
         // restarted.
         part.policies.compile_for_start().await?;
+        tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
+        part.policies.wait_for_active().await;
+
         // A start must not wait for other supers, so in a group the task of `run_policies` applies the file.
         if part.policies.is_alone() {
             self.apply_file().await?;
@@ -103,7 +111,6 @@ impl Startup {
         }
 
         self.update_own_address().await;
-        part.listed.set(config);
         if replica.addresses.is_alone() {
             addresses::warn_missing_supers(&part.group, part.node);
         }
@@ -122,10 +129,16 @@ impl Startup {
     async fn apply_file(&self) -> anyhow::Result<()> {
         let part = &self.part;
         let mut reload = part.policies.apply_file().await?;
-        for _ in 0..FOUNDER_RETRIES {
-            if !has_failed_step(&part.group, &reload) {
-                break;
-            }
+        let mut retries = 0..FOUNDER_RETRIES;
+        while first_obstacles(&part.group, &reload).iter().any(|obstacle| match obstacle {
+            Obstacle::Compiling => true,
+            // As on a slow disk.
+            Obstacle::FailedStep(_) => retries.next().is_some(),
+            Obstacle::Approvers { .. }
+            | Obstacle::Supers { .. }
+            | Obstacle::Validators { .. }
+            | Obstacle::AutomaticReturn => false,
+        }) {
             tokio::time::sleep(Duration::from_secs(1)).await;
             reload = part.policies.apply_file().await?;
         }
@@ -133,7 +146,7 @@ impl Startup {
         check_founder_policies(&part.group, &reload)
     }
 
-    /// Starts the tasks that run shadows and spot checks, compile new policies and activate those of the config file.
+    /// Starts the tasks that run shadows and spot checks, and activate the policies of the config file.
     fn run_policies(&self, events: Events, tasks: &Tasks) {
         let part = &self.part;
         let runner = Box::new(ShadowRunner {
@@ -147,7 +160,6 @@ impl Startup {
 
         tasks.spawn("shadows", shadow::run(runner, tasks.draining()));
         tasks.spawn("spot checks", part.checks.clone().run_spot_checks(part.node, tasks.draining()));
-        tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
         tasks.spawn("edits of the config file", part.policies.clone().run_file_edits(tasks.draining()));
     }
 
@@ -181,12 +193,17 @@ fn lacks_first_policy(group: &Group, slot: Slot) -> bool {
     group.read(|state| state.meta.settled.0 == 0 && state.slot(slot).row.active.is_none())
 }
 
-/// Whether the first round would lack a policy of the config only because a step failed, as on a slow disk.
-fn has_failed_step(group: &Group, reload: &ReloadResult) -> bool {
-    reload.slots.iter().any(|(slot, outcome)| {
-        matches!(outcome, ProposalResult::Waiting(Waiting { obstacle: Obstacle::FailedStep(_), .. }))
+/// Why the first round would lack policies of the config.
+fn first_obstacles<'a>(group: &Group, reload: &'a ReloadResult) -> Vec<&'a Obstacle> {
+    let mut obstacles = Vec::new();
+    for (slot, outcome) in &reload.slots {
+        if let ProposalResult::Waiting(Waiting { obstacle, .. }) = outcome
             && lacks_first_policy(group, *slot)
-    })
+        {
+            obstacles.push(obstacle);
+        }
+    }
+    obstacles
 }
 
 /// Fails if a policy of the config was rejected and its slot has no active policy for the first round. Later, a

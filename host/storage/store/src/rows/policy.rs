@@ -53,6 +53,7 @@ mod tests {
                 transport: None,
                 reads_authors: false,
                 answers_wasi: false,
+                answers_clock: false,
             },
             ready_seats: draw.some(|draw| Seat(draw.below(8) as u8)),
             staged: RoundId(draw.number()),

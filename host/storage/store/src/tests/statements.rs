@@ -187,3 +187,31 @@ fn a_dropped_policy_outlives_its_rounds_and_its_component_does_not() {
     assert_eq!(store.past_component(row.component).unwrap(), None);
     assert_eq!(store.past_policy(digest).unwrap().map(|past| past.config), Some(row.config));
 }
+
+#[test]
+fn a_dropped_component_takes_its_compressed_size_and_leaves_nothing_behind() {
+    let (mut player, steps) = nine_days();
+    let store = stored(&steps, u64::MAX, StatementLimits::default());
+    let third = |at: u32| kernel::Digest::of(&at.to_le_bytes()).0.into_iter().chain([0; 64]);
+    let component: Vec<u8> = (0..12_000).flat_map(third).collect();
+    let digest = kernel::Digest::of(&component);
+
+    let pieces = |store: &Store| {
+        let table = store.reader().unwrap().open_table(crate::tables::KEYFRAME_PIECES).unwrap();
+        redb::ReadableTableMetadata::len(&table).unwrap()
+    };
+    let before = pieces(&store);
+    let mut step = player.settle();
+    step.writes
+        .extend([RowWrite::Component(digest, Some(component.clone().into())), RowWrite::Component(digest, None)]);
+    commit(&store, &[step]).unwrap();
+
+    assert_eq!(store.past_component(digest).unwrap().as_deref(), Some(&component[..]));
+    let added = pieces(&store) - before;
+    assert!((300..component.len() as u64 / 2_000).contains(&added), "{added} pieces");
+
+    let transaction = store.database.begin_write().unwrap();
+    crate::rows::past_policy::drop_components_up_to(&transaction, player.state.meta.applied).unwrap();
+    transaction.commit().unwrap();
+    assert_eq!((store.past_component(digest).unwrap(), pieces(&store)), (None, before));
+}

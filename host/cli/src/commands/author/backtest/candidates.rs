@@ -145,7 +145,7 @@ impl Library {
         // The lock is held while compiling, because the other runs need the same policy.
         let mut prepared = self.prepared.lock();
         if let Some(policy) = prepared.get(&digest) {
-            return Ok(Some(policy.with_wasi_answers(row.description.answers_wasi)));
+            return Ok(Some(policy.with_wasi_answers(row.description.wasi_answers())));
         }
 
         let unavailable = |why: String| {
@@ -170,6 +170,6 @@ impl Library {
         let policy = policy::prepare(&self.engine, slot, &bytes, &row.config, &self.limits)
             .map_err(|findings| unavailable(findings.to_string()))?;
         prepared.insert(digest, policy.clone());
-        Ok(Some(policy.with_wasi_answers(row.description.answers_wasi)))
+        Ok(Some(policy.with_wasi_answers(row.description.wasi_answers())))
     }
 }

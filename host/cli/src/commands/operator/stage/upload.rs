@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use api::problem::Code;
 use api::view::PoliciesView;
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -17,14 +18,34 @@ const QUIET_TIME: Duration = Duration::from_secs(15);
 /// The share of the component for which a line appears, percent.
 const STEP_PERCENT: u64 = 10;
 
+/// Stages a component that the cluster has already. `None` if it has not, or if the super is of an earlier release.
+pub(super) async fn send_digest(
+    api: &ApiClient,
+    route: &str,
+    component: &str,
+    config: &str,
+) -> Result<Option<Value>, Failure> {
+    match api.upload(route, &[("component_digest", component.as_bytes()), ("config", config.as_bytes())]).await {
+        Err(failure) if failure.has_code(Code::BadForm) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 pub(super) async fn send(api: &ApiClient, route: &str, component: &[u8], config: &str) -> Result<Value, Failure> {
+    let digest = Digest::of(component);
+    if !policy::compiles_quickly(component.len())
+        && let Some(answer) = send_digest(api, route, &digest.to_string(), config).await?
+    {
+        return Ok(answer);
+    }
+
     note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
     note("waiting while the super compiles it");
 
     let parts = [("component", component), ("config", config.as_bytes())];
     tokio::select! {
         answer = api.upload(route, &parts) => answer,
-        never = show_progress(api, Digest::of(component)) => match never {},
+        never = show_progress(api, digest) => match never {},
     }
 }
 

@@ -118,15 +118,15 @@ impl ValidatorStream {
             let Some(component) = state.components.get(&row.component) else { continue };
 
             let config = row.config.clone();
-            let answers_wasi = row.description.answers_wasi;
+            let wasi_answers = row.description.wasi_answers();
             let policy = if !self.level.has(row.description.feature()) {
                 // An earlier release could load the component, and would then sign other verdicts. Without the bytes,
                 // it reports that it cannot run the policy.
-                ToValidator::Policy { digest, component: Vec::new(), config, answers_wasi }
+                ToValidator::Policy { digest, component: Vec::new(), config, wasi_answers }
             } else if is_large(component.len()) {
-                ToValidator::LargePolicy { digest, component: row.component, config, answers_wasi }
+                ToValidator::LargePolicy { digest, component: row.component, config, wasi_answers }
             } else {
-                ToValidator::Policy { digest, component: component.to_vec(), config, answers_wasi }
+                ToValidator::Policy { digest, component: component.to_vec(), config, wasi_answers }
             };
 
             if !self.send(policy) {
