@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.12.0
   annotations:
-    checksum/pod: "130445075fb50efd840694e66a37f47049ee786dcc6a645b3f58c49ebbc5fa21"
+    checksum/pod: "83df40295006d7a8c839d4e4cc6bd99eded8476a8c2a29c8ac94e2031b47acc4"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
