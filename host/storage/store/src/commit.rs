@@ -13,8 +13,8 @@ use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
     answered, attachment, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, outage,
-    past_owner, pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, usage,
-    validators, wallet,
+    past_component, past_owner, pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal,
+    upload, usage, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -107,7 +107,15 @@ impl Store {
         let replacements = replaced_key::among(writes);
         if let Some(meta) = meta.filter(|meta| meta.level.has(Feature::DeletedRowsInHistory)) {
             bytes.statements.get_or_insert(0);
-            deleted::move_to_history(&transaction, writes, &replacements, meta.level, meta.applied, &mut bytes)?;
+            deleted::move_to_history(
+                &self.database,
+                &transaction,
+                writes,
+                &replacements,
+                meta.level,
+                meta.applied,
+                &mut bytes,
+            )?;
         }
 
         let level = meta.map(|meta| meta.level).unwrap_or_default();
@@ -150,8 +158,16 @@ impl Store {
         let lines = writes.iter().filter_map(|write| if let RowWrite::Line(row) = write { Some(row) } else { None });
         bytes.span += line::write_all(&transaction, &lines.collect::<Vec<_>>())?;
         bytes.span += entry::write_all(&transaction, packer, level, &bytes, entries)?;
+        bytes.span += past_component::note_uploads(&transaction, level, entries)?;
 
-        history::trim(&transaction, packer, &mut bytes, self.history_max_bytes, entries.len() + audit_rows)?;
+        history::trim(
+            &self.database,
+            &transaction,
+            packer,
+            &mut bytes,
+            self.history_max_bytes,
+            entries.len() + audit_rows,
+        )?;
         if let (Some(meta), Some(space)) = (meta, &mut bytes.statements) {
             self.statement_limits.trim(
                 &transaction,

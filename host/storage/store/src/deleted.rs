@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 
 use kernel::members::Profile;
 use kernel::{FeatureLevel, LogIndex, RowWrite};
-use redb::{ReadableTable, WriteTransaction};
+use redb::{Database, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::replaced_key::{self, Replacement};
-use crate::rows::{decode, past_member, past_policy};
+use crate::rows::{decode, past_component, past_member, past_policy};
 use crate::tables::{BytesTable, COMPONENTS, POLICIES, PROFILES};
 
 /// Stores the members, keys, policies and components that `writes` delete. Call it before the writes are stored. `index` is
 /// the last log index of the commit.
 pub(crate) fn move_to_history(
+    database: &Database,
     transaction: &WriteTransaction,
     writes: &[RowWrite],
     replacements: &BTreeMap<usize, Replacement>,
@@ -64,7 +65,7 @@ pub(crate) fn move_to_history(
 
             let old = stored(COMPONENTS, &digest.0)?;
             if let Some(row) = components.get(digest).copied().or(old.as_deref()) {
-                bytes.span += past_policy::write_component(transaction, level, index, digest, row)?;
+                bytes.span += past_component::write(database, transaction, level, index, *digest, row)?;
             }
         }
     }

@@ -11,13 +11,13 @@
 mod usage;
 
 use kernel::LogIndex;
-use redb::{StorageError, WriteTransaction};
+use redb::{Database, StorageError, WriteTransaction};
 
 use crate::Store;
 use crate::error::{StoreError, disk_error};
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::Packer;
-use crate::rows::{change, day, dictionary, entry, keyframe, line, moved, past_policy, round, subtotal};
+use crate::rows::{change, day, dictionary, entry, keyframe, line, moved, past_component, round, subtotal};
 use crate::tables::{BytesTable, U64Table};
 
 /// The audit share is the limit divided by this.
@@ -137,6 +137,7 @@ pub(crate) const fn max_deletions(added: usize) -> usize {
 
 /// Deletes the oldest rows until both shares are within their limits, but not more rows than one commit may delete.
 pub(crate) fn trim(
+    database: &Database,
     transaction: &WriteTransaction,
     packer: &mut Packer,
     bytes: &mut HistoryBytes,
@@ -172,9 +173,9 @@ pub(crate) fn trim(
             + round::drop_up_to(transaction, bytes, index)?
             + dictionary::drop_unused(transaction)?
             + lines
-            + past_policy::drop_components_up_to(transaction, index)?
             + keyframe::drop_below(transaction, index)?;
         bytes.span = bytes.span.saturating_sub(freed);
+        past_component::drop_up_to(database, transaction, index, &mut bytes.span)?;
     }
 
     if let Some(statements) = &mut bytes.statements {

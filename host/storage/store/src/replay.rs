@@ -32,7 +32,7 @@ impl Store {
             bytes.span += keyframe::write(&transaction, index, state)?;
         }
 
-        history::trim(&transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
+        history::trim(&self.database, &transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
         file_format::set_history(&transaction, bytes)?;
         transaction.commit().map_err(disk_error)?;
         Ok(Some(index))

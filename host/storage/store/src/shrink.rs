@@ -28,7 +28,14 @@ impl Store {
             let transaction = commit::begin(&self.database)?;
             let before = file_format::history_size(&transaction)?;
             let mut bytes = before;
-            history::trim(&transaction, &mut packer, &mut bytes, self.history_max_bytes, DELETIONS_PER_STEP)?;
+            history::trim(
+                &self.database,
+                &transaction,
+                &mut packer,
+                &mut bytes,
+                self.history_max_bytes,
+                DELETIONS_PER_STEP,
+            )?;
             if let Some(space) = &mut bytes.statements {
                 self.statement_limits.trim(&transaction, space, now_ms, DELETIONS_PER_STEP)?;
             }

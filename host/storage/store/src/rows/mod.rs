@@ -39,6 +39,7 @@ pub(crate) mod log_entry;
 pub(crate) mod moved;
 pub(crate) mod outage;
 pub(crate) mod pack;
+pub(crate) mod past_component;
 pub(crate) mod past_member;
 pub(crate) mod past_owner;
 pub(crate) mod past_policy;

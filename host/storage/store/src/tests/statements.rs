@@ -211,7 +211,42 @@ fn a_dropped_component_takes_its_compressed_size_and_leaves_nothing_behind() {
     assert!((300..component.len() as u64 / 2_000).contains(&added), "{added} pieces");
 
     let transaction = store.database.begin_write().unwrap();
-    crate::rows::past_policy::drop_components_up_to(&transaction, player.state.meta.applied).unwrap();
+    crate::rows::past_component::drop_up_to(&store.database, &transaction, player.state.meta.applied, &mut 0).unwrap();
     transaction.commit().unwrap();
     assert_eq!((store.past_component(digest).unwrap(), pieces(&store)), (None, before));
+}
+
+#[test]
+fn history_has_a_large_component_once_before_and_after_its_upload_is_deleted() {
+    let (mut player, steps) = Player::with_members(3, 2);
+    let mut store = stored(&steps, u64::MAX, StatementLimits::default());
+    let third = |at: u32| kernel::Digest::of(&at.to_le_bytes()).0.into_iter().chain([0; 64]);
+    let bytes: Vec<u8> = (0..50_000).flat_map(third).collect();
+    let component = kernel::Digest::of(&bytes);
+
+    let before = store.history_bytes().unwrap();
+    for (piece, offset) in bytes.chunks(250_000).zip((0..).step_by(250_000)) {
+        let chunk = kernel::Chunk { component, size: bytes.len() as u32, offset, bytes: piece.to_vec() };
+        commit(&store, &[player.apply(Command::Chunk(chunk)), player.settle()]).unwrap();
+    }
+    let upload = store.history_bytes().unwrap() - before;
+
+    let mut step = player.settle();
+    step.writes.push(RowWrite::Component(component, None));
+    commit(&store, &[step]).unwrap();
+    assert!(store.history_bytes().unwrap() < before + upload * 11 / 10);
+    assert_eq!(store.past_component(component).unwrap().as_deref(), Some(&bytes[..]));
+
+    // The first piece of the upload is deleted.
+    let first_piece = kernel::LogIndex(steps.last().unwrap().entry.index.0 + 1);
+    while crate::rows::entry::is_stored(&store.reader().unwrap(), first_piece).unwrap() {
+        let span = crate::rows::file_format::read_history_size(&store.reader().unwrap()).unwrap().span;
+        store.history_max_bytes = (span - 1_000) / 3 * 4;
+        store.shrink().unwrap();
+    }
+    assert_eq!(store.past_component(component).unwrap().as_deref(), Some(&bytes[..]));
+
+    store.history_max_bytes = SMALL;
+    store.shrink().unwrap();
+    assert_eq!(store.past_component(component).unwrap(), None);
 }
