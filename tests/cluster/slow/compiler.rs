@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cluster::kit::{
-    Process, Site, get, program, repository_file, run_with_leader, seal_record, start_followers, start_super, until,
-    wait_for_rounds, wait_until_paid,
+    Process, Site, get, program, repository_file, run_with_leader, seal_record, start_followers, start_group,
+    start_super, until, wait_for_rounds, wait_until_paid,
 };
 use kernel::Digest;
 use kernel::base::format::hex;
@@ -169,4 +169,46 @@ fn a_restarted_validator_downloads_no_large_component_again() {
     let _running = validator.start();
     seal_record(&validator, "a note");
     assert_eq!(inode(), before);
+}
+
+#[test]
+fn a_group_goes_on_while_one_super_and_a_validator_compile() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([first, _, third], mut running) = start_group(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "validator-1", &first);
+    running.pop().unwrap().stop();
+
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let compiler = PausedCompiler(folder.path().join("compiler"));
+    let pause = compiler.pause();
+    let nodes = [&third, &validator].map(|site| {
+        let config = config::load(&site.folder.join("node.toml"), &[]).unwrap();
+        let options = node::StartOptions { compiler: compiler.compiler(), ..node::StartOptions::default() };
+        runtime.block_on(async { node::start(config, options).await }).unwrap()
+    });
+    first.add_validator(&validator);
+
+    // Both get the component from the leader.
+    let component = large("sign-basic");
+    let digest = Digest::of(&component).to_string();
+    fs::write(first.folder.join("sign.wasm"), component).unwrap();
+    first.run_ok(&["policy", "stage", "signing", "sign.wasm"]);
+    until("both compilers", || (compiler.starts() == 2).then_some(()));
+
+    let correction = r#"policy stage ban --policy-config {"ban":40} --activate --emergency --reason test"#;
+    third.run_ok(&correction.split(' ').collect::<Vec<_>>());
+    until("the emergency change", || (active(&third, "ban")["config"]["ban"] == 40).then_some(()));
+    seal_record(&validator, "under the active policy");
+    wait_for_rounds(&third.api, 2);
+    assert_eq!(get(&first.api, "/v1/status")["voters_outside_rounds"], 0);
+
+    drop(pause);
+    first.run_ok(&["policy", "stage", "signing", "sign.wasm", "--activate"]);
+    until("the policy", || (active(&third, "signing")["component"] == digest.as_str()).then_some(()));
+    seal_record(&validator, "under the new policy");
+    assert_eq!(compiler.starts(), 2);
+
+    for node in nodes {
+        runtime.block_on(node.stop()).unwrap();
+    }
 }
