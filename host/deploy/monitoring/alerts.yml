@@ -170,8 +170,18 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A restored cluster closes no payout."
+          summary: "The cluster closes no payout, because it was restored, or a validator has checked rounds that it lacks."
           description: "`pingward cluster confirm-restore` lists what may be lost."
+      - alert: PingwardOtherCluster
+        expr: |-
+          pingward_other_cluster == 1
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has created a new cluster, and the nodes expect the old one."
+          description: "Stop it, and mount its disk or restore a backup (operations.md#back-up-and-restore)."
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82
@@ -573,6 +583,16 @@ groups:
         annotations:
           summary: "A signing policy cannot run on {{ $labels.instance }}."
           description: "Its log has the reason."
+      - alert: PingwardValidatorSignsNoStatements
+        expr: |-
+          pingward_validator_statement_problem > 0
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The validator {{ $labels.instance }} signs no statements."
+          description: "`pingward status` on it says why."
       - alert: PingwardValidatorMissingRecords
         expr: |-
           pingward_validator_missing_entries > 0

@@ -32,6 +32,8 @@ pub struct AuditStart {
 pub struct AuditReport {
     /// The last round that it has checked; 0 = none.
     pub checked: RoundId,
+    /// The digest of that round's settlement; `None` from an earlier release.
+    pub settlement: Option<Digest>,
     /// Why it cannot continue.
     pub problem: Option<String>,
     /// Whether the problem is a difference from the supers' results.
@@ -73,6 +75,7 @@ pub fn write_report(from: &AuditReport) -> pb::AuditReport {
     };
     pb::AuditReport {
         checked: from.checked.0,
+        settlement: from.settlement.map(|digest| digest.0.to_vec()).unwrap_or_default(),
         problem: from.problem.as_deref().map(one_line).unwrap_or_default(),
         difference: from.is_difference,
         signatures: from.signatures.iter().map(write).collect(),
@@ -90,6 +93,7 @@ pub fn read_report(from: &pb::AuditReport) -> Result<AuditReport, Malformed> {
     };
     Ok(AuditReport {
         checked: RoundId(from.checked),
+        settlement: (!from.settlement.is_empty()).then(|| read_digest(&from.settlement)).transpose()?,
         problem: Some(one_line(&from.problem)).filter(|problem| !problem.is_empty()),
         is_difference: from.difference,
         signatures: from.signatures.iter().map(read).collect::<Result<_, Malformed>>()?,

@@ -53,7 +53,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 71] = [
+const SUPER: [&str; 72] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -110,6 +110,7 @@ const SUPER: [&str; 71] = [
     "pingward_records_stuck_batches",
     "pingward_refusals_total",
     "pingward_restore_unconfirmed",
+    "pingward_other_cluster",
     "pingward_round_interval_seconds",
     "pingward_round_members",
     "pingward_rounds_total",
@@ -153,7 +154,9 @@ const RECORDS: [&str; 4] = [
 /// Metrics that need a connected validator: of a follower that stores all records, and of a super.
 const WITH_REPORTS: [&str; 3] =
     ["pingward_records_behind_seconds", "pingward_validators_records_missing", "pingward_validators_records_stored"];
-const VALIDATOR: [&str; 6] = [
+const VALIDATOR: [&str; 8] = [
+    "pingward_validator_checked_round",
+    "pingward_validator_statement_problem",
     "pingward_validator_failed_policies",
     "pingward_validator_in_set",
     "pingward_validator_pending_batches",
@@ -327,6 +330,7 @@ async fn a_validator_exports_its_own_metrics() {
     );
     let own = Validator { node: key(1).id(), name: "a".into(), address: "a:1".into(), has_connected: true };
     signer.apply_setup(SigningSetup {
+        active_policy: None,
         validators: Validators { version: 1, set: vec![own], ..Validators::default() },
         quorum: 1,
         collect_timeout_ms: 1_000,
@@ -334,7 +338,8 @@ async fn a_validator_exports_its_own_metrics() {
         policies: BTreeSet::new(),
     });
     let view = ValidatorView { supers: vec!["a:1".into(), "b:1".into()], ..ValidatorView::default() };
-    let part = ValidatorPart { view: watch::channel(view).1, signer, records };
+    let part =
+        ValidatorPart { progress: watch::channel(Default::default()).1, view: watch::channel(view).1, signer, records };
     let router = node(Role::Validator, Metrics::new(), part);
     let text = assert_metrics(&router, &[&VALIDATOR, &RECORDS]).await;
     for line in ["pingward_validator_in_set 1", "pingward_validator_supers_connected 2"] {

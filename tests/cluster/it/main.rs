@@ -46,6 +46,7 @@ mod orchestration;
 mod outputs;
 mod owners;
 mod page;
+mod paid_once;
 mod policies;
 mod profile;
 mod quota;

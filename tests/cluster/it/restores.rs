@@ -76,8 +76,11 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     running.pop().unwrap().stop();
     running.pop().unwrap().kill();
 
-    alone.run_ok(&words("cluster restore --replace --keep-supers"));
+    let restore = run(&alone.folder, &words("cluster restore --replace --keep-supers"));
+    assert!(restore.status.success() && String::from_utf8_lossy(&restore.stderr).contains("did not answer"));
     let restored = alone.start();
+    let (_, error) = run_err(&alone.folder, &words("cluster confirm-restore --yes"));
+    assert!(error.contains("have not rejoined") && error.contains("super-1") && error.contains("--force"), "{error}");
     alone.run_ok(&words("cluster page --title Restored"));
     for site in [&first, &second] {
         let error = refusal(site, "cluster rejoin");
@@ -98,6 +101,8 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     for site in [&first, &first, &second] {
         site.run_ok(&words("cluster rejoin"));
     }
+    alone.run_ok(&words("cluster confirm-restore --yes --force"));
+    assert!(alone.run_ok(&["changes"]).contains("gave up the super super-2"));
     assert!(alone.run_ok(&words("audit --output json")).contains("confirmed"));
 }
 

@@ -144,7 +144,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/policies/compiler", &["kernel", "policy", "config", "net"]),
     (
         "host/roles/validator",
-        &["kernel", "wire", "store", "policy", "config", "api", "net", "rest", "server", "records", "compiler"],
+        &[
+            "kernel", "wire", "store", "policy", "config", "api", "net", "notify", "rest", "server", "records",
+            "compiler",
+        ],
     ),
     (
         "host/roles/supernode",

@@ -105,6 +105,9 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
     if let Some(validator) = &status.validator {
         rows.push(("attached to", field(&validator.connected_to)));
         rows.extend(validator.refused.clone().map(|why| ("refused", why)));
+        rows.push(("checked round", field(&validator.checked_round)));
+        rows.push(("signing policy", field(&validator.signing_policy.as_ref().map(ToString::to_string))));
+        rows.extend(alert_rows(&validator.alerts));
     }
     rows.extend(status.group.iter().flat_map(super_rows));
 
@@ -248,10 +251,12 @@ fn super_rows(group: &GroupStatus) -> Rows {
     if !group.refused_by.is_empty() {
         rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));
     }
-    for alert in &group.alerts {
-        rows.extend([("alert", alert.summary.clone()), ("hint", alert.hint.clone())]);
-    }
+    rows.extend(alert_rows(&group.alerts));
     rows
+}
+
+fn alert_rows(alerts: &[Alert]) -> impl Iterator<Item = (&'static str, String)> {
+    alerts.iter().flat_map(|alert| [("alert", alert.summary.clone()), ("hint", alert.hint.clone())])
 }
 
 /// The active policy of each slot, and below it the scheduled one.

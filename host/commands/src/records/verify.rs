@@ -128,7 +128,7 @@ impl Verify {
         while let Some(value) = next {
             match statements::verify(value, keys) {
                 Ok(view) if is_json => texts.push(&format!("    {}", indented(&to_json(&view), "    ")))?,
-                Ok(view) => texts.push(&holding_text(&view))?,
+                Ok(view) => texts.push(&(holding_text(&view) + &statements::remarks(&view, keys)))?,
                 Err(why) => file.reject(why),
             }
             count += 1;

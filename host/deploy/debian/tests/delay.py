@@ -1,4 +1,4 @@
-"""Delays all packets from and to a TCP port of this network namespace. Arguments: the port, and the round trip in ms.
+"""Delays all packets from and to a TCP port that this network namespace sends or forwards. Arguments: the port, and the round trip in ms.
 
 The packets take a detour through a tunnel device, because not every kernel has a queue that delays. The process returns
 once the detour is set up, and its child relays the packets.
@@ -21,9 +21,12 @@ SET_UP = f"""
     ip link set detour up
     ip address add 10.0.0.100/32 dev detour
     sysctl -qw net.ipv4.conf.all.accept_local=1 net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.detour.rp_filter=0
+    sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.default.rp_filter=0
     ip route add 10.0.0.0/24 dev detour table 100
-    ip rule add preference 10 iif lo ipproto tcp dport {port} table 100
-    ip rule add preference 10 iif lo ipproto tcp sport {port} table 100
+    ip rule add preference 5 iif detour table local
+    ip rule add preference 6 iif detour table main
+    ip rule add preference 10 ipproto tcp dport {port} table 100
+    ip rule add preference 10 ipproto tcp sport {port} table 100
     ip rule add preference 20 table local
     ip rule delete preference 0
 """

@@ -6,20 +6,19 @@ tests=$PWD/host/deploy/debian/tests
 declare -A blocks_run
 
 # Usage: on MACHINE HEADING [BLOCK]
-# Runs an `sh` block of a section in the shell of machine 1, 2 or 3. The machines share this one, and have an address each.
+# Runs an `sh` block of a section in the shell of machine 1, 2, 3 or 4. The machines share the files of this one, and have a network
+# namespace each. Nothing but the names is replaced, as the page asks.
 on() {
-    local machine=$1 heading=$2 block=${3:-1} commands
+    local machine=$1 heading=$2 block=${3:-1} commands network=/run/netns/super-$1
+    [ "$machine" != 4 ] || network=/proc/self/ns/net
     commands=$(awk -v heading="## $heading" -v block="$block" '
         /^## / { in_section = $0 == heading }
         /^```/ { in_block = in_section && $0 == "```sh" && ++count == block; next }
         in_block' "$page")
     [ -n "$commands" ]
-    commands=${commands//0.0.0.0/10.0.0.$machine}
     commands=${commands//NODE=super-2 HOST=ward2/NODE=super-$machine HOST=ward$machine}
-    commands=${commands//interval_ms=60000/interval_ms=2000}
-    commands=${commands//confirm-restore/confirm-restore --yes}
     echo "$SECONDS s, machine $machine: $heading"
-    env --chdir /tmp bash -euo pipefail -c "source /tmp/shell-$machine
+    nsenter --net="$network" env --chdir /tmp bash -euo pipefail -c "source /tmp/shell-$machine
         $commands
         echo \"cd \$PWD; NODE=\${NODE:-} HOST=\${HOST:-}\" >/tmp/shell-$machine" </dev/null >/tmp/page.log 2>&1
     blocks_run[$heading $block]=1
@@ -27,9 +26,30 @@ on() {
 
 has_run_all_blocks() { [ ${#blocks_run[@]} = "$(grep -c '^```.' "$page")" ]; }
 
+# This namespace routes between the machines. It also has the other services, and Prometheus.
+connect_machines() {
+    local n unit
+    ip address add 10.0.0.4/32 dev lo
+    for n in 1 2 3; do
+        ip netns add super-$n
+        ip link add super-$n up type veth peer name uplink netns super-$n
+        ip route add 10.0.0.$n dev super-$n
+        ip -netns super-$n -batch - <<END
+link set lo up
+link set uplink up
+address add 10.0.0.$n/32 dev uplink
+route add default via 10.0.0.4 dev uplink onlink
+END
+        for unit in pingward{,-backup,-rejoin}@super-$n; do
+            install -D -m 644 /dev/stdin /etc/systemd/system/$unit.service.d/machine.conf \
+                <<<$'[Service]\n'NetworkNamespacePath=/run/netns/super-$n
+        done
+    done
+}
+
 prepare_machines() {
-    touch /tmp/shell-{1,2,3}
-    for n in 1 2 3 4; do ip address add 10.0.0.$n/32 dev lo; done
+    touch /tmp/shell-{1,2,3,4}
+    connect_machines
     for n in 1 2 3; do echo "10.0.0.$n ward$n.example.org"; done >>/etc/hosts
     echo 10.0.0.4 {chat,smtp,mirror}.example.org >>/etc/hosts
     unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY SSL_CERT_FILE SSL_CERT_DIR CURL_CA_BUNDLE

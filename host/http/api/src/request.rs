@@ -80,6 +80,7 @@ pub struct CompensateBody {
     /// Reason for the change log, at most 200 characters.
     pub reason: String,
     /// Identifies the compensation, at most 200 bytes: a second request with the same key is rejected as `paid_before`.
+    /// With the key of `pingward compensate`, a member that was paid for a line's round gives `line_paid`.
     /// Without a key, each request pays. The key is ignored until the cluster has feature level 1, which it reaches
     /// when all supers run release 0.2.0 or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]

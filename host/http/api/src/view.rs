@@ -121,7 +121,7 @@ pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
     ReliabilityView, UptimeShare, UptimeView,
 };
-pub use restore::{ChangeAfterBackup, ChangesAfterBackup, RestoreStatus, RestoreView};
+pub use restore::{ChangeAfterBackup, ChangesAfterBackup, MissingRoundsView, RestoreStatus, RestoreView};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;
@@ -132,7 +132,7 @@ pub use state::{NodeState, StateFilter, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{
     Alert, BackupStatus, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, RefusalView, Refusals,
-    RefusedNode, Status, ValidatorStatus,
+    RefusedNode, SigningPolicyView, Status, ValidatorStatus,
 };
 pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;

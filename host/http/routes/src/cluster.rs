@@ -286,6 +286,7 @@ fn member_views(members: &[raft::Member], part: &supernode::SuperPart, state: &k
         reachable: member.reachable,
         silent_ms: member.since_answer.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
         problem: member.problem.clone(),
+        snapshot_failure: member.snapshot_failure.clone(),
         in_rounds: member.seat.map(|seat| !part.seats_outside_rounds(state).contains(&seat)),
     };
 

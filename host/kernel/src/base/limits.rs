@@ -123,7 +123,9 @@ pub const POINTS: i64 = (1 << 53) - 1;
 /// Compensations whose keys are stored, so that the same file is not paid twice: one a day for eleven years. Each adds
 /// about 16 bytes to a keyframe.
 pub const COMPENSATION_KEYS: usize = 4_096;
-/// Such keys in the meta row, where they were stored before [`Feature::LongTermLimits`](crate::Feature::LongTermLimits).
+/// Lines of compensations that are stored, so that an edited file pays none twice. Each adds about 15 bytes to a keyframe.
+pub const PAID_LINES: usize = 50_000;
+/// Keys of compensations in the meta row, where they were stored before [`Feature::LongTermLimits`](crate::Feature::LongTermLimits).
 pub const META_COMPENSATION_KEYS: usize = 256;
 /// Most payouts of a cluster. The summary of each stays in the state permanently; this is one an hour for eleven years.
 pub const PAYOUTS: usize = 100_000;

@@ -1,5 +1,5 @@
 //! Large data that belongs to an entry of the meta row. Every command writes that row, so such data has a table of its own.
-//! Its key is the log index of the command that stored it, or [`PAID_KEYS`].
+//! Its key is the log index of the command that stored it, or [`PAID_KEYS`] or [`PAID_LINES`].
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::points::compensate::PaidKey;
+use crate::points::compensate::{PaidKey, PaidLine};
 use crate::points::payout::{Payout, PayoutRow};
 use crate::records::sealed_batch::SealedBatch;
 use crate::supers::restore::branches::{Branch, Corrections};
@@ -16,6 +16,8 @@ use crate::{Effects, LogIndex, Operation, RowWrite, State};
 
 /// The key of [`Attachment::PaidKeys`]. No command has this index.
 pub const PAID_KEYS: LogIndex = LogIndex(0);
+/// The key of [`Attachment::PaidLines`]. No command that stores a row has this index, because it needs a cluster.
+pub const PAID_LINES: LogIndex = LogIndex(1);
 
 /// A row of the table. There are none below feature level 7.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -41,6 +43,9 @@ pub enum Attachment {
     /// The shortened keys of paid compensations, in the order of their rounds. From feature level 10 on.
     #[n(6)]
     PaidKeys(#[n(0)] Vec<PaidKey>),
+    /// Ascending. From feature level 11 on.
+    #[n(7)]
+    PaidLines(#[n(0)] Vec<PaidLine>),
 }
 
 impl State {
@@ -61,9 +66,9 @@ impl State {
         }
     }
 
-    /// Drops all rows but [`PAID_KEYS`], which outlasts a restore.
+    /// Drops all rows but [`PAID_KEYS`] and [`PAID_LINES`], which outlast a restore.
     pub(crate) fn drop_attachments(&mut self, fx: &mut Effects) {
-        let dropped = self.attachments.split_off(&LogIndex(PAID_KEYS.0 + 1));
+        let dropped = self.attachments.split_off(&LogIndex(PAID_LINES.0 + 1));
         fx.writes.extend(dropped.keys().map(|index| RowWrite::Attachment(*index, None)));
     }
 }

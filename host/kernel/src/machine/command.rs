@@ -21,6 +21,7 @@ use crate::records::record_set::RecordSet;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
 use crate::supers::backup::RecordBackup;
+use crate::supers::restore::hold::ValidatorAhead;
 use crate::time::AdjustTime;
 use crate::{ClusterId, Digest, FeatureLevel, LogIndex, NodeId, ProtocolVersion, Settings, Term};
 
@@ -170,6 +171,9 @@ pub enum Command {
     /// A super has refused this follower for its ban, which shows that the follower runs.
     #[n(105)]
     BannedHello(#[n(0)] NodeId),
+    /// A validator has checked rounds that the proposing super lacks. If the cluster lacks them, payouts wait.
+    #[n(106)]
+    ValidatorAhead(#[n(0)] ValidatorAhead),
 }
 
 impl_codec!(Command);

@@ -119,7 +119,8 @@ impl State {
             }
             Operation::RewindTime { true_ms } => self.rewind_time(*true_ms, decision, fx),
             Operation::ConfirmTime => self.confirm_time(decision, fx),
-            Operation::ConfirmRestore => Ok(self.confirm_restore(decision, fx)),
+            Operation::ConfirmRestore => self.confirm_restore(decision, fx),
+            Operation::GiveUpSupersAndConfirm => self.give_up_supers_and_confirm(decision, fx),
             Operation::Recover(step) => self.recover(step, decision, fx),
             Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),

@@ -106,6 +106,7 @@ impl Operation {
                 (Admin, None, Enforced(Feature::TimeCorrections), Allowed, Kept, Nobody)
             }
             Self::ConfirmRestore => (Admin, None, Enforced(Feature::RestoreRecovery), Allowed, Undone, Nobody),
+            Self::GiveUpSupersAndConfirm => (Admin, None, Enforced(Feature::MissingHistory), Allowed, Undone, Nobody),
             Self::Recover(_) => (Admin, None, Enforced(Feature::RestoreRecovery), Refused, Kept, Socket),
             Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
                 (Admin, Some(Settings), Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Settings))

@@ -1,7 +1,8 @@
 //! Compensations: points that an operator pays to members from the treasury. Either all lines of a compensation are
 //! paid or none.
 //!
-//! A compensation may have a key. A repeated key is refused, so that a file that is sent twice is paid once.
+//! A compensation may have a key. A repeated key is refused, so that a file that is sent twice is paid once. With the
+//! [`content_key`] of its lines, it is also refused if one of those [`lines`] was paid.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -17,8 +18,10 @@ use crate::{
 };
 
 mod keys;
+mod lines;
 
 pub use keys::{CompensationKeys, PaidKey};
+pub use lines::PaidLine;
 
 /// What a compensation would do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +87,8 @@ impl State {
     /// Returns the sum of a compensation that can be paid.
     pub(crate) fn check_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> Result<Points, Rejection> {
         self.check_compensation_key(lines, key)?;
-        lines.iter().try_for_each(|line| self.check_compensation_line(line))?;
+        let is_each_once = self.pays_each_line_once(lines, key);
+        lines.iter().try_for_each(|line| self.check_compensation_line(line, is_each_once))?;
         let sum = total(lines);
         self.check_compensation_total(sum).map(|()| sum)
     }
@@ -93,11 +97,16 @@ impl State {
     pub fn preview_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> CompensationPreview {
         let total = total(lines);
         let checked = self.check_compensation_key(lines, key).and_then(|()| self.check_compensation_total(total));
+        let is_each_once = self.pays_each_line_once(lines, key);
         CompensationPreview {
             total,
-            lines: lines.iter().map(|line| self.check_compensation_line(line).err()).collect(),
+            lines: lines.iter().map(|line| self.check_compensation_line(line, is_each_once).err()).collect(),
             refused: checked.err(),
         }
+    }
+
+    fn pays_each_line_once(&self, lines: &[Compensation], key: Option<Digest>) -> bool {
+        self.has(Feature::PaidLines) && key.is_some_and(|key| key == Digest::of(content_key(lines).as_bytes()))
     }
 
     /// Checks the number of lines, and that no compensation with this key was paid.
@@ -120,7 +129,7 @@ impl State {
         Ok(())
     }
 
-    fn check_compensation_line(&self, line: &Compensation) -> Result<(), Rejection> {
+    fn check_compensation_line(&self, line: &Compensation, is_once: bool) -> Result<(), Rejection> {
         self.check_reason(&line.reason)?;
         if !(1..=COMPENSATION_POINTS).contains(&line.points.0) {
             return Err(Rejection::OutOfBounds { what: "points".into(), min: 1, max: COMPENSATION_POINTS as u64 });
@@ -131,7 +140,7 @@ impl State {
         if !self.members.contains_key(&line.node) {
             return Err(self.no_member(&line.node));
         }
-        Ok(())
+        if is_once { self.check_line_is_new(line) } else { Ok(()) }
     }
 
     /// Checks that the cluster may still issue these points.
@@ -170,6 +179,7 @@ impl State {
         }
 
         self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(fx.index);
+        self.add_paid_lines(lines.iter().map(PaidLine::of), fx);
         if let Some(key) = key {
             self.add_paid_key(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms }, fx);
         }
@@ -207,7 +217,14 @@ mod tests {
 
         let pays = |world: &mut World, lines: [Compensation; 2]| {
             let key = world.state.compensation_key(&lines, &content_key(&lines));
-            world.operate("", Operation::CompensateOnce { key, lines: lines.into() }).reply.is_ok()
+            let is_known = world.state.find_paid_key(key).is_some();
+            // Without the paid lines, as below feature level 11, only the key shows a repeat.
+            world.restore([crate::RowWrite::Attachment(crate::machine::attachment::PAID_LINES, None)]);
+            assert_ne!(
+                world.operate("", Operation::CompensateOnce { key, lines: lines.into() }).reply.is_ok(),
+                is_known
+            );
+            !is_known
         };
         for (old, new) in [(1, 3), (3, 4)] {
             assert!(pays(&mut world, [line(old, old.into()), line(2, 7)]));

@@ -124,6 +124,13 @@ pub enum PayoutError {
     /// The backup may lack a payout of the same points.
     #[n(230)]
     UnconfirmedRestore,
+    /// A validator has checked rounds that the cluster lacks, and that may have paid the same points.
+    #[n(231)]
+    MissingRounds {
+        /// The last of them.
+        #[n(0)]
+        checked: RoundId,
+    },
 }
 
 impl fmt::Display for PayoutError {
@@ -139,6 +146,11 @@ impl fmt::Display for PayoutError {
             Self::UnconfirmedRestore => {
                 f.write_str("the cluster was restored from a backup, and closes no payout until an admin confirms that")
             }
+            Self::MissingRounds { checked } => write!(
+                f,
+                "a validator has checked rounds up to {checked} that this cluster lacks, so these points may be paid \
+                 already; no payout closes until an admin confirms that"
+            ),
             Self::WrongRows => f.write_str("these are not the rows of the payout; nothing was returned"),
         }
     }

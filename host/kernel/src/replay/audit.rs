@@ -24,12 +24,13 @@ use crate::{
 mod compare;
 mod cosigner;
 mod settlement;
+pub mod summary;
 #[cfg(test)]
 mod tests;
 mod verdicts;
 
 pub use compare::StoredRows;
-pub use cosigner::{Checkpoint, Cosigner, OPEN_STATEMENTS};
+pub use cosigner::{Checkpoint, Cosigner, OPEN_STATEMENTS, Refusal, RefusalState};
 use settlement::Base;
 
 /// Number of derived statements that wait for their seal. A seal normally follows within a round.
@@ -238,6 +239,11 @@ impl Auditor {
     /// Settlements up to this round are applied without a check; 0 = all are checked.
     pub const fn trusted_until(&self) -> RoundId {
         self.trusted_until
+    }
+
+    /// Whether the policies of the last settled round have given its recorded results here.
+    pub fn has_derived(&self, round: RoundId) -> bool {
+        round > self.trusted_until && self.last_skipped != Some(round)
     }
 
     /// The work so far.

@@ -169,6 +169,10 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                     };
                     matches!(subject, List(_) | FirstOwner(_) | Labels(_) | Page(_) | BatchesRetried(_) | RecordLoss)
                         || matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
+                        || matches!(
+                            subject,
+                            crate::ChangeSubject::MissingRounds(_) | crate::ChangeSubject::SuperGivenUp(_)
+                        )
                         || matches!(subject, LabelTable { .. } | PayPause | ImportedSets)
                 };
                 let subject = row.typed_subject.as_ref().unwrap();

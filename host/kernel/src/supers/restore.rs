@@ -23,11 +23,12 @@ use crate::records::validators::Validators;
 use crate::round::{Presence, SeatRow};
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Feature, Genesis, LogIndex, MemberNumber, Rejection,
-    Reply, Restore, RoundId, RowWrite, Seat, State,
+    Reply, Restore, RoundId, RowWrite, Seat, State, Super,
 };
 
 mod balances;
 pub mod branches;
+pub mod hold;
 pub mod lineage;
 mod losses;
 pub mod missed;
@@ -57,6 +58,9 @@ pub struct RestoreHistory {
     /// The report once it is confirmed; always `None` before [`Feature::WholeRestoreReport`].
     #[n(4)]
     pub confirmed: Option<RestoreReport>,
+    /// See [`State::awaited_supers`]; `None` if there are none, as always before [`Feature::MissingHistory`].
+    #[n(5)]
+    pub awaited: Option<Vec<Super>>,
 }
 
 impl State {
@@ -104,7 +108,7 @@ impl State {
         }
 
         let backup_ms = self.meta.stamp_ms;
-        let was_unconfirmed = self.unconfirmed_restore().is_some();
+        let was_unconfirmed = self.holds_payouts();
         let now_ms = self.resume_time(restore.now_ms, fx);
         let record_facts = self.record_facts();
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
@@ -129,8 +133,14 @@ impl State {
             let recovers = restore.level.has(Feature::RestoreRecovery);
             let report = if recovers { Some(report) } else { None };
             let first_new_member = if recovers { Some(self.meta.next_number) } else { None };
-            self.meta.restored =
-                Some(RestoreHistory { ancestors, returned: 0, report, first_new_member, confirmed: None });
+            self.meta.restored = Some(RestoreHistory {
+                ancestors,
+                returned: 0,
+                report,
+                first_new_member,
+                confirmed: None,
+                awaited: None,
+            });
             self.validators.newest_earlier_sets(before)
         } else {
             None
@@ -138,6 +148,7 @@ impl State {
 
         self.meta.leader = None;
         self.meta.last_backup_ms = None;
+        self.meta.missing_rounds = None;
         self.meta.membership_index = LogIndex(0);
         self.meta.removed_seats.clear();
 

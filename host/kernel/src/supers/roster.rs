@@ -74,6 +74,7 @@ impl State {
             fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(subject, String::new(), seat) });
             remaining.push(row);
             self.spend_permits(holder.node);
+            self.note_rejoined(holder.node);
         }
 
         remaining.sort_unstable_by_key(|row| row.seat);

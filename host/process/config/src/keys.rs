@@ -51,7 +51,7 @@ const RECORD_ROLES: &[Role] = &[Role::Follower, Role::Validator];
 /// Roles whose addresses the cluster stores.
 const TRUSTED_ROLES: &[Role] = &[Role::Super, Role::Validator];
 /// Roles that send notifications.
-const NOTIFYING_ROLES: &[Role] = &[Role::Super, Role::Follower];
+const NOTIFYING_ROLES: &[Role] = &[Role::Super, Role::Follower, Role::Validator];
 /// Roles that may join through a bootstrap node.
 pub const JOINING_ROLES: &[Role] = &[Role::Follower, Role::Validator];
 

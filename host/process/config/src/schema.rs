@@ -210,7 +210,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("policy.ban", "the policy that warns, suspends and bans members; edits apply as for policy.reward"),
     ("policy.signing", "the policy that decides which records are signed; edits apply as for policy.reward"),
     ("policy.check", "the component that checks the members' services; edits apply as for policy.reward"),
-    ("notify", "hooks for notifications: a follower reports on itself, the leading super on all members"),
+    ("notify", "hooks for notifications: a follower or validator reports on itself, the leading super on all members"),
     ("rest", "the REST interface: what it shows, and the web pages and proxies that use it"),
     ("history", "how much history is stored"),
 ];

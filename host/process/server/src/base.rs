@@ -47,7 +47,7 @@ pub struct Options {
     /// Cancelled when the node must restart, because its cluster was restored from a backup or its records are damaged.
     /// Without this token, the node continues without a restart.
     pub restart: Option<CancellationToken>,
-    /// Receives the notifications of a super or follower.
+    /// Receives the notifications of a super, follower or validator.
     pub notifications: Option<Sink>,
     /// Tests the hooks that receive these notifications.
     pub hook_test: Option<HookTest>,

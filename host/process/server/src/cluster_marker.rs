@@ -47,6 +47,16 @@ impl ClusterMarker {
         )
     }
 
+    /// What is wrong if the marker is missing although the super has a cluster.
+    pub fn missing_warning(&self) -> Option<(String, &'static str)> {
+        let warning = format!(
+            "{} is missing, so a start with an empty data folder would create a new cluster",
+            self.file.display()
+        );
+        let hint = "let the super write to that folder, or put the cluster's `id#genesis` from `pingward status` into that file";
+        (!self.file.exists()).then_some((warning, hint))
+    }
+
     /// Stores the name of the cluster, unless the file already contains it.
     pub fn write(&self, cluster: &str) {
         let line = format!("{cluster}\n");

@@ -3,6 +3,9 @@
 
 use std::collections::VecDeque;
 
+use kernel::points::payout::Payout;
+use kernel::points::statement::Statement;
+use kernel::replay::audit::summary::Summary;
 use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
 use kernel::{ClusterId, Command, LogIndex, RoundId, State};
 use policy::Engine;
@@ -33,6 +36,14 @@ pub struct AuditResult {
     pub difference: Option<Box<Difference>>,
     /// The name of the node in `difference`.
     pub name: Option<String>,
+    /// What happened to the points, up to the end or up to the difference.
+    pub summary: Summary,
+    /// The cluster's time there, ms since 1970.
+    pub to_ms: u64,
+    /// All payouts up to there, also those from before the start.
+    pub payouts: Vec<Payout>,
+    /// The last sealed statement, if history has it.
+    pub statement: Option<Statement>,
 }
 
 /// Why an audit has no result.
@@ -67,7 +78,9 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
     }
 
     let rows = store.history_rows(start.meta.applied)?;
-    let mut replay = Replay { store, auditor: Auditor::new(start), policies, rows, keyframes, first_skipped: None };
+    let summary = Summary::new(&start);
+    let mut replay =
+        Replay { store, summary, auditor: Auditor::new(start), policies, rows, keyframes, first_skipped: None };
     let difference = match replay.run(&stored, progress) {
         Ok(()) => None,
         Err(AuditError::Stopped(Stop::Difference(difference))) => Some(difference),
@@ -75,7 +88,12 @@ pub fn audit(store: &Store, engine: Engine, progress: &mut dyn FnMut(u64, u64)) 
     };
 
     let derived = replay.auditor.state();
+    let sealed = derived.meta.statement.map(|link| store.sealed_statement(link, link.round)).transpose()?.flatten();
     Ok(AuditResult {
+        summary: replay.summary,
+        to_ms: derived.meta.stamp_ms,
+        payouts: derived.payouts.values().cloned().collect(),
+        statement: sealed.map(|sealed| sealed.statement),
         cluster: stored.meta.cluster,
         trusted_until: replay.auditor.trusted_until().min(stored.meta.settled),
         last_round: stored.meta.settled,
@@ -95,6 +113,7 @@ fn keyframe(store: &Store, index: LogIndex) -> Result<State, AuditError> {
 struct Replay<'a> {
     store: &'a Store,
     auditor: Auditor,
+    summary: Summary,
     policies: ReplayPolicies,
     rows: HistoryRows,
     /// Keyframes that are not compared yet.
@@ -145,6 +164,9 @@ impl Replay<'_> {
         }
 
         let outcome = outcome?;
+        let is_derived = settled.is_none_or(|round| self.auditor.has_derived(round));
+        self.summary.add(command, &outcome, self.auditor.state(), is_derived);
+
         self.auditor.compare_rows(self.rows.take(index, settled)?, outcome)?;
         if let Some(index) = self.keyframes.pop_front_if(|next| *next <= index) {
             self.auditor.compare_state(&keyframe(self.store, index)?)?;

@@ -51,7 +51,7 @@ pub struct StartOptions {
     /// How the node compiles policy components that are not built in. The default compiles them in this process. It is
     /// only for tests, whose program cannot start itself as the compiler process.
     pub compiler: Compiler,
-    /// Receives the notifications of a super or follower.
+    /// Receives the notifications of a super, follower or validator.
     pub notifications: Option<Sink>,
     /// The admin token of a node without a data folder.
     pub admin_token: Option<String>,

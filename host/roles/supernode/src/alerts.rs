@@ -12,8 +12,10 @@ mod expiry;
 mod forgeries;
 mod health;
 mod history;
+mod hold;
 mod link;
 mod load;
+mod other_cluster;
 mod tracker;
 
 use std::sync::Arc;
@@ -32,6 +34,7 @@ use kernel::{NodeId, RoundId};
 pub use link::LinkWatch;
 pub use load::LoadWatch;
 use net::listen::certificate::ServedCertificate;
+pub(crate) use other_cluster::OtherCluster;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use store::Store;
@@ -64,6 +67,7 @@ pub struct Alerts {
     certificate: Option<ServedCertificate>,
     history: HistoryWatch,
     refused_members: RefusedMembers,
+    other_cluster: OtherCluster,
     link_watch: LinkWatch,
     load_watch: LoadWatch,
     store: Arc<Store>,
@@ -103,6 +107,7 @@ impl Alerts {
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
         };
+        let other_cluster = hub.other_cluster().clone();
         let history = HistoryWatch::new(Arc::clone(&store));
         let state = Arc::new(Mutex::new(state));
 
@@ -117,6 +122,7 @@ impl Alerts {
             certificate,
             history,
             refused_members: RefusedMembers::default(),
+            other_cluster,
             link_watch: LinkWatch::default(),
             load_watch: LoadWatch::default(),
             store,
@@ -195,7 +201,8 @@ impl Alerts {
                 quorum: state.quorum(),
                 copies: CopiesHealth::of(state, &count_copies(state)),
                 time: TimeHealth::of(&state.meta),
-                is_restore_unconfirmed: state.unconfirmed_restore().is_some(),
+                payout_hold: hold::alert(state),
+                other_cluster: self.other_cluster.alert(state),
                 level: state.meta.level,
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),

@@ -41,7 +41,7 @@ const SUPER_SEND_BYTES: usize = 400 << 10;
 /// The services of a super for the other supers.
 #[derive(Clone)]
 pub struct SuperServices {
-    /// Changes when this super has learned of supers that joined while it was down.
+    /// Changes when this super has learned the key of another one.
     pub learned: watch::Receiver<()>,
     /// The Raft replica.
     pub raft: RaftServer,

@@ -22,6 +22,8 @@ use net::keys::NodeKey;
 use net::{files, keys};
 use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError, checksums_file};
 
+use crate::start::addresses::SuperAddresses;
+
 mod error;
 mod old_folders;
 mod other_supers;
@@ -29,6 +31,8 @@ mod previous;
 mod rejoin;
 
 pub use error::RestoreError;
+pub(crate) use old_folders::unmark_rejected;
+use other_supers::GroupState;
 pub use previous::Previous;
 use previous::{known_supers, own_backup, own_log, read_previous};
 pub use rejoin::{RejoinError, Rejoined, rejoin};
@@ -72,6 +76,8 @@ pub struct Restored {
     pub replaced: Option<PathBuf>,
     /// The rest of the group. The files of these supers may be newer than all that the restore has read.
     pub other_supers: Vec<Super>,
+    /// Those of them that did not answer, and may be working behind a broken link. Empty if the restore was forced.
+    pub silent_supers: Vec<Super>,
 }
 
 /// Reads a whole backup.
@@ -114,9 +120,10 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
         return Err(RestoreError::Cluster { config: config.file.clone(), backup: from, id });
     }
 
-    if !options.is_forced {
-        Box::pin(check_group_is_down(config, &backup, options.previous)).await?;
-    }
+    let answered = match options.is_forced {
+        false => Some(Box::pin(check_group_is_down(config, &backup, options.previous)).await?),
+        true => None,
+    };
 
     // A start that finds its disk lost leaves an empty state, and advises this command.
     if !log.exists() {
@@ -127,11 +134,24 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
         return Err(RestoreError::Occupied { file: file.clone() });
     }
 
-    write_cluster(config, options, &backup, occupied.is_some(), now_ms)
+    keys::create_data_dir(&config.data_dir)?;
+    let (key, _) = NodeKey::load_or_create(&config.key_file)?;
+    let address = SuperAddresses::of(config, key.id(), config.grpc).await.address;
+    let founder = Super { node: key.id(), name: config.name.clone(), address };
+
+    let mut restored = write_cluster(config, options, &backup, founder, occupied.is_some(), now_ms)?;
+    let is_silent = |other: &&Super| answered.as_ref().is_some_and(|answered| !answered.contains(&other.node));
+    restored.silent_supers = restored.other_supers.iter().filter(is_silent).cloned().collect();
+    Ok(restored)
 }
 
 /// Fails if a known super has a leader, because its group would stop once it reaches the restored super. Writes nothing.
-async fn check_group_is_down(config: &Config, backup: &Backup, previous: Previous<'_>) -> Result<(), RestoreError> {
+/// Returns the supers that have answered.
+async fn check_group_is_down(
+    config: &Config,
+    backup: &Backup,
+    previous: Previous<'_>,
+) -> Result<Vec<NodeId>, RestoreError> {
     // This super's own key is asked too: the command may run on another machine, with a copy of that key.
     let mut supers = config.supers.clone();
     supers.extend(known_supers(previous, &config.data_dir));
@@ -142,9 +162,9 @@ async fn check_group_is_down(config: &Config, backup: &Backup, previous: Previou
     } else {
         NodeKey::generate()?
     };
-    match other_supers::find_working(config, &key, backup.cluster(), supers).await {
-        Some((address, cluster)) => Err(RestoreError::GroupWorks { address, cluster }),
-        None => Ok(()),
+    match other_supers::ask_all(config, &key, backup.cluster(), supers).await {
+        GroupState::Works { address, cluster } => Err(RestoreError::GroupWorks { address, cluster }),
+        GroupState::Down { answered } => Ok(answered),
     }
 }
 
@@ -152,6 +172,7 @@ fn write_cluster(
     config: &Config,
     options: RestoreOptions<'_>,
     backup: &Backup,
+    founder: Super,
     is_occupied: bool,
     now_ms: u64,
 ) -> Result<Restored, RestoreError> {
@@ -164,8 +185,6 @@ fn write_cluster(
         _ => Vec::new(),
     };
 
-    keys::create_data_dir(&config.data_dir)?;
-    let (key, _) = NodeKey::load_or_create(&config.key_file)?;
     let mut genesis = [0; 16];
     getrandom::fill(&mut genesis).map_err(RestoreError::Random)?;
 
@@ -190,7 +209,7 @@ fn write_cluster(
     }
 
     let mut index = last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0);
-    let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
+    let node = founder.node;
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
 
     let written = read_previous(&cluster, options.previous, &config.data_dir, &mut warnings).and_then(|surviving| {
@@ -237,6 +256,14 @@ fn write_cluster(
     };
     let other_supers = written.inspect_err(discard_draft)?;
 
+    if matches!(options.previous, Previous::None) {
+        let marked =
+            old_folders::candidates(&config.data_dir).try_for_each(|folder| old_folders::mark_rejected(&folder));
+        marked
+            .map_err(|source| RestoreError::Move { folder: config.data_dir.clone(), source })
+            .inspect_err(discard_draft)?;
+    }
+
     let replaced = is_occupied.then(|| old_folders::move_away(&config.data_dir)).transpose();
     let replaced = replaced
         .map_err(|source| RestoreError::Move { folder: config.data_dir.clone(), source })
@@ -254,7 +281,7 @@ fn write_cluster(
     // Without the checksums, the first start reads the whole file, which can outlast the time limit of a service.
     let _best_effort = std::fs::rename(checksums_file(&draft), checksums_file(&state));
 
-    server::write_identity(&config.data_dir, &cluster.meta.cluster, key.id());
+    server::write_identity(&config.data_dir, &cluster.meta.cluster, node);
     let archived = old_folders::rotate(&config.data_dir).unwrap_or_else(|error| {
         let old = config.data_dir.with_added_extension("old");
         warnings.push(format!("cannot move {}: {error}; move it away before the next restore", old.display()));
@@ -268,11 +295,12 @@ fn write_cluster(
         cluster: cluster.meta.cluster,
         from: backup.cluster().clone(),
         round,
-        node: key.id(),
+        node,
         report,
         warnings,
         archived,
         replaced,
         other_supers,
+        silent_supers: Vec::new(),
     })
 }

@@ -1,6 +1,6 @@
 //! Starts a super: first its group, then the gRPC server, then its policies, and last its rounds.
 
-mod addresses;
+pub(crate) mod addresses;
 mod capacity;
 mod cluster_events;
 mod finish;

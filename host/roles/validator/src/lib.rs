@@ -10,6 +10,7 @@
 
 pub mod connections;
 pub mod metrics;
+mod notify;
 mod part;
 mod policy_loader;
 pub mod readers;

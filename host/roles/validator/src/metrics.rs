@@ -1,7 +1,12 @@
-//! The series of a validator: its connections and its signatures.
+//! The series of a validator: its connections, its signatures and the rounds that it checks.
 
+use api::view::{AlertCode, SigningPolicyView};
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
+
+use crate::statements::Progress;
 
 /// The signatures that a validator has counted. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -44,4 +49,22 @@ impl SignerMetrics {
         let help = "Log entries between the last batch stored without a gap and the newest seal; 0 if none is missing";
         series.add_gauge("validator_missing_entries", help, figures.missing_entries);
     }
+}
+
+pub(crate) fn add_progress(series: &mut Series, progress: &Progress, policy: Option<SigningPolicyView>) {
+    let help = "The last round that this validator has derived itself";
+    series.add_gauge("validator_checked_round", help, Some(progress.checked.0));
+
+    let problems = Family::<[(&str, &str); 1], Gauge>::default();
+    for (kind, code) in [("refused", AlertCode::StatementRefused), ("unchecked", AlertCode::StatementUnchecked)] {
+        let is_open = progress.alert.as_ref().is_some_and(|alert| alert.code == code.name());
+        problems.get_or_create(&[("kind", kind)]).set(i64::from(is_open));
+    }
+    series.add("validator_statement_problem", "1 if this validator signs no statements, by the cause", problems);
+
+    let active = Family::<[(&str, String); 1], Gauge>::default();
+    if let Some(policy) = policy {
+        active.get_or_create(&[("digest", policy.digest)]).set(i64::from(policy.name.is_some()));
+    }
+    series.add("validator_signing_policy", "The active signing policy: 1 if it runs on this validator", active);
 }

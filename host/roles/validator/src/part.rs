@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use api::directory::Directory;
 use api::problem::Problem;
-use api::view::ValidatorStatus;
-use api::view::{Check, Status};
+use api::view::{Check, Status, ValidatorStatus, nonzero_round};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use records::RecordsPart;
@@ -14,7 +13,9 @@ use rest::records::RecordReader;
 use rest::{Answer, App, Part, Routes};
 use tokio::sync::watch;
 
+use crate::metrics;
 use crate::signer::Signer;
+use crate::statements::Progress;
 use crate::super_streams::ValidatorView;
 
 /// The data of a running validator.
@@ -23,6 +24,7 @@ pub struct ValidatorPart {
     pub view: watch::Receiver<ValidatorView>,
     pub signer: Signer,
     pub records: RecordsPart,
+    pub progress: watch::Receiver<Progress>,
 }
 
 impl Part for ValidatorPart {
@@ -48,10 +50,19 @@ impl Part for ValidatorPart {
 
     fn status(self: Arc<Self>, _: &App, common: Status) -> Answer<'_, Response> {
         let view = self.view.borrow();
+        let progress = self.progress.borrow().clone();
+        let validator = ValidatorStatus {
+            connected_to: view.supers.clone(),
+            refused: view.refused.clone(),
+            checked_round: nonzero_round(progress.checked),
+            signing_policy: self.signer.active_policy(),
+            alerts: progress.alert.into_iter().collect(),
+        };
+
         let status = Status {
             cluster: self.records.cluster.borrow().as_ref().map(ToString::to_string),
             leader: view.leader.map(|leader| leader.to_string()),
-            validator: Some(ValidatorStatus { connected_to: view.supers.clone(), refused: view.refused.clone() }),
+            validator: Some(validator),
             ..self.records.complete_status(common)
         };
         Box::pin(async { Ok(Json(status).into_response()) })
@@ -68,6 +79,7 @@ impl Part for ValidatorPart {
     fn add_series<'a>(self: Arc<Self>, _: &'a App, series: &'a mut Series) -> Answer<'a, ()> {
         let supers = self.view.borrow().supers.len();
         self.signer.metrics().add_to(series, self.signer.figures(), supers);
+        metrics::add_progress(series, &self.progress.borrow(), self.signer.active_policy());
         Box::pin(async move { self.records.add_series(series).await })
     }
 }

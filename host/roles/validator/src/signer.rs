@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::view::SigningPolicyView;
 pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
 use futures_util::future::BoxFuture;
 use kernel::policies::decide::WasiAnswers;
@@ -132,6 +133,7 @@ struct SignerState {
     quorum: usize,
     collector_timeout: Duration,
     limits: LimitSettings,
+    active_policy: Option<Digest>,
     evaluations: BTreeMap<u64, BatchEvaluation>,
     /// Set at each welcome, before that super sends a batch.
     lost: LostAttempts,
@@ -283,6 +285,7 @@ impl Signer {
         state.quorum = setup.quorum as usize;
         state.collector_timeout = Duration::from_millis(setup.collect_timeout_ms);
         state.limits = setup.limits;
+        state.active_policy = setup.active_policy;
         state.validators = setup.validators;
         let SignerState { equivocations, validators, .. } = &mut *state;
         equivocations.retain(|node, _| validators.get(node).is_some());
@@ -294,6 +297,19 @@ impl Signer {
             all.len() < before
         });
         self.notify_changed();
+    }
+
+    /// The policy of new batches; `None` until a leader has named one.
+    pub fn active_policy(&self) -> Option<SigningPolicyView> {
+        let digest = self.lock().active_policy?;
+        let name = match self.inner.policies.borrow().get(&digest) {
+            Some(Preparation::Ready(ready)) => {
+                let description = ready.policy.description();
+                Some(format!("{} {}", description.name, description.version))
+            }
+            Some(Preparation::Failed(_) | Preparation::Compiling) | None => None,
+        };
+        Some(SigningPolicyView { digest: digest.to_string(), name })
     }
 
     /// Whether a signing policy can run on this validator.

@@ -12,6 +12,7 @@ use kernel::{ClusterId, RoundId};
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
+use net::files::NOTIFIED_FILE;
 use net::grpc::NodeServices;
 use net::joining::applicant::Application;
 use net::known_peers::KnownPeers;
@@ -34,7 +35,7 @@ use tokio::sync::watch;
 
 use crate::connections::ValidatorConnections;
 use crate::signer::{Signer, ValidatorFaults};
-use crate::statements::{CHECKPOINT_FILE, StatementSigner};
+use crate::statements::{Progress, StatementSigner};
 use crate::super_streams::{SuperStreams, ValidatorView};
 use crate::{ValidatorPart, record_server};
 
@@ -92,7 +93,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let startup = Startup { base: &base, folder, dialer, directory_cache, cluster, sync, signer, view, supers };
 
     let records = startup.start_records(feed);
-    startup.start_statements(engine);
+    let progress = startup.start_statements(engine);
     startup.connect_to_supers();
     startup.serve(listener)?;
     startup.ask_to_join(grpc);
@@ -100,7 +101,13 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let Startup { cluster, signer, view, .. } = startup;
     let events = Events::new(system_time_ms());
     records.publish_events(events.clone(), &base.tasks);
-    let context = base.context(events, Arc::new(ValidatorPart { view: view.subscribe(), signer, records }));
+    let part = Arc::new(ValidatorPart { view: view.subscribe(), signer, records, progress });
+    if let Some(sink) = base.options.notifications.clone() {
+        let file = folder.map(|folder| folder.join(NOTIFIED_FILE));
+        let notifying = crate::notify::run(config.name.clone(), Arc::clone(&part), file, sink);
+        base.tasks.spawn_connection("notifications", run_until(base.tasks.draining(), notifying));
+    }
+    let context = base.context(events, part);
 
     let node = base.key.id();
     let rest = base.rest_address;
@@ -203,16 +210,19 @@ impl Startup<'_> {
         }
     }
 
-    fn start_statements(&self, engine: Engine) {
+    fn start_statements(&self, engine: Engine) -> watch::Receiver<Progress> {
+        let (progress, receiver) = watch::channel(Progress::default());
         let signer = StatementSigner {
             dialer: self.dialer.clone(),
             cluster: self.cluster.clone(),
             view: self.view.subscribe(),
             engine,
-            file: self.folder.map(|folder| folder.join(CHECKPOINT_FILE)),
+            folder: self.folder.map(Path::to_path_buf),
+            progress,
             accepted: RoundId(self.base.config.accept_until_round),
         };
         self.base.tasks.spawn("statements", infallible(Box::pin(signer.run(self.base.tasks.draining()))));
+        receiver
     }
 
     /// Announces this node to the supers, refreshes their directory, and opens the streams on which batches arrive.

@@ -40,7 +40,7 @@ mod transfers;
 
 pub(crate) use calls::{CallError, Calls};
 use rivals::Rivals;
-use transfers::Transfers;
+use transfers::{ShownFailure, Transfers};
 
 /// Maximum number of received bytes in flight, in each stream and in each connection. The server sets its own limit for
 /// the other direction.
@@ -185,6 +185,7 @@ impl Network {
             rivals,
             transfers: self.inner.transfers.clone(),
             failed_snapshots: 0,
+            snapshot_failure: None,
         }
     }
 }
@@ -251,6 +252,7 @@ pub(crate) struct Peer {
     transfers: Transfers,
     /// openraft uses one client for all attempts to send a snapshot.
     failed_snapshots: u32,
+    snapshot_failure: Option<Arc<ShownFailure>>,
 }
 
 impl RaftNetworkFactory<Types> for Network {

@@ -395,7 +395,9 @@ impl AppendReader {
 /// while the leader sends the snapshot again and again.
 async fn receive(inner: &Inner, inbound: &mut Streaming<pb::SnapshotPart>) -> Result<Spool, Status> {
     let fail = |error: std::io::Error| {
-        let why = format!("the leader's snapshot cannot be written: {error}");
+        let why = format!(
+            "the leader's snapshot cannot be written: {error}; it needs twice the size of the leader's super.redb"
+        );
         let _has_failed_before = inner.disk_failure.set(why.clone());
         Status::internal(why)
     };

@@ -41,6 +41,8 @@ pub struct Member {
     pub diverged: bool,
     /// Whether it is receiving or installing a snapshot. It runs, although it may answer no heartbeats meanwhile.
     pub copying: bool,
+    /// Why its last snapshot failed, while the leader waits to send the next one.
+    pub snapshot_failure: Option<String>,
 }
 
 impl Member {
@@ -110,6 +112,7 @@ impl Inner {
                 let Some(health) = report.iter().find(|health| health.replica == member.replica) else { continue };
                 member.diverged |= health.diverged;
                 member.copying = health.copying;
+                member.snapshot_failure = Some(health.snapshot_failure.clone()).filter(|why| !why.is_empty());
                 member.lag = Some(health.lag);
                 member.reachable = Some(health.reachable);
                 member.since_answer = health.silent_ms.map(Duration::from_millis);
@@ -166,6 +169,7 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
             problem: contact.refusal,
             diverged: contact.diverged,
             copying,
+            snapshot_failure: core.network.transfers().failure(*id).filter(|_| leads && !copying),
         }
     };
     config.nodes().map(member).collect()

@@ -250,6 +250,12 @@ impl Backup {
         Self::of_spool(Spool::of_file(file).map_err(not_a_snapshot)?)
     }
 
+    /// The cluster that a file names. Only its head is read, so the file may be damaged.
+    pub fn cluster_of(file: File) -> Result<ClusterId, StoreError> {
+        let spool = Spool::of_file(file).map_err(not_a_snapshot)?;
+        Ok(read_head(&mut SpoolReader::new(&spool))?.cluster)
+    }
+
     /// Like [`Self::read`], for a snapshot of a store.
     pub fn of_spool(spool: Spool) -> Result<Self, StoreError> {
         // The first read packs the snapshot of a store. Only then is its length known.

@@ -1078,7 +1078,7 @@ pub struct Introduction {
     #[prost(message, repeated, tag = "5")]
     pub health: ::prost::alloc::vec::Vec<MemberHealth>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberHealth {
     #[prost(uint64, tag = "1")]
     pub replica: u64,
@@ -1097,6 +1097,9 @@ pub struct MemberHealth {
     /// Whether it is receiving or installing a snapshot.
     #[prost(bool, tag = "6")]
     pub copying: bool,
+    /// Why the last snapshot did not reach it; empty unless the leader waits to send the next one.
+    #[prost(string, tag = "7")]
+    pub snapshot_failure: ::prost::alloc::string::String,
 }
 /// How far a replica has stored the log on its disk. Both positions consist of the term of its vote and the index of its
 /// last entry.
@@ -3110,6 +3113,9 @@ pub mod to_validator {
         /// The digests of the cluster's signing policies, 32 bytes each. The validator may delete all other policies.
         #[prost(bytes = "vec", repeated, tag = "5")]
         pub policies: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+        /// The digest of the active one; empty if there is none, and before release 0.12.0.
+        #[prost(bytes = "vec", tag = "6")]
+        pub active_policy: ::prost::alloc::vec::Vec<u8>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Policy {
@@ -5299,6 +5305,9 @@ pub struct AuditReport {
     /// At most 8.
     #[prost(message, repeated, tag = "4")]
     pub signatures: ::prost::alloc::vec::Vec<StatementSignature>,
+    /// SHA-256 of the settlement of the round `checked`; empty before release 0.12.0.
+    #[prost(bytes = "vec", tag = "5")]
+    pub settlement: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatementSignature {

@@ -140,6 +140,8 @@ pub struct SigningSetup {
     pub limits: LimitSettings,
     /// The digests of the cluster's signing policies. The validator may delete all others.
     pub policies: BTreeSet<Digest>,
+    /// The active one; `None` if there is none, and from an earlier release.
+    pub active_policy: Option<Digest>,
 }
 
 fn read_lost(last_batch: u64, open: Option<Vec<u8>>) -> Result<LostAttempts, Malformed> {
@@ -248,6 +250,7 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             turn_ms: set.collect_timeout_ms,
             limits: encode(&set.limits),
             policies: set.policies.iter().map(|digest| digest.0.to_vec()).collect(),
+            active_policy: set.active_policy.map(|digest| digest.0.to_vec()).unwrap_or_default(),
         }),
         ToValidator::Policy { digest, component, config, wasi_answers } => What::Policy(Policy {
             digest: digest.0.to_vec(),
@@ -293,6 +296,7 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
             collect_timeout_ms: set.turn_ms,
             limits: decode(&set.limits, "limits that cannot be read")?,
             policies: set.policies.iter().map(|bytes| read_digest(bytes)).collect::<Result<_, _>>()?,
+            active_policy: (!set.active_policy.is_empty()).then(|| read_digest(&set.active_policy)).transpose()?,
         })),
         What::Policy(policy) if !policy.component_digest.is_empty() => ToValidator::LargePolicy {
             digest: read_digest(&policy.digest)?,

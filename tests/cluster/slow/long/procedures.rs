@@ -1,12 +1,13 @@
 //! Follows the manual's procedures in a random order while records flow, with limits, wrong clocks and mistakes. A new
 //! follower must then find and verify each record that a client saw signed. It must do so again after all data folders
-//! are lost, and the cluster is rebuilt from the files that the manual says to keep.
+//! are lost, and the cluster is rebuilt from the files that the manual says to keep. No point may be in two [`payouts`].
 //!
 //! `SEEDS=all` runs it with 20,000 records and three supers. `PROCEDURES_SEED` chooses another order.
 
 mod clients;
 mod mistakes;
 mod operator;
+mod payouts;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,7 +21,7 @@ use operator::{Operator, Step};
 use test_support::seeds;
 
 /// Each kind of step at least once.
-const STEPS: [Step; 18] = [
+const STEPS: [Step; 22] = [
     Step::Add,
     Step::Replace,
     Step::Replace,
@@ -32,6 +33,10 @@ const STEPS: [Step; 18] = [
     Step::ToggleLimit,
     Step::ToggleLimit,
     Step::WrongClocks,
+    Step::Payout,
+    Step::Payout,
+    Step::OldDisks,
+    Step::RestoreDuringPartition,
     Step::Restore { keeps_files: true, times: 2 },
     Step::Restore { keeps_files: false, times: 1 },
     Step::Mistake(Mistake::RestoreBesideTheGroup),
@@ -51,6 +56,7 @@ fn no_order_of_the_manuals_procedures_loses_a_signed_record() {
     let entry = Site::of_follower(folder.path(), "entry", &operator.supers[0]);
     entry.add_config("[records]\nraw = \"open\"\n");
     let entry_process = entry.start();
+    operator.begin_payouts(&entry);
     // With three validators, one can lose its disk while another has a limit.
     for step in [Step::Backup, Step::Add, Step::Add, Step::Add] {
         operator.take(step);
@@ -88,7 +94,10 @@ fn take_all_steps(operator: &mut Operator, clients: &Clients, records: usize) {
         clients.target.store(target, Ordering::Relaxed);
 
         let step = steps.swap_remove(operator.random.index(steps.len()));
+        // A cluster on old disks would give the numbers of its lost batches to other records.
+        let pause = matches!(step, Step::OldDisks).then(|| clients.pause.write());
         operator.take(step);
+        drop(pause);
         wait_for(target.max(signed() + 1));
     }
 }

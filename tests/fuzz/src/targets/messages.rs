@@ -150,7 +150,12 @@ fn fuzz_messages_of_validators() {
         ToValidator::BecomeCollector { batch: 4, attempt: 1 },
     ];
     messages(received, |message| records::write_super_message(&message), records::read_super_message);
-    let report =
-        AuditReport { checked: RoundId(7), problem: Some("no".into()), is_difference: true, signatures: vec![] };
+    let report = AuditReport {
+        settlement: None,
+        checked: RoundId(7),
+        problem: Some("no".into()),
+        is_difference: true,
+        signatures: vec![],
+    };
     messages([report], |report| statements::write_report(&report), |report| statements::read_report(&report));
 }

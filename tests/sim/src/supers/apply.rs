@@ -144,6 +144,7 @@ impl World {
             | Command::RecordsReturned(_)
             | Command::SpotChecks(_)
             | Command::RecordBackup(_)
+            | Command::ValidatorAhead(_)
             | Command::PolicyReadiness(_)
             | Command::RaiseLevel(_)
             | Command::AdjustTime(_)

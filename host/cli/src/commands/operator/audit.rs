@@ -1,5 +1,7 @@
 //! Audits a cluster's history, from a backup file or from a running super.
 
+mod report;
+
 use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 
@@ -9,11 +11,10 @@ use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
-use commands::text::{pairs, pluralize, write_note, write_progress};
-use kernel::replay::audit::Totals;
+use commands::text::{pluralize, write_note, write_progress};
 use net::files;
 use node::audit::{AuditError, AuditResult, audit};
-use serde_json::{Value, json};
+use report::{text, to_json};
 use store::{Backup, Disk, Store, StoreError};
 use supernode::restore::open_backup;
 
@@ -24,7 +25,9 @@ use super::restore::restore_failure;
 /// The audit starts from the oldest stored state. For each round it verifies the supers' signed reports, merges them,
 /// evaluates the guard, runs the policies, and compares the results with the stored ones. It also verifies the
 /// signatures of claims, transfers, owners' requests and approvals. It runs on this machine. Without FILE, it first
-/// downloads a backup from the super. Exit code 0 means that there is no difference.
+/// downloads a backup from the super. The report has the period, the points by origin, the grants, the restores, and the
+/// share of each payout that was derived. Exit code 0 means that there is no difference, and that history does not begin within
+/// the period of the latest payout.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward audit lab.backup                      offline, on the file of `pingward cluster backup`
@@ -127,113 +130,11 @@ fn verdict(result: &AuditResult) -> (&'static str, Result<(), Failure>) {
     } else if result.totals.rounds == 0 {
         let hint = "wait for more rounds; history.max_bytes must be large enough for more than 256 of them";
         ("incomplete", Err(Failure::new("history has no round that can be audited", hint)))
+    } else if let Some(latest) = result.payouts.last().filter(|latest| result.summary.lacks_rounds_of(latest)) {
+        let message = format!("no difference, but history lacks rounds of the latest payout, {}", latest.name);
+        let hint = "audit a backup from the time of that payout too; for later payouts, raise history.max_bytes";
+        ("incomplete", Err(Failure::new(message, hint)))
     } else {
         ("confirmed", Ok(()))
-    }
-}
-
-fn to_json(result: &AuditResult, verdict: &str) -> Value {
-    let totals = result.totals;
-    let difference = result.difference.as_ref().map(|found| {
-        json!({
-            "round": found.round.0, "log_index": found.index.0, "node": found.node.map(|node| node.to_string()),
-            "name": result.name, "subject": found.subject, "recorded": found.recorded, "derived": found.derived,
-        })
-    });
-
-    json!({
-        "result": verdict, "difference": difference, "cluster": result.cluster.to_string(),
-        "trusted_round": api::view::nonzero_round(result.trusted_until), "last_round": result.last_round.0,
-        "rounds": totals.rounds, "commands": totals.commands, "operator_commands": totals.operator_commands,
-        "reports": totals.reports, "missing_reports": totals.missing_reports, "policy_calls": totals.policy_calls,
-        "faults": totals.faults, "skipped_rounds": totals.skipped_rounds, "statements": totals.statements,
-        "unchecked_claims": totals.claims, "unchecked_transfers": totals.transfers,
-        "unchecked_owner_requests": totals.owner_requests, "signed_requests": totals.signed_requests,
-        "forgeries": totals.forgeries, "payouts": totals.payouts, "restores": totals.restores,
-        "members": result.members, "wallets": result.wallets,
-    })
-}
-
-fn text(result: &AuditResult, verdict: &str) -> String {
-    let totals = result.totals;
-    let start = match result.trusted_until.0 {
-        0 => "the creation of the cluster".into(),
-        round => format!("the state after round {round}, which is trusted: earlier history is deleted"),
-    };
-
-    let mut rows = vec![
-        ("cluster", printable(&result.cluster.to_string())),
-        ("start", start),
-        ("rounds", format!("{} derived again; history ends with round {}", totals.rounds, result.last_round)),
-        ("commands", format!("{} applied, {} of them changes by operators", totals.commands, totals.operator_commands)),
-    ];
-    rows.extend(author_rows(&totals));
-    rows.extend([
-        ("signed reports", format!("{} verified, {} missing", totals.reports, totals.missing_reports)),
-        ("policy calls", format!("{} repeated, {} recorded as faults", totals.policy_calls, totals.faults)),
-        ("statements", format!("{} confirmed", totals.statements)),
-    ]);
-
-    if totals.payouts > 0 {
-        rows.push(("payouts", format!("{} closed again, and compared with their stored rows", totals.payouts)));
-    }
-    if totals.restores > 0 {
-        rows.push(("restores", format!("{}; what a restore applies again has no signatures", totals.restores)));
-    }
-    if totals.skipped_rounds > 0 {
-        rows.push(("skipped", format!("a policy in {}", pluralize(&totals.skipped_rounds, "round", "rounds"))));
-    }
-
-    let Some(found) = &result.difference else {
-        let members = pluralize(&result.members, "node", "nodes");
-        let wallets = pluralize(&result.wallets, "wallet", "wallets");
-        rows.push(("result", format!("{verdict}: no difference for {members} and {wallets}")));
-        return pairs(&rows);
-    };
-
-    rows.push(("first difference", format!("round {}, log index {}", found.round, found.index)));
-    let name = result.name.as_ref().map(|name| format!(" ({})", printable(name))).unwrap_or_default();
-    rows.extend(found.node.map(|node| ("node", format!("{node}{name}"))));
-    let values = [("value", &found.subject), ("recorded", &found.recorded), ("derived", &found.derived)];
-    rows.extend(values.map(|(label, text)| (label, printable(text))));
-    pairs(&rows)
-}
-
-/// What the audit knows about the authors of signed requests.
-fn author_rows(totals: &Totals) -> Vec<(&'static str, String)> {
-    let mut rows = vec![("signed requests", format!("{} verified", totals.signed_requests))];
-    if [totals.claims, totals.transfers, totals.owner_requests] != [0; 3] {
-        let claims = pluralize(&totals.claims, "claim", "claims");
-        let transfers = pluralize(&totals.transfers, "transfer", "transfers");
-        let requests = pluralize(&totals.owner_requests, "owner's request", "owners' requests");
-        let text = format!("the authors of {claims}, {transfers} and {requests} from before feature level 5");
-        rows.push(("not checked", text));
-    }
-
-    let forgeries = match totals.forgeries {
-        0 => "none".into(),
-        count => format!("{count} refused, without effect; `pingward changes` names the super that proposed them"),
-    };
-    rows.push(("forgeries", forgeries));
-    rows
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::check;
-
-    #[test]
-    fn verified_unchecked_and_forged_requests_are_counted_apart() {
-        let honest = Totals { signed_requests: 7, ..Totals::default() };
-        check(&pairs(&author_rows(&honest)), "signed requests  7 verified\nforgeries        none\n");
-        check(
-            &pairs(&author_rows(&Totals { claims: 2, owner_requests: 1, forgeries: 3, ..honest })),
-            "
-signed requests  7 verified
-not checked      the authors of 2 claims, 0 transfers and 1 owner's request from before feature level 5
-forgeries        3 refused, without effect; `pingward changes` names the super that proposed them
-",
-        );
     }
 }

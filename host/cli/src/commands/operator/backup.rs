@@ -2,10 +2,12 @@
 
 mod folder;
 
+use std::fs::File;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::directory::Directory;
 use api::problem::Code;
 use api::request::StoredBackup;
 use clap::Args;
@@ -14,7 +16,7 @@ use commands::failure::Failure;
 use commands::files::{Destination, Existing, is_standard};
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
-use commands::text::{field, note};
+use commands::text::{field, note, pluralize};
 use folder::BackupFolder;
 use http::Method;
 use jiff::Timestamp;
@@ -47,7 +49,7 @@ pub struct Backup {
     /// Replace an existing file
     #[arg(long)]
     force: bool,
-    /// Add a numbered backup to the folder, and then delete all but the last N
+    /// Add a numbered backup to the folder, and then delete all but the last N of this cluster
     #[arg(long, value_name = "N", conflicts_with = "force")]
     keep: Option<NonZeroUsize>,
     /// How fresh the answer must be; the default is `linearizable`
@@ -90,7 +92,7 @@ impl Backup {
             report(&api, &StoredBackup { cluster: cluster.clone() }).await;
         }
         if let Some(folder) = folder {
-            folder.delete_oldest()?;
+            rotate(folder, &api).await?;
         }
 
         let location = file.display().to_string();
@@ -106,6 +108,26 @@ impl Backup {
             format!("wrote {location}: {bytes} bytes, cluster {cluster}{end}\n"),
         )
     }
+}
+
+/// Deletes old backups of this cluster, also those from before its restores.
+async fn rotate(folder: BackupFolder, api: &ApiClient) -> Result<(), Failure> {
+    let directory = api.read::<Directory>("/v1/validators/keys").await?;
+    let is_own = |file: &Path| {
+        let cluster = File::open(file).ok().and_then(|file| store::Backup::cluster_of(file).ok());
+        cluster.is_some_and(|cluster| directory.has_incarnation(&cluster.to_string()))
+    };
+
+    let foreign = folder.delete_oldest(is_own)?;
+    if let Some(newest) = foreign.last() {
+        note(&format!(
+            "warning: kept {} of another cluster, or unreadable, such as {}. If this super has lost its data, restore the \
+             newest of them; otherwise move them away",
+            pluralize(&foreign.len(), "backup that is", "backups that are"),
+            newest.display()
+        ));
+    }
+    Ok(())
 }
 
 /// Other commands succeed if their reader has had enough, but a part of a backup is worthless.

@@ -106,6 +106,12 @@ fn members_text(answer: &view::Members) -> String {
     for member in &answer.members {
         if let Some(problem) = &member.problem {
             text.push_str(&format!("\n{} cannot participate: {problem}\n", field(&member.name)));
+        } else if let Some(why) = &member.snapshot_failure {
+            let name = field(&member.name);
+            text.push_str(&format!(
+                "\n{name} has not got the leader's snapshot, which is sent again within two minutes: {}\n",
+                field(why)
+            ));
         } else if member.in_rounds == Some(false) && member.reachable != Some(false) {
             text.push_str(&format!(
                 "\n{} takes no part in rounds yet, and may be compiling its policies; wait before you stop another super\n",

@@ -28,7 +28,10 @@ const ROUTE: &str = "/v1/compensations";
 ///
 /// FILE has one line per node: a table with the columns `node,points,round,reason`, as spreadsheet programs export it, or
 /// TOML tables [[line]] with these four keys. `round` is the round of the wrong decision. A header may have the columns
-/// in another order. All lines are paid, or none. The same lines are paid only once, unless you add --again.
+/// in another order. All lines are paid, or none.
+///
+/// A node is paid once for a round, unless you add --again. A line that was paid before is left out, so you can add lines to
+/// a file and repeat the command. A line with other points than were paid is refused.
 #[derive(Debug, Args)]
 #[command(after_help = "Example of a CSV file:
   node,points,round,reason
@@ -48,7 +51,7 @@ pub struct Compensate {
     /// Reason for the change log; each line also has its own reason
     #[arg(long, value_parser = reason, default_value = "compensation")]
     reason: String,
-    /// Pay the same lines again
+    /// Also pay the lines that were paid before
     #[arg(long)]
     again: bool,
     /// Pay nothing: show what would be paid, and which lines would be refused
@@ -73,9 +76,10 @@ impl Compensate {
             payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
 
+        let payments = self.without_paid_lines(&api, payments).await?;
         let points: i128 = payments.iter().map(|payment| i128::from(payment.points.0)).sum();
         let points = pluralize(&points, "point", "points");
-        let count = pluralize(&lines.len(), "line", "lines");
+        let count = pluralize(&payments.len(), "line", "lines");
         self.confirm.ask(&format!("Pay {points} in {count}? This cannot be undone."))?;
 
         let message = |answer: &Compensated| {
@@ -86,6 +90,32 @@ impl Compensate {
         paid.map_err(Self::with_payment_hint)
     }
 
+    /// If all lines were paid, none is left out, so that the cluster refuses them.
+    async fn without_paid_lines(&self, api: &ApiClient, all: Vec<Compensation>) -> Result<Vec<Compensation>, Failure> {
+        if self.again {
+            return Ok(all);
+        }
+
+        let preview = api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(all.clone()) }).await;
+        let preview: CompensationDryRun = decode(&preview.map_err(Self::with_payment_hint)?)?;
+        let paid = preview.lines.iter().filter(|line| line.paid_before).count();
+        if paid == 0 || paid == all.len() {
+            return Ok(all);
+        }
+
+        let text = format!(
+            "leaving out {} paid before; --dry-run marks them\n",
+            pluralize(&paid, "line that was", "lines that were")
+        );
+        self.confirm.preview(self.connection.output, &text)?;
+        Ok(all
+            .into_iter()
+            .zip(preview.lines)
+            .filter(|(_, checked)| !checked.paid_before)
+            .map(|(line, _)| line)
+            .collect())
+    }
+
     /// Adds advice to the refusals that the operator can do something about.
     fn with_payment_hint(failure: Failure) -> Failure {
         let hint = if failure.has_code(Code::UnknownNode) {
@@ -93,6 +123,8 @@ impl Compensate {
              run `pingward claim --amount POINTS --to KEY` with that node's config"
         } else if failure.has_code(Code::PaidBefore) {
             "nothing was paid; to pay the same lines again, add `--again`"
+        } else if failure.has_code(Code::LinePaid) {
+            "nothing was paid; `--dry-run` marks such lines. To pay one again, put it into a file of its own, and add `--again`"
         } else {
             return failure;
         };
@@ -116,16 +148,19 @@ impl Compensate {
             }
         }
 
-        // A request for approvals names only some of these lines, so approvers compare the digest.
-        let is_long = payments.len() > APPROVAL_RECEIVERS;
-        let digest = if is_long { format!("digest of the lines: {}\n", content_key(&payments)) } else { String::new() };
-
         let mut answer = if payments.is_empty() {
             to_json(&CompensationDryRun::default())
         } else {
-            api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(payments) }).await?
+            api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(payments.clone()) }).await?
         };
-        let CompensationDryRun { points, refused: all_refused, lines: checked, .. } = decode(&answer)?;
+        let CompensationDryRun { refused: all_refused, lines: checked, .. } = decode(&answer)?;
+        let unpaid = payments.into_iter().zip(&checked).filter(|(_, checked)| !checked.paid_before);
+        let unpaid: Vec<Compensation> = unpaid.map(|(payment, _)| payment).collect();
+        let points = unpaid.iter().fold(Points::ZERO, |sum, payment| sum.plus(payment.points)).0;
+
+        // A request for approvals names only some of these lines, so approvers compare the digest.
+        let is_long = unpaid.len() > APPROVAL_RECEIVERS;
+        let digest = if is_long { format!("digest of the lines: {}\n", content_key(&unpaid)) } else { String::new() };
 
         let sent = answer.get("lines").and_then(Value::as_array).into_iter().flatten().cloned();
         let mut rows: Vec<Row> = shown
@@ -137,11 +172,14 @@ impl Compensate {
         rows.extend(refused.into_iter().map(|(line, why)| Row::unknown_node(line, why)));
         rows.sort_by_key(|row| row.line.number);
 
-        let accepted = all_refused.is_none() && rows.iter().all(|row| row.checked.refused.is_none());
+        let accepted = all_refused.is_none() && !unpaid.is_empty() && !rows.iter().any(Row::is_refused);
         let text = digest + &dry_run_text(&rows, points, all_refused.as_deref());
         if let Some(answer) = answer.as_object_mut() {
             let lines = rows.into_iter().map(|row| with_place(row.json, row.line, &self.location(row.line)));
             answer.insert("accepted".into(), accepted.into());
+            if accepted {
+                answer.insert("points".into(), points.into());
+            }
             answer.insert("lines".into(), lines.collect());
         }
         self.connection.output.print(&answer, |_| text)
@@ -173,16 +211,22 @@ struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
+    /// Whether it prevents the payment of the other lines.
+    const fn is_refused(&self) -> bool {
+        self.checked.refused.is_some() && !self.checked.paid_before
+    }
+
     /// A line that was not sent, because it names no node.
     fn unknown_node(line: &'a Line, why: String) -> Self {
         let Line { node: name, points, round, .. } = line;
-        let json = json!({ "node": null, "name": name, "points": points, "round": round, "refused": why });
+        let json = json!({ "node": null, "name": name, "points": points, "round": round, "refused": why, "paid_before": false });
         let checked = DryRunLine {
             node: NONE.into(),
             name: Some(name.clone()),
             points: *points,
             round: *round,
             refused: Some(why),
+            paid_before: false,
         };
         Self { line, checked, json }
     }
@@ -206,15 +250,18 @@ fn with_place(mut row: Value, line: &Line, location: &str) -> Value {
 /// What a compensation would pay, as text.
 fn dry_run_text(rows: &[Row], points: i64, all_refused: Option<&str>) -> String {
     let mut columns = Columns::new(&["line", "name", "key", "points", "round", "refused"]);
-    for Row { line, checked: DryRunLine { node, name, points, round, refused }, .. } in rows {
-        columns.row([field(&line.number), field(name), short(node), field(points), field(round), field(refused)]);
+    for Row { line, checked: DryRunLine { node, name, points, round, refused, paid_before }, .. } in rows {
+        let refused = if *paid_before { "paid before".into() } else { field(refused) };
+        columns.row([field(&line.number), field(name), short(node), field(points), field(round), refused]);
     }
 
-    let refused = rows.iter().filter(|row| row.checked.refused.is_some()).count();
+    let refused = rows.iter().filter(|row| row.is_refused()).count();
+    let unpaid = rows.iter().filter(|row| !row.checked.paid_before).count();
     let summary = match (refused, all_refused) {
+        (0, None) if unpaid == 0 => "would pay nothing: all lines were paid before".into(),
         (0, None) => {
             let points = pluralize(&points, "point", "points");
-            format!("would pay {points} in {}", pluralize(&rows.len(), "line", "lines"))
+            format!("would pay {points} in {}", pluralize(&unpaid, "line", "lines"))
         }
         (0, Some(why)) => format!("would pay nothing: {why}"),
         (count, _) => format!("would pay nothing: {} would be refused", pluralize(&count, "line", "lines")),

@@ -21,9 +21,18 @@ const WITHOUT_FILES: [&str; 6] = [
     "  points, new nodes, bans, classes, approved endpoints and maintenance",
 ];
 
+const OLD_DISK: [&str; 3] = [
+    "was an old copy of the data put back? A payout or a claim of the missing rounds would be paid again",
+    "if newer data or a newer backup exists, stop the supers, and restore that with --no-previous",
+    "otherwise compare `pingward payout list` with the payouts that you have exported",
+];
+
 /// List what a restore has lost, and let the cluster close payouts again
 ///
 /// First repeat the lost changes that still matter. A payout that is lost would be paid a second time.
+///
+/// Payouts also wait if a validator has checked rounds that the cluster lacks, as after the return of an old disk. The command
+/// refuses while a super that the restore has kept has not rejoined.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster confirm-restore --dry-run --config super-1/node.toml
@@ -35,6 +44,9 @@ pub struct ConfirmRestore {
     /// Only show the whole list; this also works after the confirmation
     #[arg(long)]
     dry_run: bool,
+    /// Give up the kept supers that have not rejoined, with all that only their files have
+    #[arg(long, conflicts_with = "dry_run")]
+    force: bool,
     #[command(flatten)]
     confirm: ConfirmOptions,
     #[command(flatten)]
@@ -49,16 +61,20 @@ impl ConfirmRestore {
         }
 
         let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
-        if let Some(report) = &status.unconfirmed {
-            self.confirm.preview(self.connection.output, &report_text(report, Length::Short))?;
+        // An older super has no parameter `force`, and awaits no super.
+        let force = self.force && !status.awaited_supers.is_empty();
+        let will_be_refused = !force && !status.awaited_supers.is_empty();
+        if let Some(text) = hold_text(&status, Length::Short).filter(|_| !will_be_refused) {
+            self.confirm.preview(self.connection.output, &text)?;
             self.confirm.ask("Accept these losses, and allow payouts again?")?;
         }
 
         let message = |answer: &Changed| {
             String::from(if answer.changed == 0 { "no restore is unconfirmed" } else { "confirmed the restore" })
         };
+        let route = format!("/v1/cluster/restore/confirm{}", if force { "?force=true" } else { "" });
         let body = Reason { reason: self.reason };
-        self.connection.send_change(&api, (Method::POST, "/v1/cluster/restore/confirm"), &body, message).await
+        self.connection.send_change(&api, (Method::POST, &route), &body, message).await
     }
 }
 
@@ -70,11 +86,26 @@ pub(super) enum Length {
 }
 
 fn status_text(status: &RestoreStatus) -> String {
-    match (&status.unconfirmed, &status.confirmed) {
-        (Some(report), _) => report_text(report, Length::Whole) + "the restore is not confirmed; nothing was changed\n",
+    match (hold_text(status, Length::Whole), &status.confirmed) {
+        (Some(text), _) => text + "the restore is not confirmed; nothing was changed\n",
         (None, Some(report)) => report_text(report, Length::Whole) + "an admin has confirmed the restore\n",
         (None, None) => "the cluster has no report of a restore\n".into(),
     }
+}
+
+/// Why payouts wait; `None` if they do not.
+fn hold_text(status: &RestoreStatus, length: Length) -> Option<String> {
+    let mut lines: Vec<String> = status.missing_rounds.iter().map(|missing| field(&missing.text())).collect();
+    if !lines.is_empty() {
+        lines.extend(OLD_DISK.map(String::from));
+    }
+    if !status.awaited_supers.is_empty() {
+        let names = field(&status.awaited_supers);
+        lines.push(format!("not rejoined: {names}; a payout that only these supers know would be paid again"));
+    }
+
+    let report = status.unconfirmed.as_ref().map(|report| report_text(report, length));
+    if lines.is_empty() { report } else { Some(report.unwrap_or_default() + &sentences(&lines.join("\n"))) }
 }
 
 /// Whether the restore has read a previous data folder. After a fork, the report has a conflict instead of a time.

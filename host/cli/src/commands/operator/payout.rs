@@ -128,7 +128,7 @@ fn known_pairs<'a>(rows: impl IntoIterator<Item = (&'a str, Option<String>)>) ->
     pairs(&rows.into_iter().filter_map(|(name, value)| Some((name, value?))).collect::<Vec<_>>())
 }
 
-fn price_text(terms: &PayoutTerms) -> Option<String> {
+pub(super) fn price_text(terms: &PayoutTerms) -> Option<String> {
     let rate = terms.rate.as_ref().map(|rate| format!("{rate} a point"));
     rate.or_else(|| terms.budget.as_ref().map(|budget| format!("{budget} in all")))
 }

@@ -46,7 +46,7 @@ pub struct Restore {
     /// The previous data folder of any stopped super; the default is the config's, or that with `.old` after its name
     #[arg(long, value_name = "DIR")]
     previous: Option<PathBuf>,
-    /// Apply nothing again, because the previous data folder is wrong or a thief had access to it
+    /// Apply nothing again, to undo a mistake or a theft; later restores skip that folder too
     #[arg(long, conflicts_with = "previous", requires = "file")]
     no_previous: bool,
     /// Restore although the group works, as for a rehearsal; on a super of that group, this stops the others for good
@@ -96,12 +96,20 @@ impl Restore {
                 others.join(", ")
             ));
         }
+        let silent: Vec<String> = restored.silent_supers.iter().map(|other| field(&other.display_name())).collect();
+        if !silent.is_empty() {
+            note(&format!(
+                "warning: {} did not answer. Make sure that they are stopped or lost: behind a broken link, they may be \
+                 working and paying without this super",
+                silent.join(", ")
+            ));
+        }
         note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
 
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
-            "other_supers": others,
+            "other_supers": others, "silent_supers": silent,
         });
         self.output.print(&summary, |_| {
             format!(

@@ -18,6 +18,15 @@ pub(super) fn verify(value: Value, keys: Option<&Directory>) -> Result<HoldingVi
     verify_one(&view, keys).map(|()| view)
 }
 
+/// Who has signed a valid statement, and whether it may be outdated.
+pub(super) fn remarks(view: &HoldingView, keys: Option<&Directory>) -> String {
+    let mut text: String = view.statement.signatures.iter().map(|it| format!("signed by {}\n", it.validator)).collect();
+    if keys.is_some_and(|keys| keys.is_restored_from(&view.statement.cluster)) {
+        text += "the cluster was restored since, which may have undone these values\n";
+    }
+    text
+}
+
 fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<(), Failure> {
     let invalid = |why: String| {
         let message = printable(&format!("INVALID statement of {}: {why}", view.node));

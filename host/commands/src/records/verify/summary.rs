@@ -14,7 +14,7 @@ use crate::text::{pluralize, time};
 
 /// Limits the memory for a file with very many gaps, such as the records of one author.
 const MAX_RANGES: usize = 20_000;
-const NO_TIME: &str = "a release before 0.10.0 has sealed or stored";
+const NO_TIME: &str = "the field `times` is missing, as if a release before 0.10.0 had sealed or stored";
 
 /// What the certificate of a valid record proves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,13 +144,15 @@ impl Summary {
 }
 
 fn record_lines(record: &RecordView, seen: Option<String>) -> Vec<String> {
-    let signers = signers(record.certificate.as_ref().expect("a valid record has a certificate"));
+    let certificate = record.certificate.as_ref().expect("a valid record has a certificate");
+    let signers = signers(certificate);
     let mut lines = vec![format!("valid: {} by {signers}, sequence {}", record.state, record.sequence)];
     lines.push(match seen {
         Some(seen) => format!("a quorum had seen it by {seen}"),
         None => format!("it proves no time: {NO_TIME} it"),
     });
 
+    lines.extend(certificate.signatures.iter().map(|signature| format!("signed by {}", signature.validator)));
     if record.body.is_none() {
         lines.push("without the body, it proves the refusal of this digest, but not the author".into());
     }

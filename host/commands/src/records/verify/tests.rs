@@ -217,7 +217,9 @@ fn a_record_proves_by_when_a_quorum_had_seen_it_unless_it_is_older() {
     assert_eq!(seen, Some(ORDERED_MS + 2_100));
     let text = records_text(std::slice::from_ref(&record), &[seen]);
     let by = time(ORDERED_MS + 3_000);
-    assert_eq!(text, format!("valid: signed by 3 validators, sequence 12\na quorum had seen it by {by}\n"));
+    let signatures = record.certificate.iter().flat_map(|certificate| &certificate.signatures);
+    let signers: String = signatures.map(|signature| format!("signed by {}\n", signature.validator)).collect();
+    assert_eq!(text, format!("valid: signed by 3 validators, sequence 12\na quorum had seen it by {by}\n{signers}"));
 
     let moved = RecordView { ordered_ms: 1_000_000_000_000, ..record.clone() };
     assert!(verify_record(&moved, Some(&keys)).unwrap_err().message.contains("the times are not those that"));

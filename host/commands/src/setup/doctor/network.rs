@@ -149,6 +149,10 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     if let Some(group) = status.group.as_ref().filter(|group| group.voters > Some(1)) {
         findings.extend(status.round.zip(group.state_ms).map(|(round, ms)| data_files::end_of_files(round, ms)));
     }
+    if status.group.as_ref().is_some_and(|group| group.voters == Some(1) && group.storage == "disk") {
+        let missing = server::ClusterMarker::beside(&config.key_file).missing_warning();
+        findings.extend(missing.map(|(warning, hint)| Finding::warning("key", warning, hint)));
+    }
     findings.extend(status.group.as_ref().map(url::check_own));
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
     findings.extend(status.group.as_ref().and_then(|group| group.backup).map(backup::check));
@@ -158,6 +162,17 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     {
         let detail = format!("cannot check the cluster's policies and settings: {}", failure.message);
         findings.push(Finding::warning("node", detail, "see its log, and run this command again"));
+    }
+
+    if let Some(validator) = status.validator {
+        let checked = validator.checked_round.map(|round| format!("it has checked the rounds up to {round}"));
+        findings.extend(checked.map(|detail| Finding::ok("statements", detail)));
+        findings.extend(
+            validator.signing_policy.map(|policy| Finding::ok("policy", format!("it signs records by {policy}"))),
+        );
+        findings.extend(
+            validator.alerts.into_iter().map(|alert| Finding::problem("statements", alert.summary, alert.hint)),
+        );
     }
 
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);

@@ -150,6 +150,9 @@ codes! {
     PaidBefore "paid_before" 409 "this compensation was paid already",
         "a compensation with the same key was paid before: this request paid nothing",
         "to pay the same lines again on purpose, send another `key`, or none";
+    LinePaid "line_paid" 409 "a line of this compensation was paid already",
+        "a member was compensated for the same round before: this request paid nothing",
+        "leave out that line; to pay it on purpose, use `--again`, or send no `key`";
     Unsupported "unsupported" 503 "the cluster does not support this request yet",
         "a super runs an older release, or the cluster was just created: nothing was done",
         "update all supers, then retry after the next round";
@@ -401,6 +404,10 @@ codes! {
         "the group rejected the change", "`pingward cluster members` shows the state of the group";
     RestoreUnconfirmed "restore_unconfirmed" 409 "the restore is not confirmed",
         "no admin has confirmed the restore from a backup", "an admin must run `pingward cluster confirm-restore`";
+    SupersAwaited "supers_awaited" 409 "a kept super has not rejoined",
+        "its files may have a payout that the restored cluster lacks",
+        "run `pingward cluster rejoin` on each of them. If one is lost for good, give it up with \
+         `pingward cluster confirm-restore --force`";
     NoPermit "no_permit" 409 "there is no such permit",
         "the join token was used or revoked, or has expired", "`pingward token list` shows the valid tokens";
     CannotProfile "cannot_profile" 409 "no profile can be recorded",

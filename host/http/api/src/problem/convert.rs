@@ -120,6 +120,14 @@ impl From<Rejection> for Problem {
                 .with("round", round.0)
                 .with("time_ms", now_ms)
             }
+            Rejection::LinePaid { node, round, points } => {
+                let detail = format!("{node} got {points} points for round {round} in an earlier compensation");
+                Self::new(Code::LinePaid, detail).with("node", node.to_string()).with("round", round.0).with("points", points.0)
+            }
+            Rejection::SupersAwaited(names) => {
+                let detail = format!("these supers have not rejoined, and may know of a later payout: {}", names.join(", "));
+                Self::new(Code::SupersAwaited, detail)
+            }
             // Scripts take `paid_before` for success, but this compensation may be unpaid.
             Rejection::PossiblyPaid { through } => {
                 let detail = format!(
@@ -245,6 +253,8 @@ impl From<PayoutError> for Problem {
             }
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),
             PayoutError::UnconfirmedRestore => Self::new(Code::RestoreUnconfirmed, detail),
+            PayoutError::MissingRounds { .. } => Self::new(Code::RestoreUnconfirmed, detail)
+                .hint("`pingward cluster confirm-restore --dry-run` says what to check"),
             PayoutError::WrongRows => Self::new(Code::Internal, detail).hint("ask another super"),
         }
     }

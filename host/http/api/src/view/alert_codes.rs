@@ -56,6 +56,7 @@ alert_codes! {
     ClockOff = "clock_off", EachSuper;
     TimeJumped = "time_jumped", Cluster;
     RestoreUnconfirmed = "restore_unconfirmed", Cluster;
+    OtherCluster = "other_cluster", EachSuper;
     RoundsSuspect = "rounds_suspect", Cluster;
     LinkDoubted = "link_doubted", EachSuper;
     MembersRefused = "members_refused", EachSuper;

@@ -33,6 +33,8 @@ pub struct MemberView {
     pub silent_ms: Option<u64>,
     /// Why it cannot participate in the group; null if no problem is known.
     pub problem: Option<String>,
+    /// Why the leader's last snapshot did not reach it; null unless the leader waits to send the next one.
+    pub snapshot_failure: Option<String>,
     /// Whether it takes part in rounds. It does not after a start, while it compiles the active policies; other supers see
     /// that with the next round. Null for a learner.
     pub in_rounds: Option<bool>,

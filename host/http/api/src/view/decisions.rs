@@ -106,6 +106,10 @@ pub struct DryRunLine {
     pub round: u64,
     /// Why the line would be refused; null if it is valid.
     pub refused: Option<String>,
+    /// Whether that is because an earlier compensation paid the member these points for this round.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub paid_before: bool,
 }
 
 /// An effect of a changed setting on members.

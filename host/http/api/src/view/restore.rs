@@ -3,14 +3,15 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::State;
+use kernel::supers::restore::hold::MissingRounds;
 use kernel::supers::restore::report::{Difference, EXAMPLES, Finding, RestoreReport, Subject};
+use kernel::{State, Super};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
 
-/// The report of the last restore from a backup. Both fields are null if the cluster was never restored.
+/// The report of the last restore from a backup. Both reports are null if the cluster was never restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RestoreStatus {
     /// The report, while it waits for an admin.
@@ -19,6 +20,56 @@ pub struct RestoreStatus {
     #[serde(default)]
     #[schema(required = true)]
     pub confirmed: Option<RestoreView>,
+    /// The names of the supers that the restore has kept, and that have neither rejoined nor been given up.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub awaited_supers: Vec<String>,
+    /// The reports of validators that wait for an admin. Payouts wait for them as for a restore.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub missing_rounds: Vec<MissingRoundsView>,
+}
+
+/// Rounds that a validator has checked, and that the cluster lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MissingRoundsView {
+    /// Public key of the validator.
+    pub node: String,
+    /// Its display name; null if it has none.
+    pub name: Option<String>,
+    /// The last round that it has checked.
+    pub checked_round: u64,
+    /// The cluster's last round when the validator reported that.
+    pub settled_round: u64,
+    /// When it did, ms since 1970.
+    pub time_ms: u64,
+}
+
+impl MissingRoundsView {
+    /// The reports that no admin has confirmed.
+    pub fn all(state: &State) -> Vec<Self> {
+        let view = |missing: &MissingRounds| Self {
+            node: missing.validator.to_string(),
+            name: state.validators.get(&missing.validator).and_then(|row| non_empty(&row.name)),
+            checked_round: missing.checked.0,
+            settled_round: missing.settled.0,
+            time_ms: missing.time_ms,
+        };
+        state.missing_rounds().map(view).collect()
+    }
+
+    /// The report as a part of a sentence.
+    pub fn text(&self) -> String {
+        let Self { checked_round, settled_round, .. } = self;
+        let name = self.name.as_ref().unwrap_or(&self.node);
+        if checked_round > settled_round {
+            format!(
+                "the validator {name} had checked round {checked_round} when the cluster was at round {settled_round}"
+            )
+        } else {
+            format!("the validator {name} has checked another round {checked_round} than the cluster has")
+        }
+    }
 }
 
 /// What followed the backup. The rounds of that time, with their strikes and uptime, are lost in any case.
@@ -78,7 +129,12 @@ impl RestoreStatus {
             applied: list(state, report, true),
             lost: list(state, report, false),
         };
-        Self { unconfirmed: state.unconfirmed_restore().map(view), confirmed: state.confirmed_restore().map(view) }
+        Self {
+            unconfirmed: state.unconfirmed_restore().map(view),
+            confirmed: state.confirmed_restore().map(view),
+            awaited_supers: state.awaited_supers().iter().map(Super::display_name).collect(),
+            missing_rounds: MissingRoundsView::all(state),
+        }
     }
 }
 

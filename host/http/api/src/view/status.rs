@@ -328,6 +328,32 @@ pub struct ValidatorStatus {
     pub connected_to: Vec<String>,
     /// Why a super last rejected it; null once a super has accepted it.
     pub refused: Option<String>,
+    /// The last round that it has derived itself; null if there is none.
+    pub checked_round: Option<u64>,
+    /// The policy by which it signs records; null if no leader has named one.
+    pub signing_policy: Option<SigningPolicyView>,
+    /// Why it signs no statements; empty if it does.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub alerts: Vec<Alert>,
+}
+
+/// A signing policy, as a validator knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SigningPolicyView {
+    /// The digest of its component and its config.
+    pub digest: String,
+    /// Its name and version; null unless it runs on this validator.
+    pub name: Option<String>,
+}
+
+impl std::fmt::Display for SigningPolicyView {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.name {
+            Some(name) => write!(f, "{name} {}", self.digest),
+            None => write!(f, "{}, which does not run here yet", self.digest),
+        }
+    }
 }
 
 /// The status of a follower, as last received from its supers. Unknown values are null.

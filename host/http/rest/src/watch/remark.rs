@@ -47,7 +47,10 @@ impl Remark {
             Self::UncertainStart => {
                 "your position may be from before a restore, so some records that you have may come again".into()
             }
-            Self::Deleted(records) => format!("storage limits have deleted {}", describe(records)),
+            Self::Deleted(records) => format!(
+                "storage limits have deleted {}; a validator with higher limits may have them",
+                describe(records)
+            ),
             Self::GivenUp(records) => format!("the cluster has given up {}", describe(records)),
             Self::Missing(records) => format!("this node lacks {}", describe(records)),
             Self::Unconfirmed => {

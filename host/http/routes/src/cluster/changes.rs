@@ -3,8 +3,9 @@
 use api::problem::Problem;
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes};
 use axum::extract::State;
+use kernel::base::format::pluralize;
 use kernel::members::labels::table::LabelTable;
-use kernel::{ChangeLogEntry, ChangeSubject, Command, LogIndex, NodeId, Operation};
+use kernel::{ChangeLogEntry, ChangeSubject, Command, LogIndex, NodeId, Operation, Points};
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
@@ -22,6 +23,8 @@ const MAX_ROWS_READ: usize = 10_000;
 const TABLE_MEMBERS_PER_ROW: usize = 100;
 /// Rows that are read at once for a node. Each can stand for a large table.
 const NODE_BATCH_ROWS: usize = 25;
+/// A node rarely has more than one line in a compensation.
+const LINES_PER_READ: usize = 4;
 
 list_query! {
     /// Parameters of the change log.
@@ -32,7 +35,7 @@ list_query! {
         /// Only changes with this `kind`, such as `rollback`.
         pub kind: Option<String>,
         /// Only changes that name this node: its key, the first digits, or its name. For a table of labels,
-        /// `text` then has the node's new values, as long as history has them.
+        /// `text` then has the node's new values, as long as history has them. For a compensation, it has the node's points.
         pub node: Option<String>,
         /// Only changes with this `author`: an operator's name, or for example `admin token`.
         pub operator: Option<String>,
@@ -66,6 +69,23 @@ impl Filter {
         Ok(Some(LabelTable::clone(table)))
     }
 
+    /// The points that the node got in a compensation. The change log has only the sum, and the ledger has the lines.
+    fn granted_in(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<String>, StoreError> {
+        let Some(node) = self.all_keys.last().filter(|_| change.about() == Some(ChangeSubject::Compensation)) else {
+            return Ok(None);
+        };
+
+        let mut points = Points::ZERO;
+        let mut after = Some(LineKey { index: LogIndex(change.index.0.saturating_sub(1)), part: u32::MAX });
+        while let Some(key) = after {
+            let page = store.lines(*node, None, Some(Seek::After(key)), LINES_PER_READ)?;
+            let own = page.items.iter().map(|item| &item.line).filter(|line| line.index == change.index);
+            points = own.fold(points, |sum, line| sum.plus(line.points));
+            after = page.next.filter(|next| next.index == change.index);
+        }
+        Ok((points > Points::ZERO).then(|| pluralize(&points, "point", "points")))
+    }
+
     /// Such as `bytes=5, no stake`; `None` if the table does not change the node.
     fn values_in(&self, table: &LabelTable) -> Option<String> {
         let changes = self.all_keys.iter().find_map(|key| table.changes_of(key))?;
@@ -74,7 +94,7 @@ impl Filter {
         Some(changes.into_iter().map(text).collect::<Vec<_>>().join(", "))
     }
 
-    fn matches(&self, change: &ChangeView, is_in_table: bool) -> bool {
+    fn matches(&self, change: &ChangeView, has_values: bool) -> bool {
         let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
         let stored = || [Some(&change.what), change.from.as_ref(), change.to.as_ref()].into_iter().flatten();
 
@@ -94,7 +114,7 @@ impl Filter {
             && kind.as_deref().is_none_or(|kind| change.kind == kind)
             && operator.as_deref().is_none_or(|operator| change.author == operator)
             && routine.is_none_or(|routine| change.routine == routine)
-            && (is_in_table || self.keys.as_ref().is_none_or(names_node))
+            && (has_values || self.keys.as_ref().is_none_or(names_node))
             && search.as_deref().is_none_or(has_words)
     }
 }
@@ -171,7 +191,7 @@ fn read_page(
             read += table.as_ref().map_or(0, |table| table.rows.len() / TABLE_MEMBERS_PER_ROW);
 
             let mut view = ChangeView::of(change, &context);
-            let values = table.and_then(|table| filter.values_in(&table));
+            let values = table.and_then(|table| filter.values_in(&table)).or(filter.granted_in(&part.store, change)?);
             if let Some(values) = &values {
                 view.text += &format!("; this node: {values}");
             }

@@ -38,6 +38,7 @@ fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Dig
         name: state.members.get(&line.node).and_then(|member| non_empty(&member.profile.name)),
         points: line.points.0,
         round: line.round.0,
+        paid_before: matches!(refused, Some(Rejection::LinePaid { points, .. }) if points == line.points),
         refused: refused.map(detail),
     };
 

@@ -410,9 +410,12 @@ pub enum Operation {
         #[n(1)]
         rows: Vec<(u32, PayoutRow)>,
     },
-    /// Accepts the losses of a restore, so that payouts can be closed again.
+    /// Ends the [hold](crate::supers::restore::hold) of payouts, unless a kept super has not rejoined.
     #[n(104)]
     ConfirmRestore,
+    /// Ends that hold without the supers that have not rejoined.
+    #[n(150)]
+    GiveUpSupersAndConfirm,
     /// Applies a decision again that followed the restored backup. The restoring node applies it before the log exists; it
     /// is never proposed.
     #[n(105)]

@@ -40,6 +40,7 @@ impl Command {
             Self::AddRecordFacts(_) => "add_record_facts",
             Self::RecordsReturned(_) => "records_returned",
             Self::RecordBackup(_) => "record_backup",
+            Self::ValidatorAhead(_) => "validator_ahead",
             Self::OperateOnce(_) => "operate_once",
         }
     }
@@ -62,6 +63,7 @@ impl Command {
             Self::AddRecordFacts(_) => Feature::KeptRecords,
             Self::RecordsReturned(_) => Feature::ReturnedRecords,
             Self::BannedHello(_) => Feature::LoneBans,
+            Self::ValidatorAhead(_) => Feature::MissingHistory,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -171,6 +173,7 @@ impl Command {
             | Self::AddRecordFacts(_)
             | Self::RecordsReturned(_)
             | Self::BannedHello(_)
+            | Self::ValidatorAhead(_)
             | Self::AdjustTime(_) => return,
         };
         *via = Some(node);
@@ -214,6 +217,7 @@ impl Command {
             Self::AdjustTime(adjust) => &mut adjust.now_ms,
             Self::SpotChecks(checks) => &mut checks.now_ms,
             Self::RecordBackup(backup) => &mut backup.now_ms,
+            Self::ValidatorAhead(ahead) => &mut ahead.now_ms,
             Self::OperateOnce(once) => &mut once.operate.now_ms,
             Self::Chunk(_)
             | Self::Ready(_)

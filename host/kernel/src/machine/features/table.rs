@@ -356,6 +356,10 @@ features! {
     WallClock = 11,
     /// History stores a component compressed and in pieces.
     PackedComponents = 11,
+    /// Payouts wait for each sign of [missing history](crate::supers::restore::hold), not only for a restore.
+    MissingHistory = 11,
+    /// The cluster stores the lines of compensations, and pays each once.
+    PaidLines = 11,
 }
 
 #[cfg(test)]

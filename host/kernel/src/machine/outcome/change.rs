@@ -188,6 +188,12 @@ pub enum ChangeSubject {
     Restore,
     #[n(230)]
     RestoreConfirmed,
+    /// This validator has checked rounds that the cluster lacks. The values are the cluster's last round, and its own.
+    #[n(231)]
+    MissingRounds(#[n(0)] NodeId),
+    /// An admin confirmed a restore without the super with this display name.
+    #[n(232)]
+    SuperGivenUp(#[n(0)] String),
     /// A sync changed the list with this name.
     #[n(32)]
     List(#[n(0)] String),
@@ -286,6 +292,8 @@ impl fmt::Display for ChangeSubject {
             Self::PayPause => f.write_str("pause of the pay"),
             Self::Page(name) => write!(f, "page {name}"),
             Self::RestoreConfirmed => f.write_str("restore confirmed"),
+            Self::MissingRounds(node) => write!(f, "rounds of validator {node}"),
+            Self::SuperGivenUp(name) => write!(f, "super {name} given up"),
             Self::Restore => f.write_str("cluster restored from a backup"),
         }
     }

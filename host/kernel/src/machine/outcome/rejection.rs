@@ -275,6 +275,19 @@ pub enum Rejection {
         #[n(0)]
         through: RoundId,
     },
+    /// A member got these points for this round in an earlier compensation. Nothing was done. From feature level 11 on.
+    #[n(220)]
+    LinePaid {
+        #[n(0)]
+        node: NodeId,
+        #[n(1)]
+        round: RoundId,
+        #[n(2)]
+        points: Points,
+    },
+    /// The supers with these display names have not rejoined after a restore. From feature level 11 on.
+    #[n(221)]
+    SupersAwaited(#[n(0)] Vec<String>),
     /// A payout cannot be closed or returned. From feature level 6 on.
     #[n(200)]
     Payout(#[n(0)] PayoutError),

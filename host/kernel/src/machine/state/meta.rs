@@ -22,6 +22,7 @@ use crate::settlement::pay_flow::PayFlow;
 use crate::signed::forgery::Forgery;
 use crate::supers::permits::Permit;
 use crate::supers::restore::RestoreHistory;
+use crate::supers::restore::hold::MissingRounds;
 use crate::time::TimeCorrections;
 use crate::{
     ClusterId, Digest, FeatureLevel, LogIndex, MemberNumber, NodeId, Points, RoundId, Settings, Term, VersionRange,
@@ -194,6 +195,9 @@ pub struct Meta {
     /// When the last [`backup`](crate::supers::backup) was reported, ms since 1970.
     #[n(60)]
     pub last_backup_ms: Option<u64>,
+    /// At most one for each validator; `None` if none has reported any, as always before `Feature::MissingHistory`.
+    #[n(61)]
+    pub missing_rounds: Option<Vec<MissingRounds>>,
 }
 
 impl Meta {

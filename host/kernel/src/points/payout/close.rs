@@ -150,9 +150,7 @@ impl State {
     }
 
     fn check_new_payout(&self, request: &PayoutRequest) -> Result<(), Rejection> {
-        if self.unconfirmed_restore().is_some() {
-            return Err(Rejection::Payout(PayoutError::UnconfirmedRestore));
-        }
+        self.check_hold().map_err(Rejection::Payout)?;
         if self.payouts.len() >= PAYOUTS {
             return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
         }

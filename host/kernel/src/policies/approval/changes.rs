@@ -105,7 +105,8 @@ impl State {
                 | Attachment::Branch(_)
                 | Attachment::Corrections(_)
                 | Attachment::Seals(_)
-                | Attachment::PaidKeys(_),
+                | Attachment::PaidKeys(_)
+                | Attachment::PaidLines(_),
             )
             | None => {
                 let lacks_rows = self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY);

@@ -285,7 +285,8 @@ fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
     assert_eq!(paid, [(id(1), Points(20), Some(25))], "neither more points nor a larger share of the budget");
     assert!(words.contains(&rows_line(payout.digest)) && rows.len() == 4, "{words}");
     assert_eq!([1, 2, 3].map(|key| world.state.members[&id(key)].hot.earned.0), [1_010, 30, 15]);
-    assert_eq!((payout.until_ms, world.state.attachments.len()), (Some(requested_ms), 0));
+    assert_eq!(payout.until_ms, Some(requested_ms));
+    assert!(world.state.attachments.keys().eq([&crate::machine::attachment::PAID_LINES]));
     world.check_consistency();
 }
 

@@ -41,6 +41,56 @@ impl Checkpoint {
     }
 }
 
+/// That a validator has stopped signing. It stores this, because a restore ends its checkpoint, and the supers' operator
+/// could otherwise overrule it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Refusal {
+    #[n(0)]
+    cluster: ClusterId,
+    /// The validator has not got beyond this round.
+    #[n(1)]
+    pub round: RoundId,
+    /// Whether it has found a wrong result, and not only a gap in history.
+    #[n(2)]
+    pub is_difference: bool,
+    /// What its operator had accepted at that time.
+    #[n(3)]
+    accepted: RoundId,
+}
+
+/// What a stored [`Refusal`] means at a start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusalState {
+    /// It ends when the validator gets beyond its round.
+    Open,
+    /// A restore has made that impossible, so only the validator's operator can end it.
+    Final,
+    Ended,
+}
+
+impl Refusal {
+    /// `None` if the validator can continue without its operator once the cause is gone.
+    pub fn of(stop: &Stop, cluster: &ClusterId, accepted: RoundId) -> Option<Self> {
+        let (round, is_difference) = match stop {
+            Stop::Difference(difference) => (difference.round, true),
+            Stop::Gap { checked } => (*checked, false),
+            Stop::PolicyUnavailable { .. } | Stop::NewerLevel(_) => return None,
+        };
+        Some(Self { cluster: cluster.clone(), round, is_difference, accepted })
+    }
+
+    /// A restore can lower the number of the round, so any new value of `accepted` is the operator's consent.
+    pub fn state(&self, cluster: &ClusterId, accepted: RoundId) -> RefusalState {
+        if *cluster == self.cluster {
+            RefusalState::Open
+        } else if cluster.id != self.cluster.id || accepted != self.accepted && accepted > RoundId(0) {
+            RefusalState::Ended
+        } else {
+            RefusalState::Final
+        }
+    }
+}
+
 /// The auditor of a validator.
 #[derive(Clone, Debug)]
 pub struct Cosigner {
@@ -50,6 +100,8 @@ pub struct Cosigner {
     anchor: Option<Statement>,
     checkpoint: Option<Checkpoint>,
     statements: VecDeque<Statement>,
+    /// The number of payouts at the last settlement.
+    payouts: usize,
 }
 
 impl Cosigner {
@@ -78,10 +130,11 @@ impl Cosigner {
             (Some(_), _) => return Err(Stop::Gap { checked }),
         };
 
+        let payouts = state.payouts.len();
         let mut auditor = Auditor::new(state);
         let anchored = anchor.as_ref().map_or(RoundId(0), |anchor| anchor.round);
         auditor.trusted_until = auditor.trusted_until.max(anchored).max(accepted);
-        Ok(Self { cluster, auditor, anchor, checkpoint, statements: VecDeque::new() })
+        Ok(Self { cluster, auditor, anchor, checkpoint, statements: VecDeque::new(), payouts })
     }
 
     /// The derived state.
@@ -122,6 +175,9 @@ impl Cosigner {
             return Ok(());
         }
 
+        // A cluster that loses a payout must lose a round of the checkpoint too, which a restarted validator still knows.
+        let has_new_payout = core::mem::replace(&mut self.payouts, state.payouts.len()) != state.payouts.len();
+
         if let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) {
             compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {
                 found.subject = alloc::format!("history changed after it was checked, {}", found.subject);
@@ -139,7 +195,7 @@ impl Cosigner {
 
         let due = self.auditor.statements.front().filter(|statement| statement.round == round);
         let is_old = |own: &Checkpoint| round.since(own.statement.round) >= CHECKPOINT_ROUNDS;
-        if due.is_some() || self.checkpoint.as_ref().is_none_or(is_old) {
+        if due.is_some() || has_new_payout || self.checkpoint.as_ref().is_none_or(is_old) {
             let statement = due.cloned().unwrap_or_else(|| StatementTree::of(state).statement);
             self.checkpoint = Some(Checkpoint { statement, validators: state.validators.keys().into_iter().collect() });
         }
@@ -147,5 +203,22 @@ impl Cosigner {
         self.statements.extend(due.cloned());
         self.statements.drain(..self.statements.len().saturating_sub(OPEN_STATEMENTS));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Genesis;
+
+    #[test]
+    fn only_a_new_setting_ends_a_refusal_after_a_restore() {
+        let cluster = |id: &str, genesis| ClusterId { id: id.into(), genesis: Genesis([genesis; 16]) };
+        let refusal = Refusal::of(&Stop::Gap { checked: RoundId(900) }, &cluster("lab", 1), RoundId(500)).unwrap();
+        let state = |id, genesis, accepted| refusal.state(&cluster(id, genesis), RoundId(accepted));
+
+        assert_eq!([state("lab", 1, 500), state("lab", 1, 600)], [RefusalState::Open; 2]);
+        assert_eq!([state("lab", 2, 500), state("lab", 2, 0)], [RefusalState::Final; 2]);
+        assert_eq!([state("lab", 2, 110), state("other", 2, 500)], [RefusalState::Ended; 2]);
     }
 }

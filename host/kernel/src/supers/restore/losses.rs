@@ -147,6 +147,7 @@ impl Comparison<'_> {
             level: _,
             restored: _,
             last_backup_ms: _,
+            missing_rounds: _,
             removed_seats: _,
             membership_index: _,
             forgeries: _,

@@ -112,6 +112,8 @@ const fn outlasts_a_restore(subject: &ChangeSubject) -> bool {
             | ChangeSubject::FeatureLevel
             | ChangeSubject::Restore
             | ChangeSubject::RestoreConfirmed
+            | ChangeSubject::MissingRounds(_)
+            | ChangeSubject::SuperGivenUp(_)
     )
 }
 

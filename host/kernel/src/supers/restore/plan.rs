@@ -17,7 +17,7 @@ use super::branches::{self, BRANCH_ROWS, Branch, Corrections, Totals};
 use super::recovery::{ClaimAgain, Recovery};
 use super::report::{Difference, PREVIOUS_FOLDER, Subject};
 use super::{balances, seals};
-use crate::base::limits::{LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
+use crate::base::limits::{COMPENSATIONS, LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
 use crate::machine::settings::Purpose;
 use crate::members::Member;
 use crate::members::list::rows::ListRow;
@@ -25,6 +25,7 @@ use crate::members::list::sync::ListChange;
 use crate::members::owner::Retirement;
 use crate::members::owner::key::OwnerKey;
 use crate::points::address::PayoutAddress;
+use crate::points::compensate::PaidLine;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
 use crate::{Feature, Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
@@ -140,9 +141,9 @@ impl State {
         run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
     }
 
-    /// The supers of an earlier state, except the one that has restored this one.
+    /// The supers of an earlier state and those that it awaited, except the one that has restored this one.
     pub fn other_supers_of(&self, earlier: &Self) -> Vec<Super> {
-        let holders = earlier.meta.seats.iter().map(|row| &row.holder);
+        let holders = earlier.meta.seats.iter().map(|row| &row.holder).chain(earlier.awaited_supers());
         holders.filter(|holder| !self.meta.has_seat(holder.node)).cloned().collect()
     }
 
@@ -390,7 +391,12 @@ fn claims(now: &State, later: &State) -> Vec<Recovery> {
 
 fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
     let missing = later.paid_keys().filter(|paid| now.find_paid_key(paid.key).is_none());
-    missing.copied().map(Recovery::CompensationKey).collect()
+    let mut steps: Vec<Recovery> = missing.copied().map(Recovery::CompensationKey).collect();
+
+    let is_missing = |line: &&PaidLine| now.paid_lines().binary_search(line).is_err();
+    let lines: Vec<PaidLine> = later.paid_lines().iter().filter(is_missing).copied().collect();
+    steps.extend(lines.chunks(COMPENSATIONS).map(|lines| Recovery::PaidLines(lines.into())));
+    steps
 }
 
 /// What owners and operators have decided about the members of both states.

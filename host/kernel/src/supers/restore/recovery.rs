@@ -25,7 +25,7 @@ use crate::members::owner::{OwnerChange, OwnerData, Retirement};
 use crate::members::{Absence, Hot, LastClaim};
 use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
-use crate::points::compensate::PaidKey;
+use crate::points::compensate::{PaidKey, PaidLine};
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
@@ -119,6 +119,9 @@ pub enum Recovery {
     /// Sealed batches without their records, stored for validators that have missed the seal.
     #[n(29)]
     Seals(#[n(0)] Vec<SealedBatch>),
+    /// These lines of compensations are not paid again. Their points come with the balances.
+    #[n(30)]
+    PaidLines(#[n(0)] Vec<PaidLine>),
 }
 
 /// The claims of a member since the backup, as one.
@@ -152,6 +155,7 @@ impl Recovery {
             | Self::Branch(_)
             | Self::Corrections(_)
             | Self::Validators(_)
+            | Self::PaidLines(_)
             | Self::Seals(_) => {
                 return None;
             }
@@ -269,7 +273,11 @@ impl State {
             Recovery::Seals(seals) => self.attach(Attachment::Seals(seals.clone()), fx),
             Recovery::Records(facts) => return self.add_record_facts(facts, fx).is_ok(),
             Recovery::Validators(set) => return self.start_validators(set, decision, fx).is_ok(),
-            Recovery::Super(holder) => return self.permit_return(holder.node, decision, fx).is_ok(),
+            Recovery::Super(holder) => {
+                self.await_super(holder);
+                return self.permit_return(holder.node, decision, fx).is_ok();
+            }
+            Recovery::PaidLines(lines) => self.add_paid_lines(lines.iter().copied(), fx),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {

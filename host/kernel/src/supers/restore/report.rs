@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::machine::attachment::Attachment;
-use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Feature, NodeId, Points, Reply, State};
+use crate::{Effects, Feature, NodeId, Points, State};
 
 /// Names that a [`Finding`] has.
 pub const EXAMPLES: usize = 5;
@@ -207,15 +206,5 @@ impl State {
         } else if let Some(report) = self.restore_report() {
             differences.into_iter().for_each(|difference| Finding::add(&mut report.findings, difference));
         }
-    }
-
-    pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Reply {
-        let keeps_report = self.has(Feature::WholeRestoreReport);
-        let Some(restored) = self.meta.restored.as_mut().filter(|restored| restored.report.is_some()) else {
-            return Reply::Changed { count: 0 };
-        };
-        restored.confirmed = restored.report.take().filter(|_| keeps_report);
-        decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
-        Reply::Changed { count: 1 }
     }
 }

@@ -125,10 +125,14 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         problem: None,
         diverged: false,
         copying: false,
+        snapshot_failure: None,
     };
     let report = |problem: Option<&str>, is_difference| {
         let problem = problem.map(str::to_owned);
-        (String::new(), AuditReport { checked: RoundId(1), problem, is_difference, signatures: Vec::new() })
+        (
+            String::new(),
+            AuditReport { settlement: None, checked: RoundId(1), problem, is_difference, signatures: Vec::new() },
+        )
     };
 
     let health = Health {

@@ -56,8 +56,9 @@ pub struct Health {
     pub clock_off_ms: Option<i64>,
     /// What the supers know about the cluster's time.
     pub time: TimeHealth,
-    /// Whether a restore from a backup waits for an admin.
-    pub is_restore_unconfirmed: bool,
+    /// Why payouts wait for an admin.
+    pub payout_hold: Option<Alert>,
+    pub other_cluster: Option<Alert>,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
@@ -119,6 +120,7 @@ impl Health {
         all.extend(self.decision_alerts());
         all.extend(self.doubted_paths.iter().cloned());
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
+        all.extend(self.other_cluster.clone());
         all.extend(self.config_files.alerts());
         all.extend(self.checks.alerts.iter().cloned());
         all.extend(self.history.as_ref().and_then(history::alert));
@@ -258,13 +260,7 @@ impl Health {
 
     /// Adds the alerts about decisions that wait for an operator.
     fn push_approval_alerts(&self, all: &mut Vec<Alert>) {
-        if self.is_restore_unconfirmed {
-            all.push(AlertCode::RestoreUnconfirmed.alert(
-                "the cluster was restored from a backup, and closes no payout until an admin confirms that",
-                "`pingward cluster confirm-restore --dry-run` lists the losses; without `--dry-run`, it accepts them",
-            ));
-        }
-
+        all.extend(self.payout_hold.clone());
         for slot in &self.held_slots {
             let hint = format!(
                 "`pingward policy accept {slot}` approves them, `pingward policy rollback {slot}` restores the \
@@ -310,6 +306,7 @@ mod tests {
             problem: None,
             diverged: false,
             copying: false,
+            snapshot_failure: None,
         }
     }
 

@@ -16,6 +16,7 @@ use net::tls::ClientTls;
 use parking_lot::RwLock;
 use raft::{Connecting, Connector, Io, Lane, Roster};
 use store::Replica;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 
@@ -34,6 +35,8 @@ pub struct SuperConnector {
     configured: Arc<RwLock<BTreeMap<NodeId, BTreeSet<String>>>>,
     /// The round trips of the latest connections to each super.
     round_trips: Arc<RwLock<BTreeMap<NodeId, Vec<Duration>>>>,
+    /// Changes when a key is added.
+    learned: watch::Sender<()>,
 }
 
 impl fmt::Debug for SuperConnector {
@@ -46,8 +49,13 @@ impl SuperConnector {
     /// Starts with this super's key and the supers of its config. [`SuperConnector::learn_keys`] adds the supers
     /// without a configured key.
     pub fn new(key: NodeKey, supers: &[PeerAddress], network_faults: NetworkFaults) -> Self {
-        let connector =
-            Self { key: Some(key), network_faults, configured: Arc::default(), round_trips: Arc::default() };
+        let connector = Self {
+            key: Some(key),
+            network_faults,
+            configured: Arc::default(),
+            round_trips: Arc::default(),
+            learned: watch::Sender::default(),
+        };
         for address in supers {
             if let Some(key) = address.key {
                 connector.add_address(key, address);
@@ -59,7 +67,14 @@ impl SuperConnector {
     /// Adds an address at which a super is expected.
     pub(crate) fn add_address(&self, key: NodeId, at: &PeerAddress) {
         let address = PeerAddress { key: None, ..at.clone() }.to_string();
-        self.configured.write().entry(key).or_default().insert(address);
+        if self.configured.write().entry(key).or_default().insert(address) {
+            self.learned.send_replace(());
+        }
+    }
+
+    /// Changes when another key may belong to a super.
+    pub(crate) fn learned(&self) -> watch::Receiver<()> {
+        self.learned.subscribe()
     }
 
     /// Creates a connector whose connections always fail, for a group of one super.
@@ -70,6 +85,7 @@ impl SuperConnector {
             network_faults: NetworkFaults::default(),
             configured: Arc::default(),
             round_trips: Arc::default(),
+            learned: watch::Sender::default(),
         }
     }
 

@@ -17,7 +17,6 @@ use net::joining::client::{Description, SetupClient};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use raft::{Member, Roster as _};
-use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Group, SuperConnector};
@@ -26,7 +25,7 @@ use super::{Group, SuperConnector};
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Lets the current supers connect to this one, and excludes it if a restore has replaced its cluster. Never returns.
-pub async fn learn_new_supers(group: Group, connector: SuperConnector, key: NodeKey, learned: watch::Sender<()>) {
+pub async fn learn_new_supers(group: Group, connector: SuperConnector, key: NodeKey) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let members = group.members().unwrap_or_default();
@@ -46,20 +45,19 @@ pub async fn learn_new_supers(group: Group, connector: SuperConnector, key: Node
             if own.is_replaced_by(&theirs) {
                 group.exclude_as_replaced(member.key, theirs.cluster);
             } else if own.cluster == theirs.cluster && !has_leader {
-                add_supers(&group, &connector, &supers, &learned);
+                add_supers(&group, &connector, &supers);
             }
         }
     }
 }
 
-fn add_supers(group: &Group, connector: &SuperConnector, supers: &[PeerAddress], learned: &watch::Sender<()>) {
+fn add_supers(group: &Group, connector: &SuperConnector, supers: &[PeerAddress]) {
     for address in supers {
         let Some(node) = address.key else { continue };
         let is_new = !connector.admits(&node) && !group.has_member(&node);
         connector.add_address(node, address);
         if is_new {
             tracing::info!(%address, "learned of a super that joined while this one was down");
-            learned.send_replace(());
         }
     }
 }

@@ -180,3 +180,11 @@ async fn a_state_from_a_release_without_a_raft_log_becomes_a_group_of_one() {
     assert!(group.propose(join(1, &group)).await.unwrap().is_ok());
     kill(&group, &tasks).await;
 }
+
+#[test]
+fn a_key_that_is_learned_in_any_way_ends_its_connection_as_a_stranger() {
+    let connector = SuperConnector::none();
+    let learned = connector.learned();
+    connector.add_address(NodeKey::from_seed(&[2; 32]).id(), &config::parse_address("10.0.0.2:7001").unwrap());
+    assert!(learned.has_changed().unwrap());
+}

@@ -96,8 +96,10 @@ impl Health {
         let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
         series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));
 
-        let help = "1 while a restore from a backup waits for an admin's confirmation";
-        series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.is_restore_unconfirmed)));
+        let help = "1 while payouts wait for an admin's confirmation, after a restore or the return of old data";
+        series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.payout_hold.is_some())));
+        let help = "1 while nodes expect another cluster of the same name at this super";
+        series.add_gauge("other_cluster", help, Some(i64::from(self.other_cluster.is_some())));
     }
 
     fn add_times(&self, series: &mut Series) {

@@ -30,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 use wire::records::{FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
 
+use crate::alerts::OtherCluster;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 
@@ -63,6 +64,7 @@ struct Inner {
     storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
     /// When each validator's last message arrived. It stays when the stream ends.
     last_messages: Mutex<BTreeMap<NodeId, Instant>>,
+    other_cluster: OtherCluster,
 }
 
 /// Why the last collector of a batch got no quorum.
@@ -106,8 +108,14 @@ impl Hub {
             unsealed: Mutex::default(),
             storage: Mutex::default(),
             last_messages: Mutex::default(),
+            other_cluster: OtherCluster::default(),
         };
         Self { inner: Arc::new(inner) }
+    }
+
+    /// The validators and followers that this super has refused because they belong to another cluster.
+    pub(crate) fn other_cluster(&self) -> &OtherCluster {
+        &self.inner.other_cluster
     }
 
     fn attached(&self) -> parking_lot::MutexGuard<'_, BTreeMap<NodeId, ValidatorStream>> {
@@ -181,6 +189,7 @@ impl Hub {
             return refused(RejectionCode::NoLeader, "this super has not joined a group yet".into());
         }
         if !same_cluster(&hello.cluster, &cluster) {
+            group.read(|state| self.other_cluster().note(node, &hello.cluster, state));
             return refused(RejectionCode::WrongCluster, format!("this super belongs to {cluster}"));
         }
         let Some((has_connected, lost)) = validator else {

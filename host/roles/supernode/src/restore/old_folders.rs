@@ -6,7 +6,23 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use net::files::{NOTIFIED_PREFIX, STATE_FILE, create_private_dir};
+use net::files::{NOTIFIED_PREFIX, STATE_FILE, create_private_dir, replace_file};
+
+/// An empty file in a folder whose contents an operator has rejected, as after a mistake or a theft.
+const REJECTED_FILE: &str = "rejected";
+
+pub(super) fn mark_rejected(folder: &Path) -> io::Result<()> {
+    replace_file(&folder.join(REJECTED_FILE), &[])
+}
+
+pub(super) fn is_rejected(folder: &Path) -> bool {
+    folder.join(REJECTED_FILE).exists()
+}
+
+/// A folder that is put back and started has the cluster's newest state again.
+pub(crate) fn unmark_rejected(folder: &Path) -> io::Result<()> {
+    if is_rejected(folder) { fs::remove_file(folder.join(REJECTED_FILE)) } else { Ok(()) }
+}
 
 /// The folders that have a state, the newest first.
 pub(super) fn candidates(data_dir: &Path) -> impl Iterator<Item = PathBuf> {

@@ -27,24 +27,32 @@ pub(super) fn of_state(state: &State) -> Vec<PeerAddress> {
     state.meta.seats.iter().filter_map(|row| pinned(row.holder.node, &row.holder.address)).collect()
 }
 
+pub(super) enum GroupState {
+    /// The super at this address has a leader.
+    Works { address: String, cluster: ClusterId },
+    /// These supers have answered, and have no leader. The others may be cut off.
+    Down { answered: Vec<NodeId> },
+}
+
 enum Answer {
     Works {
         address: String,
         cluster: ClusterId,
     },
     /// The super has no leader, but those that it names may have one.
-    NoLeader(Vec<PeerAddress>),
+    NoLeader(NodeId, Vec<PeerAddress>),
 }
 
-/// The address and the cluster of a super whose group has a leader. `backup` is the cluster that is to be restored.
-pub(super) async fn find_working(
+/// Asks these supers, and those that they name. `backup` is the cluster that is to be restored.
+pub(super) async fn ask_all(
     config: &Config,
     key: &NodeKey,
     backup: &ClusterId,
     mut supers: Vec<PeerAddress>,
-) -> Option<(String, ClusterId)> {
+) -> GroupState {
     let election_end = Instant::now() + Duration::from_millis(config.heartbeat_ms) * ELECTION_HEARTBEATS;
     let mut asked = Vec::new();
+    let mut answered = Vec::new();
     let mut answers = FuturesUnordered::new();
     loop {
         for to in supers.drain(..) {
@@ -54,9 +62,13 @@ pub(super) async fn find_working(
             }
         }
 
-        match answers.next().await? {
-            Some(Answer::Works { address, cluster }) => return Some((address, cluster)),
-            Some(Answer::NoLeader(named)) => supers = named,
+        let Some(answer) = answers.next().await else { return GroupState::Down { answered } };
+        match answer {
+            Some(Answer::Works { address, cluster }) => return GroupState::Works { address, cluster },
+            Some(Answer::NoLeader(node, named)) => {
+                answered.push(node);
+                supers = named;
+            }
             None => {}
         }
     }
@@ -78,7 +90,7 @@ async fn ask(key: &NodeKey, to: PeerAddress, backup: &ClusterId, election_end: I
 
     while !client.has_leader().await {
         if Instant::now() >= election_end {
-            return Some(Answer::NoLeader(description.supers));
+            return Some(Answer::NoLeader(client.key, description.supers));
         }
         sleep(RETRY_DELAY).await;
     }

@@ -14,11 +14,12 @@ use super::{RestoreError, old_folders, other_supers};
 /// The data folder from which decisions that followed the backup are applied again.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Previous<'a> {
-    /// The config's folder, or that with `.old` after its name. The restore continues if neither can be used.
+    /// The config's folder, or that with `.old` after its name, unless it was rejected. The restore continues if neither can be used.
     #[default]
     Beside,
     /// The restore fails if this folder cannot be used.
     Folder(&'a Path),
+    /// The operator rejects these folders, also for later restores.
     None,
 }
 
@@ -65,11 +66,18 @@ pub(super) fn read_previous(
             if let Some(nested) = old_folders::nested_in(folder, data_dir) {
                 warnings.push(format!("{} may be newer than the given folder, and was not used", nested.display()));
             }
+            if old_folders::is_rejected(folder) {
+                warnings.push(format!("an operator has rejected {} before, and its changes return", folder.display()));
+            }
             let failed = |why| RestoreError::Previous { file: folder.join(STATE_FILE), why };
             read_folder(backup, folder, warnings).map(Some).map_err(failed)
         }
         Previous::Beside => {
             for folder in old_folders::candidates(data_dir) {
+                if old_folders::is_rejected(&folder) {
+                    warnings.push(format!("{} was not used, because an operator has rejected it", folder.display()));
+                    continue;
+                }
                 match read_folder(backup, &folder, warnings) {
                     Ok(surviving) => return Ok(Some(surviving)),
                     Err(why) => warnings.push(format!("{} was not used: {why}", folder.display())),

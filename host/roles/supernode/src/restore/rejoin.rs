@@ -21,6 +21,7 @@ use net::known_peers::KnownPeers;
 use store::{StoppedSuper, StoreError};
 
 use super::{old_folders, other_supers};
+use crate::start::addresses::SuperAddresses;
 
 /// Why a super cannot rejoin.
 #[derive(Debug, thiserror::Error)]
@@ -124,6 +125,9 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
         Err(refusal) => return Err(refusal),
     };
 
+    if overridden.is_some() {
+        old_folders::mark_rejected(&config.data_dir)?;
+    }
     let replaced = if has_state { Some(old_folders::move_away(&config.data_dir)?) } else { None };
     files::create_private_dir(&config.data_dir)?;
     files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
@@ -181,7 +185,7 @@ async fn ask(
     let description = client.describe(None).await?;
     let cluster = description.cluster.ok_or_else(|| SetupError::Refused("it has no cluster".into()))?;
     let secret = return_secret(&cluster, key.id());
-    let address = config.advertise.as_ref().map_or_else(|| config.grpc.to_string(), host_port);
+    let address = SuperAddresses::of(config, key.id(), config.grpc).await.address;
     let applicant = Applicant { node: key.id(), role: TrustedRole::Super, name: config.name.clone(), address };
     client.check(&config.cluster_id, &applicant, &secret).await?;
 

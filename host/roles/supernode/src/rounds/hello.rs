@@ -133,6 +133,10 @@ impl Supernode {
     }
 
     fn note_refused(&self, attach: &AttachRequest, rejection: &HelloRejection) {
+        if matches!(rejection, HelloRejection::WrongCluster { .. }) {
+            self.group.read(|state| self.hub.other_cluster().note(attach.node, &attach.hello.cluster, state));
+        }
+
         // A node that asks for a further stream has one.
         if attach.hello.intent != Intent::Additional {
             self.group.read(|state| self.refused_members.insert(attach.node, &attach.hello.name, rejection, state));

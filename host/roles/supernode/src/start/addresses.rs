@@ -16,15 +16,15 @@ use net::keys::NodeKey;
 use crate::group::Group;
 
 /// The address at which others reach this super, and the other supers in its config.
-pub(super) struct SuperAddresses {
-    pub(super) address: String,
+pub(crate) struct SuperAddresses {
+    pub(crate) address: String,
     pub(super) others: Vec<PeerAddress>,
     /// Whether the config names this super before all others.
     is_first: bool,
 }
 
 impl SuperAddresses {
-    pub(super) async fn of(config: &Config, node: NodeId, grpc: SocketAddr) -> Self {
+    pub(crate) async fn of(config: &Config, node: NodeId, grpc: SocketAddr) -> Self {
         let mut others = Vec::new();
         let mut own = config.advertise.as_ref().map(host_port);
         for address in &config.supers {

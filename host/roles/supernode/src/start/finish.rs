@@ -118,6 +118,10 @@ impl Startup {
         if let Some(marker) = &replica.marker {
             let cluster = part.group.read(|state| state.meta.cluster.clone());
             marker.write(&cluster.to_string());
+            // A super that knows others waits for them, instead of creating a cluster.
+            if let Some((warning, hint)) = marker.missing_warning().filter(|_| replica.addresses.is_alone()) {
+                tracing::warn!(hint, "{warning}");
+            }
             server::write_identity(&config.data_dir, &cluster, part.node);
         }
 

@@ -15,7 +15,7 @@ use net::{announce, tls};
 use raft::Roster as _;
 use server::Base;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use wire::records::NodeInfo;
 
 use super::replica::Replica;
@@ -50,7 +50,6 @@ pub(super) fn serve(
     let draining = base.tasks.draining();
     let (followers_tx, followers) = mpsc::channel(MAILBOX_CAPACITY);
     let (supers_tx, supers) = mpsc::channel(SUPER_MESSAGE_CAPACITY);
-    let (learned_tx, learned) = watch::channel(());
 
     let (orderer, ordering) = RecordOrderer::new(group.clone(), draining.clone());
     base.tasks.spawn("ordering records", infallible(ordering));
@@ -69,13 +68,13 @@ pub(super) fn serve(
     let services = Services {
         followers: AttachService::new(followers_tx),
         nodes: NodeServices::default().with(records).with(statements).with(setup).with_time(move || clock.now_ms()),
-        supers: Some(super_services(group, connector, supers_tx, learned)),
+        supers: Some(super_services(group, connector, supers_tx)),
     };
 
     let served = grpc::serve(listener, gate, tls::super_config(&base.key)?, services, draining.clone());
     base.tasks.spawn_dependency("gRPC", infallible(served));
 
-    let learning = group::learn_new_supers(group.clone(), connector.clone(), base.key.clone(), learned_tx);
+    let learning = group::learn_new_supers(group.clone(), connector.clone(), base.key.clone());
     base.tasks.spawn_connection("learning of new supers", run_until(draining, learning));
     Ok(Inbox { followers, supers })
 }
@@ -85,8 +84,8 @@ fn super_services(
     group: &Group,
     connector: &SuperConnector,
     super_messages_tx: mpsc::Sender<RoundMessage>,
-    learned: watch::Receiver<()>,
 ) -> SuperServices {
+    let learned = connector.learned();
     let members = group.clone();
     let connector = connector.clone();
     SuperServices {

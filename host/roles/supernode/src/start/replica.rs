@@ -56,6 +56,9 @@ impl Replica {
         base.startup_router.set_waiting_for("the super is verifying its state and history");
         let store = open_store(disks.clone(), config).await?;
         let is_empty = store.cluster()?.id.is_empty();
+        if let Some(folder) = disks.data_folder() {
+            crate::restore::unmark_rejected(folder)?;
+        }
 
         let addresses = SuperAddresses::of(config, node, grpc).await;
         base.startup_router.set_waiting_for("the super waits until all supers in cluster.supers answer");

@@ -1,17 +1,19 @@
 //! The gRPC service of a super for statements. History contains the addresses of members, so only validators of the set
 //! may read it, and only while the cluster makes statements.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::{Command, LogIndex, NodeId, RoundId, State};
+use kernel::supers::restore::hold::ValidatorAhead;
+use kernel::{Command, LogIndex, NodeId, Reply, RoundId, State};
 use net::grpc::Peer;
 use store::{Store, StoreError};
 use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use wire::pb;
-use wire::statements::{self, AuditStart, write_row};
+use wire::statements::{self, AuditReport, AuditStart, write_row};
 
 use super::AuditReports;
 use crate::group::Group;
@@ -37,13 +39,16 @@ pub struct StatementsService {
     reads: Arc<Semaphore>,
     /// One proposal at a time, so that each statement is proposed once.
     sealing: Mutex<()>,
+    /// The validators that have made payouts wait since this super started. Old data returns only with a start, so once is
+    /// enough, and a validator that lies cannot undo an admin's confirmation.
+    holders: Mutex<BTreeSet<NodeId>>,
 }
 
 /// Creates the service.
 pub fn server(group: Group, store: Arc<Store>, reports: AuditReports, stop: CancellationToken) -> StatementsServer {
     let reads = Arc::new(Semaphore::new(1));
     let sealing = Mutex::default();
-    StatementsServer::new(StatementsService { group, store, reports, stop, reads, sealing })
+    StatementsServer::new(StatementsService { group, store, reports, stop, reads, sealing, holders: Mutex::default() })
         .max_decoding_message_size(statements::REQUEST_BYTES)
         .max_encoding_message_size(statements::ANSWER_BYTES)
 }
@@ -87,6 +92,37 @@ impl StatementsService {
             Some(Err(_)) => Ok(false),
             Some(Ok(false)) | None => Err(stopping(())),
         }
+    }
+
+    /// Makes payouts wait if the validator has checked a round that the cluster lacks.
+    async fn compare_history(&self, validator: NodeId, report: &AuditReport) -> Result<(), Status> {
+        let AuditReport { checked, settlement, .. } = *report;
+        let (settled, is_new) =
+            self.state(move |state| (state.meta.settled, state.is_new_sign(&validator, checked))).await?;
+        if !is_new || self.holders.lock().await.contains(&validator) {
+            return Ok(());
+        }
+
+        // A validator that goes on without a problem has its rounds from this super.
+        let may_differ =
+            report.problem.is_some() || self.reports.get(&validator).is_none_or(|last| last.checked == RoundId(0));
+        let is_replaced = match settlement.filter(|_| may_differ && checked <= settled) {
+            Some(theirs) => {
+                self.history(move |store| store.round(checked)).await?.is_some_and(|own| own.digest != theirs)
+            }
+            None => false,
+        };
+        if checked <= settled && !is_replaced {
+            return Ok(());
+        }
+
+        let ahead = ValidatorAhead { validator, checked, is_replaced, now_ms: self.group.now_ms() };
+        let reply = self.group.propose(Command::ValidatorAhead(ahead)).await;
+        if reply.map_err(|error| Status::unavailable(error.to_string()))? == Ok(Reply::Changed { count: 1 }) {
+            tracing::error!(%validator, checked = checked.0, "a validator has checked rounds that the cluster lacks; payouts wait");
+            self.holders.lock().await.insert(validator);
+        }
+        Ok(())
     }
 
     /// Proposes all statements that have a quorum.
@@ -192,10 +228,13 @@ impl StatementsService {
             return Err(Status::invalid_argument("a signature does not verify"));
         }
 
+        self.compare_history(node, &report).await?;
+
         let has_signatures = !report.signatures.is_empty();
         if self.reports.lock().insert(node, report).is_none() {
             let set = self.state(|state| state.validators.keys()).await?;
             self.reports.lock().retain(|node, _| set.contains(node));
+            self.reports.first_report.send_replace(());
         }
 
         if has_signatures {

@@ -75,6 +75,7 @@ fn health(member: &Member) -> MemberHealth {
         silent_ms: member.since_answer.map(|elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)),
         diverged: member.diverged,
         copying: member.copying,
+        snapshot_failure: member.snapshot_failure.clone().unwrap_or_default(),
     }
 }
 

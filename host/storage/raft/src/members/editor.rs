@@ -200,6 +200,13 @@ impl Editor<'_> {
                 );
                 return refuse(RefusalCode::NotCaughtUp, detail);
             }
+            if let Some(why) = member.snapshot_failure.filter(|_| is_behind) {
+                let detail = format!(
+                    "{} has not got the leader's snapshot, which is sent again within two minutes: {why}",
+                    member.address
+                );
+                return refuse(RefusalCode::NotCaughtUp, detail);
+            }
             if member.reachable != Some(true) {
                 let why = member.problem.map_or_else(String::new, |problem| format!(": {problem}"));
                 return refuse(RefusalCode::Unreachable, format!("{} does not answer{why}", member.address));
@@ -326,6 +333,7 @@ mod tests {
             problem: None,
             diverged: false,
             copying: false,
+            snapshot_failure: None,
         }
     }
 

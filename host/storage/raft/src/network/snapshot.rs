@@ -24,7 +24,8 @@ use crate::types::{self, RaftVote, Snapshot, Types};
 const INSTALLED_BYTES_PER_SECOND: u64 = 1 << 20;
 /// The pause after the first failed transfer has a millisecond for each of these that were sent: ten seconds for a GiB.
 const BYTES_PER_PAUSE_MS: u64 = 100 << 10;
-const MAX_PAUSE: Duration = Duration::from_secs(3_600);
+/// A receiver that was repaired waits no longer than this.
+const MAX_PAUSE: Duration = Duration::from_secs(120);
 
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
@@ -78,6 +79,7 @@ async fn send_or_pause(
     let bytes = transfer.sent_bytes();
     let Err(error) = &answer else {
         transfer.finish();
+        peer.snapshot_failure = None;
         tracing::info!(to = %peer.key, bytes, seconds = began.elapsed().as_secs(), "sent a snapshot");
         return answer;
     };
@@ -88,6 +90,9 @@ async fn send_or_pause(
         let pause = pause_after(bytes, peer.failed_snapshots);
         peer.failed_snapshots = peer.failed_snapshots.saturating_add(1);
         tracing::warn!(to = %peer.key, bytes, %error, retry_in_s = pause.as_secs(), "sending a snapshot failed");
+        // Dropping the earlier entry later would remove the new one.
+        peer.snapshot_failure = None;
+        peer.snapshot_failure = Some(peer.transfers.show_failure(peer.route.to, error.to_string()).into());
         sleep(pause).await;
     }
     answer
@@ -174,7 +179,7 @@ mod tests {
     #[test]
     fn the_pause_grows_with_the_wasted_bytes_and_the_failures() {
         assert!(pause_after(1 << 20, 0) < Duration::from_secs(1));
-        assert_eq!([0, 1, 2, 9].map(|failures| pause_after(1 << 30, failures).as_secs()), [10, 20, 41, 3_600]);
+        assert_eq!([0, 1, 2, 9].map(|failures| pause_after(1 << 30, failures).as_secs()), [10, 20, 41, 120]);
         assert_eq!([0, u64::MAX].map(|bytes| pause_after(bytes, u32::MAX)), [MAX_PAUSE; 2]);
     }
 }

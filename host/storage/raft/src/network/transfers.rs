@@ -16,7 +16,11 @@ pub(crate) struct Transfer {
 
 /// The latest transfer to each replica, by replica id. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Transfers(Arc<Mutex<BTreeMap<u64, Transfer>>>);
+pub(crate) struct Transfers {
+    latest: Arc<Mutex<BTreeMap<u64, Transfer>>>,
+    /// Why the last transfer to a replica failed.
+    failures: Arc<Mutex<BTreeMap<u64, String>>>,
+}
 
 impl Transfers {
     pub(super) fn begin(&self, to: u64, index: u64) -> RunningTransfer<'_> {
@@ -25,11 +29,33 @@ impl Transfers {
 
     /// How much of a snapshot was sent to a replica that has not installed it yet.
     pub(crate) fn sent_bytes(&self, to: u64) -> Option<u64> {
-        self.0.lock().get(&to).filter(|transfer| !transfer.is_installed).map(|transfer| transfer.sent_bytes)
+        self.latest.lock().get(&to).filter(|transfer| !transfer.is_installed).map(|transfer| transfer.sent_bytes)
+    }
+
+    pub(crate) fn failure(&self, to: u64) -> Option<String> {
+        self.failures.lock().get(&to).cloned()
+    }
+
+    pub(super) fn show_failure(&self, to: u64, why: String) -> ShownFailure {
+        self.failures.lock().insert(to, why);
+        ShownFailure { transfers: self.clone(), to }
     }
 
     pub(crate) fn retain(&self, mut keep: impl FnMut(u64, Transfer) -> bool) {
-        self.0.lock().retain(|to, transfer| keep(*to, *transfer));
+        self.latest.lock().retain(|to, transfer| keep(*to, *transfer));
+    }
+}
+
+/// Lists a failure until it is dropped.
+#[derive(Debug)]
+pub(super) struct ShownFailure {
+    transfers: Transfers,
+    to: u64,
+}
+
+impl Drop for ShownFailure {
+    fn drop(&mut self) {
+        self.transfers.failures.lock().remove(&self.to);
     }
 }
 
@@ -56,14 +82,14 @@ impl RunningTransfer<'_> {
     }
 
     fn publish(&self) {
-        self.transfers.0.lock().insert(self.to, self.transfer);
+        self.transfers.latest.lock().insert(self.to, self.transfer);
     }
 }
 
 impl Drop for RunningTransfer<'_> {
     fn drop(&mut self) {
         if !self.transfer.is_installed {
-            self.transfers.0.lock().remove(&self.to);
+            self.transfers.latest.lock().remove(&self.to);
         }
     }
 }

@@ -146,6 +146,7 @@ mod tests {
             away_clock_ms: None,
             spot_checked: None,
             last_backup_ms: None,
+            missing_rounds: None,
             pool_renewal: None,
             change_requests: None,
         }

@@ -321,11 +321,11 @@ fn every_flip_in_the_checkpoint_of_a_validator_is_refused() {
     };
     let checkpoint = Checkpoint { statement, validators: vec![NodeId([3; 32])] };
     let bytes = pack_checkpoint(&checkpoint).unwrap();
-    assert!(unpack_checkpoint(&bytes).is_some());
+    assert_eq!(unpack_checkpoint(&bytes), Some(checkpoint));
 
     for bit in 0..bytes.len() * 8 {
         let mut flipped = bytes.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
-        assert!(unpack_checkpoint(&flipped).is_none(), "bit {bit}");
+        assert!(unpack_checkpoint::<Checkpoint>(&flipped).is_none(), "bit {bit}");
     }
 }

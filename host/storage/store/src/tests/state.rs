@@ -78,6 +78,7 @@ fn the_player_writes_every_kind_of_row() {
     }
 
     let all = [
+        "Attachment",
         "Ban",
         "Batch",
         "Change",

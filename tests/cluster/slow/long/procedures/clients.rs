@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cluster::kit::request;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 /// The clients, and their own list of signed records.
 #[derive(Default)]
@@ -15,6 +15,8 @@ pub struct Clients {
     sent: AtomicUsize,
     /// At this number of signed records, all but the first client pause.
     pub target: AtomicUsize,
+    /// No record is in flight while this is locked for writing.
+    pub pause: RwLock<()>,
     is_done: AtomicBool,
 }
 
@@ -30,6 +32,7 @@ impl Clients {
     }
 
     fn submit(&self, api: &str) -> bool {
+        let _running = self.pause.read();
         let body = format!("reading {}", self.sent.fetch_add(1, Ordering::Relaxed));
         let answer = request(api, "POST", "/v1/records?wait=sealed", &[], body.as_bytes());
         let Some(receipt) = answer.ok().map(|answer| answer.json).filter(|it| it["state"] == "signed") else {

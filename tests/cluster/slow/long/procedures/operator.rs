@@ -10,6 +10,7 @@ use kernel::base::random::Random;
 use serde_json::Value;
 
 use super::mistakes::Mistake;
+use super::payouts::Payouts;
 use crate::hints::wait_for_voters;
 
 /// The limits of a validator. All records fit into the wide one.
@@ -36,6 +37,11 @@ pub enum Step {
         keeps_files: bool,
         times: usize,
     },
+    Payout,
+    /// Starts all supers from copies of their disks from before a payout.
+    OldDisks,
+    /// Restores on one super, which cannot reach the others. Those have closed a payout.
+    RestoreDuringPartition,
     Mistake(Mistake),
 }
 
@@ -44,7 +50,8 @@ pub struct Operator {
     pub supers: Vec<Site>,
     pub running: Vec<Process>,
     pub random: Random,
-    validators: Vec<(Site, Process)>,
+    pub payouts: Payouts,
+    pub validators: Vec<(Site, Process)>,
     started_validators: usize,
     backups: usize,
     exported: String,
@@ -65,6 +72,7 @@ impl Operator {
             supers,
             running,
             random: Random::new(seed),
+            payouts: Payouts::default(),
             validators: Vec::new(),
             started_validators: 0,
             backups: 0,
@@ -89,9 +97,14 @@ impl Operator {
             Step::ToggleLimit => self.toggle_limit(),
             Step::WrongClocks => self.start_with_wrong_clocks(),
             Step::Restore { keeps_files, times } => {
-                self.restore(keeps_files, times);
+                let backup = self.any_backup();
+                self.restore(&backup, keeps_files, times);
                 self.finish_restore(keeps_files);
+                self.pay(!keeps_files);
             }
+            Step::Payout => self.pay(false),
+            Step::OldDisks => self.start_from_old_disks(),
+            Step::RestoreDuringPartition => self.restore_during_partition(),
             Step::Mistake(mistake) => mistake.make(self),
         }
         self.wait_for_copies();
@@ -105,7 +118,8 @@ impl Operator {
             delete_data(site);
         }
 
-        self.restore(false, 1);
+        let backup = self.any_backup();
+        self.restore(&backup, false, 1);
         for (site, running) in &mut self.validators {
             *running = site.start();
         }
@@ -127,7 +141,7 @@ impl Operator {
     }
 
     /// Runs a command on the first super until it succeeds.
-    fn operate(&self, line: &str) {
+    pub fn operate(&self, line: &str) {
         until(line, || {
             run(&self.supers[0].folder, &line.split(' ').collect::<Vec<_>>()).status.success().then_some(())
         });
@@ -223,17 +237,16 @@ impl Operator {
             .unwrap();
     }
 
-    fn restore(&mut self, keeps_files: bool, times: usize) {
+    pub fn restore(&mut self, backup: &str, keeps_files: bool, times: usize) {
         self.running.drain(..).for_each(Process::kill);
-        let backup = self.any_backup();
         let (first, others) = self.supers.split_first().unwrap();
 
         for _ in 0..times {
             if keeps_files {
-                first.run_ok(&["cluster", "restore", &backup, "--replace"]);
+                first.run_ok(&["cluster", "restore", backup, "--replace"]);
             } else {
                 delete_data(first);
-                first.run_ok(&["cluster", "restore", &backup, "--no-previous"]);
+                first.run_ok(&["cluster", "restore", backup, "--no-previous"]);
             }
         }
 
@@ -245,7 +258,7 @@ impl Operator {
         }
     }
 
-    fn finish_restore(&self, keeps_files: bool) {
+    pub fn finish_restore(&self, keeps_files: bool) {
         if !keeps_files {
             self.validators.iter().for_each(|(site, _)| self.add_to_set(site));
         }

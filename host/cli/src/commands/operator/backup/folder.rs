@@ -1,5 +1,6 @@
 //! A folder with a limited number of backups, named like `000012-20270131T020000Z.backup`. The number gives their
-//! order, so that a wrong clock cannot make a new backup look old. Files with other names are never deleted.
+//! order, so that a wrong clock cannot make a new backup look old. Files with other names are never deleted, nor are
+//! the backups of another cluster.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -59,9 +60,13 @@ impl BackupFolder {
         self.path.join(format!("{number:06}-{}", now.strftime(TIME_AND_SUFFIX)))
     }
 
-    /// Call this once the next file is complete, because it is one of those that stay.
-    pub(super) fn delete_oldest(self) -> Result<(), Failure> {
-        self.earlier.iter().rev().skip(self.keep.get() - 1).try_for_each(|(_, file)| delete(file))
+    /// Call this once the next file is complete, because it is one of those that stay. Returns the files that stay because
+    /// they are not the cluster's own.
+    pub(super) fn delete_oldest(self, is_own: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, Failure> {
+        let (own, foreign): (Vec<_>, Vec<_>) =
+            self.earlier.into_iter().map(|(_, file)| file).partition(|file| is_own(file));
+        own.iter().rev().skip(self.keep.get() - 1).try_for_each(|file| delete(file))?;
+        Ok(foreign)
     }
 }
 
@@ -109,7 +114,7 @@ mod tests {
         assert!(dir.path().join(names[0]).exists(), "the download can still fail");
 
         fs::write(folder.next_file(Timestamp::UNIX_EPOCH), "").unwrap();
-        folder.delete_oldest().unwrap();
+        assert!(folder.delete_oldest(|_| true).unwrap().is_empty());
         let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, [names[1], names[2], "000003-19700101T000000Z.backup", names[3]]);

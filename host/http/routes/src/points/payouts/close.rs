@@ -17,7 +17,7 @@ use super::{bad_field, cut_off, warnings};
 use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{propose_operation, unexpected_reply};
-use crate::response::ChangeResponse;
+use crate::response::{ChangeResponse, Freshness};
 
 /// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
 ///
@@ -35,6 +35,7 @@ pub async fn close(
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     let mut request = parse(&body)?;
     let until_ms = cut_off::parse(body.until.as_deref(), body.tz.as_deref())?;
+    wait_for_validators(&app).await?;
 
     // This comes before the cut-off, because a repeat must get its answer even if history no longer reaches back to it.
     if until_ms.is_some() || body.dry_run {
@@ -60,6 +61,15 @@ pub async fn close(
     let reply = propose_operation(&app, by, body.reason, request.into_operation()).await?;
     let Reply::Payout { payout, is_new, .. } = &reply else { return Err(unexpected_reply(&reply)) };
     Ok(closed(payout, *is_new))
+}
+
+/// Validators report only to the leader. Another super waits for the whole time, because the leader may have started with it.
+async fn wait_for_validators(app: &App) -> Result<(), Problem> {
+    let reporting = |state: &Cluster| state.statement_rounds().map(|_| state.validators.keys());
+    if let Some(validators) = app.read(Freshness::LOCAL, reporting).await?.body {
+        app.part.audit_reports.wait_for_first(&validators).await;
+    }
+    Ok(())
 }
 
 /// The answer to a request whose name is closed already.

@@ -21,7 +21,7 @@ impl World {
         self.restore_with(genesis, later, false);
     }
 
-    fn restore_with(&mut self, genesis: u8, later: Option<&Self>, keeps_supers: bool) {
+    pub(in crate::supers::restore) fn restore_with(&mut self, genesis: u8, later: Option<&Self>, keeps_supers: bool) {
         if let Some(later) = later {
             assert!(later.state.complements(&self.state));
             self.now_ms = later.now_ms;

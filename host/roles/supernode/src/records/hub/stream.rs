@@ -37,6 +37,7 @@ pub(super) struct SentState {
     /// Identifies the last signing setup by the tag of the validator set, the version of the settings, the signing
     /// policies, and the index of the group's membership. A new setup makes the validator fetch the list of supers.
     setup: Option<(Digest, u64, BTreeSet<Digest>, LogIndex)>,
+    active_policy: Option<Digest>,
     /// The past records at the last setup. After a change, the validator needs a new directory too.
     past: Option<PastRecords>,
     /// The fee at the last setup, for the same reason.
@@ -88,11 +89,17 @@ impl ValidatorStream {
         let setup =
             Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
         let fee = RecordFee::of(&state.meta.tariff);
-        if self.sent.setup == setup && self.sent.fee == fee && self.sent.past == state.validators.past {
+        let active_policy = state.slot(Slot::Signing).row.active;
+        if self.sent.setup == setup
+            && self.sent.active_policy == active_policy
+            && self.sent.fee == fee
+            && self.sent.past == state.validators.past
+        {
             return true;
         }
 
         self.sent.setup = setup;
+        self.sent.active_policy = active_policy;
         self.sent.fee = fee;
         self.sent.past.clone_from(&state.validators.past);
 
@@ -102,6 +109,7 @@ impl ValidatorStream {
             collect_timeout_ms: settings.turn_ms,
             limits: settings.policy_limits(),
             policies,
+            active_policy,
         })))
     }
 

@@ -71,10 +71,16 @@ async fn a_slow_receiver_does_not_let_the_log_grow_without_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_transfer_is_repeated() {
-    let (network, _first, late) = slow_transfer(SHORT_LOG).await;
+    let (network, first, late) = slow_transfer(SHORT_LOG).await;
+    let has_failure = || first.group.members().unwrap()[1].snapshot_failure.is_some();
     *network.snapshot_delay.lock().unwrap() = Duration::ZERO;
     late.isolate();
+    until(has_failure).await;
+
+    let refusal = in_time(first.group.promote(key(1))).await.unwrap_err();
+    assert!(refusal.to_string().contains("has not got the leader's snapshot"), "{refusal}");
     network.heal();
 
     late.wait_for_members(100).await;
+    until(|| !has_failure()).await;
 }

@@ -1,0 +1,141 @@
+//! The paid lines of compensations. A line is the payment to one member for one round, whatever its points and its reason.
+
+use minicbor::{Decode, Encode};
+
+use crate::base::limits;
+use crate::machine::attachment::{Attachment, PAID_LINES};
+use crate::{Compensation, Effects, Feature, NodeId, Points, Rejection, RoundId, State};
+
+/// A line that was paid. The order begins with the round, so the oldest rounds are dropped first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct PaidLine {
+    #[n(0)]
+    round: RoundId,
+    /// The first bytes of the key that the member had.
+    #[n(1)]
+    node: u64,
+    #[n(2)]
+    points: Points,
+}
+
+impl PaidLine {
+    pub(super) const fn of(line: &Compensation) -> Self {
+        Self { round: line.round, node: shorten(line.node), points: line.points }
+    }
+}
+
+const fn shorten(NodeId([a, b, c, d, e, f, g, h, ..]): NodeId) -> u64 {
+    u64::from_be_bytes([a, b, c, d, e, f, g, h])
+}
+
+impl State {
+    pub(crate) fn paid_lines(&self) -> &[PaidLine] {
+        let row = self.attachments.get(&PAID_LINES).map(|row| &**row);
+        if let Some(Attachment::PaidLines(lines)) = row { lines } else { &[] }
+    }
+
+    /// Fails if the member was paid for this round. The rejection has the line's own points if it was paid as it is.
+    pub(super) fn check_line_is_new(&self, line: &Compensation) -> Result<(), Rejection> {
+        let all = self.paid_lines();
+        let paid_to = |node: NodeId| {
+            let wanted = (line.round, shorten(node));
+            let first = all.partition_point(|paid| (paid.round, paid.node) < wanted);
+            all.iter().skip(first).take_while(move |paid| (paid.round, paid.node) == wanted)
+        };
+
+        let former = self.members.get(&line.node).into_iter().flat_map(|member| member.former_keys());
+        let paid = former.map(|(key, _)| *key).chain([line.node]).flat_map(paid_to);
+        if let Some(paid) = paid.max_by_key(|paid| paid.points == line.points) {
+            return Err(Rejection::LinePaid { node: line.node, round: line.round, points: paid.points });
+        }
+
+        match all.first() {
+            Some(oldest) if all.len() >= limits::PAID_LINES && line.round <= oldest.round => {
+                Err(Rejection::PossiblyPaid { through: oldest.round })
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    pub(crate) fn add_paid_lines(&mut self, lines: impl Iterator<Item = PaidLine>, fx: &mut Effects) {
+        if !self.has(Feature::PaidLines) {
+            return;
+        }
+
+        let mut all = self.paid_lines().to_vec();
+        all.extend(lines);
+        all.sort();
+        all.dedup();
+        all.drain(..all.len().saturating_sub(limits::PAID_LINES));
+        self.attach_at(PAID_LINES, Attachment::PaidLines(all), fx);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE};
+    use crate::points::compensate::content_key;
+    use crate::scripts::world::{SimulatedRound, World};
+    use crate::signed::tests::id;
+    use crate::{Digest, Operation, RowWrite};
+
+    fn line(key: u8, points: i64, round: u64) -> Compensation {
+        Compensation { node: id(key), points: Points(points), round: RoundId(round), reason: "ours".into() }
+    }
+
+    fn pay(world: &mut World, lines: &[Compensation]) -> Result<(), Rejection> {
+        let key = world.state.compensation_key(lines, &content_key(lines));
+        world.operate("", Operation::CompensateOnce { key, lines: lines.into() }).reply.map(drop)
+    }
+
+    fn paid(key: u8, points: i64) -> Result<(), Rejection> {
+        Err(Rejection::LinePaid { node: id(key), round: RoundId(1), points: Points(points) })
+    }
+
+    #[test]
+    fn an_edited_file_pays_no_line_again() {
+        let mut world = World::with_keys(&[1, 2]);
+        pay(&mut world, &[line(1, 30, 1), line(1, 5, 1)]).unwrap();
+
+        assert_eq!(pay(&mut world, &[line(1, 5, 1), line(2, 7, 1)]), paid(1, 5));
+        assert_eq!(pay(&mut world, &[Compensation { reason: "edited".into(), ..line(1, 30, 1) }]), paid(1, 30));
+        assert_eq!(pay(&mut world, &[line(1, 300, 1)]), paid(1, 30));
+        pay(&mut world, &[line(2, 7, 1), line(1, 30, 0)]).unwrap();
+
+        // A client that chooses its own keys says itself what a repeat is.
+        let own_key = Operation::CompensateOnce { key: Digest::of(b"invoice 2"), lines: [line(1, 8, 1)].into() };
+        world.operate("", own_key).reply.unwrap();
+        world.operate("", Operation::Compensate([line(1, 9, 1)].into())).reply.unwrap();
+        assert_eq!(pay(&mut world, &[line(1, 9, 1)]), paid(1, 9));
+    }
+
+    #[test]
+    fn a_line_stays_paid_after_a_new_key_and_a_restore() {
+        let mut world = World::with_keys(&[1, 2]);
+        world.submit(OWNER_TYPE, &[1, 9], &format!(r#""sequence":1,"node":"{}","owner":"{}""#, id(1), id(9))).unwrap();
+        let mut backup = world.clone();
+        pay(&mut world, &[line(1, 30, 1)]).unwrap();
+
+        let fields = format!(r#""sequence":2,"node":"{}","new_key":"{}""#, id(1), id(3));
+        world.submit(KEY_REPLACEMENT_TYPE, &[9, 3], &fields).unwrap();
+        world.settle(&SimulatedRound::default());
+        backup.restore_backup(21, Some(&world));
+        backup.start_restored();
+
+        for world in [&mut world, &mut backup] {
+            assert_eq!(pay(world, &[line(3, 30, 1), line(2, 7, 1)]), paid(3, 30));
+        }
+    }
+
+    #[test]
+    fn a_line_that_may_have_been_dropped_is_refused() {
+        let mut world = World::with_keys(&[1]);
+        let full = (0..limits::PAID_LINES as u64).map(|node| PaidLine { round: RoundId(0), node, points: Points(1) });
+        world.restore([RowWrite::Attachment(PAID_LINES, Some(Attachment::PaidLines(full.collect()).into()))]);
+
+        pay(&mut world, &[line(1, 5, 1)]).unwrap();
+        assert_eq!(world.state.paid_lines().len(), limits::PAID_LINES);
+        assert_eq!(pay(&mut world, &[line(1, 5, 0)]), Err(Rejection::PossiblyPaid { through: RoundId(0) }));
+    }
+}

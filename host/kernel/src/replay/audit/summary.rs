@@ -1,0 +1,311 @@
+//! What happened to the points in an audited history, and how much of each payout the audit has derived.
+//!
+//! A member's *underived* points are those that it had at the start, those of rounds that were not derived, and those that a
+//! restore has issued again. Points leave a balance in the order in which they came, so these are counted as paid first.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::machine::attachment::Attachment;
+use crate::points::ledger::Account;
+use crate::points::payout::Payout;
+use crate::supers::restore::report::Subject;
+use crate::{
+    Command, LedgerLine, LineKind, MemberNumber, NodeId, Operation, Outcome, Points, RoundId, RoundRecord, RowWrite,
+    State,
+};
+
+/// The points that have moved, by their cause.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PointFlows {
+    /// In all balances and wallets at the start.
+    pub opening: Points,
+    pub rewards: Points,
+    /// By compensations.
+    pub grants: Points,
+    /// Issued again by restores.
+    pub restored: Points,
+    /// Deductions and penalties.
+    pub taken: Points,
+    pub fees: Points,
+    pub paid_out: Points,
+    /// Rows of payouts that were returned.
+    pub returned: Points,
+}
+
+impl PointFlows {
+    /// In all balances and wallets at the end.
+    pub fn closing(&self) -> Points {
+        let added =
+            [self.rewards, self.grants, self.restored, self.returned].into_iter().fold(self.opening, Points::plus);
+        [self.taken, self.fees, self.paid_out].into_iter().fold(added, Points::minus)
+    }
+}
+
+/// The compensations of one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// Its key and its name at the last of them.
+    pub node: NodeId,
+    pub name: String,
+    pub points: Points,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoreSummary {
+    /// The last round of the restored state. The later ones are lost.
+    pub round: RoundId,
+    /// The time of that state, ms since 1970.
+    pub backup_ms: u64,
+    pub restored_ms: u64,
+    /// The time up to which a super's files showed what followed the backup.
+    pub recovered_until_ms: Option<u64>,
+    /// The number of the known changes that were not applied again.
+    pub lost: BTreeMap<Subject, u32>,
+}
+
+/// A payout that was closed in the audited history.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct ClosedPayout {
+    /// The underived points of its rows that are not returned.
+    underived: BTreeMap<MemberNumber, Points>,
+    derived: Points,
+    /// Whether history lacks rounds of its own period.
+    lacks_rounds: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Summary {
+    /// The cluster's time at the start, ms since 1970.
+    pub from_ms: u64,
+    pub flows: PointFlows,
+    pub grants: BTreeMap<MemberNumber, Grant>,
+    pub restores: Vec<RestoreSummary>,
+    underived: BTreeMap<MemberNumber, Points>,
+    payouts: BTreeMap<u32, ClosedPayout>,
+    /// The end of the last payout's period, ms since 1970.
+    paid_until_ms: u64,
+    starts_with_creation: bool,
+}
+
+impl Summary {
+    pub fn new(start: &State) -> Self {
+        let balances = start.members.values().map(|member| (member.profile.summary().number, member.hot.earned));
+        let underived: BTreeMap<_, _> = balances.collect();
+        let wallets = start.wallets.values().map(|wallet| wallet.balance);
+        let opening = underived.values().copied().chain(wallets).fold(Points::ZERO, Points::plus);
+
+        Self {
+            from_ms: start.meta.stamp_ms,
+            flows: PointFlows { opening, ..PointFlows::default() },
+            underived,
+            paid_until_ms: start.payouts.values().next_back().map_or(0, Payout::end_ms),
+            starts_with_creation: !start.is_created(),
+            ..Self::default()
+        }
+    }
+
+    /// The part of a payout's points that the audit has derived.
+    pub fn derived_points(&self, payout: &Payout) -> Points {
+        self.payouts.get(&payout.number).map_or(Points::ZERO, |closed| closed.derived)
+    }
+
+    /// Whether the payout was closed in the audited history, and has points of its own period from before that.
+    pub fn lacks_rounds_of(&self, payout: &Payout) -> bool {
+        self.payouts
+            .get(&payout.number)
+            .is_some_and(|closed| closed.lacks_rounds && closed.derived < payout.paid.points)
+    }
+
+    /// `state` is the one after the command. `is_derived` says whether the audit has run the policies of a settlement.
+    pub fn add(&mut self, command: &Command, outcome: &Outcome, state: &State, is_derived: bool) {
+        if self.from_ms == 0 {
+            self.from_ms = state.meta.stamp_ms;
+        }
+        if matches!(command, Command::Restore(_)) && outcome.reply.is_ok() {
+            self.begin_restore(state);
+        }
+
+        let is_recovery = matches!(command.operation(), Some(Operation::Recover(_)));
+        if is_recovery || matches!(command, Command::Restore(_)) {
+            self.add_losses(outcome, state);
+        }
+
+        let mut closing = ClosedPayout::default();
+        for write in &outcome.writes {
+            if let RowWrite::Round(record) = write {
+                self.add_round(record, is_derived);
+            } else if let RowWrite::Line(line) = write {
+                self.add_line(line, is_recovery, state, &mut closing);
+            }
+        }
+
+        let is_close = outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..)));
+        if let Some(payout) = state.payouts.values().next_back().filter(|_| is_close) {
+            closing.lacks_rounds = !self.starts_with_creation && self.paid_until_ms < self.from_ms;
+            self.paid_until_ms = payout.end_ms();
+            self.payouts.insert(payout.number, closing);
+        }
+    }
+
+    /// Restores below feature level 6 have no report.
+    fn begin_restore(&mut self, state: &State) {
+        let backup_ms = state.unconfirmed_restore().map_or(state.meta.settled_ms, |report| report.backup_ms);
+        let round = state.meta.settled;
+        let restored_ms = state.meta.stamp_ms;
+        self.restores.push(RestoreSummary {
+            round,
+            backup_ms,
+            restored_ms,
+            recovered_until_ms: None,
+            lost: BTreeMap::new(),
+        });
+    }
+
+    fn add_losses(&mut self, outcome: &Outcome, state: &State) {
+        let (Some(restore), Some(report)) = (self.restores.last_mut(), state.unconfirmed_restore()) else { return };
+        restore.recovered_until_ms = report.recovered_until_ms;
+        restore.lost.extend(report.findings.iter().filter(|it| !it.is_applied).map(|it| (it.subject, it.count)));
+
+        for write in &outcome.writes {
+            if let RowWrite::Attachment(_, Some(row)) = write
+                && let Attachment::Differences(list) = &**row
+            {
+                list.iter()
+                    .filter(|it| !it.is_applied)
+                    .for_each(|it| *restore.lost.entry(it.subject).or_default() += 1);
+            }
+        }
+    }
+
+    fn add_round(&mut self, record: &RoundRecord, is_derived: bool) {
+        for (member, points) in record.members.iter().zip(record.points.iter().copied().map(Points)) {
+            if points < Points::ZERO {
+                self.flows.taken = self.flows.taken.minus(points);
+                self.take_underived(*member, Points::ZERO.minus(points));
+            } else {
+                self.flows.rewards = self.flows.rewards.plus(points);
+                if !is_derived {
+                    add(&mut self.underived, *member, points);
+                }
+            }
+        }
+    }
+
+    fn add_line(&mut self, line: &LedgerLine, is_recovery: bool, state: &State, closing: &mut ClosedPayout) {
+        let points = line.points;
+        let member = |account| match account {
+            Account::Earned(node) => state.members.get(&node).map(|member| (node, &member.profile)),
+            Account::Treasury | Account::Wallet(_) | Account::Paid => None,
+        };
+
+        let flows = &mut self.flows;
+        let mut count = |select: fn(&mut PointFlows) -> &mut Points| *select(flows) = select(flows).plus(points);
+        match (line.from, line.to, line.kind) {
+            (Account::Treasury, ..) if is_recovery => count(|flows| &mut flows.restored),
+            (Account::Treasury, ..) => count(|flows| &mut flows.grants),
+            (_, Account::Treasury, LineKind::WalletFee | LineKind::RecordFee) => count(|flows| &mut flows.fees),
+            (_, Account::Treasury, _) => count(|flows| &mut flows.taken),
+            (Account::Paid, ..) => count(|flows| &mut flows.returned),
+            _ => {}
+        }
+        if line.to == Account::Paid {
+            count(|flows| &mut flows.paid_out);
+        }
+
+        if let Some((_, payer)) = member(line.from) {
+            let number = payer.summary().number;
+            let underived = self.take_underived(number, points);
+            if line.to == Account::Paid {
+                closing.derived = closing.derived.plus(points.minus(underived));
+                add(&mut closing.underived, number, underived);
+            }
+        }
+
+        let Some((node, receiver)) = member(line.to) else { return };
+        let number = receiver.summary().number;
+        if line.from == Account::Paid {
+            let closed = state.payout(&line.reason).and_then(|payout| self.payouts.get_mut(&payout.number));
+            let underived = closed.map_or(points, |closed| closed.underived.remove(&number).unwrap_or_default());
+            add(&mut self.underived, number, underived);
+        } else if is_recovery {
+            add(&mut self.underived, number, points);
+        } else {
+            let before = self.grants.get(&number).map_or(Points::ZERO, |grant| grant.points);
+            self.grants.insert(number, Grant { node, name: receiver.name.clone(), points: before.plus(points) });
+        }
+    }
+
+    /// Returns the underived part of the points that leave a balance.
+    fn take_underived(&mut self, member: MemberNumber, points: Points) -> Points {
+        let Some(left) = self.underived.get_mut(&member) else { return Points::ZERO };
+        let taken = points.min(*left);
+        *left = left.minus(taken);
+        taken
+    }
+}
+
+fn add(sums: &mut BTreeMap<MemberNumber, Points>, member: MemberNumber, points: Points) {
+    if points > Points::ZERO {
+        let sum = sums.entry(member).or_default();
+        *sum = sum.plus(points);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::points::payout::tests::with_address;
+    use crate::scripts::world::{SimulatedRound, World};
+    use crate::signed::tests::id;
+    use crate::{Compensation, testing};
+
+    struct Audited {
+        world: World,
+        summary: Summary,
+    }
+
+    impl Audited {
+        fn apply(&mut self, command: Command) {
+            let outcome = self.world.apply(command.clone());
+            assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
+            self.summary.add(&command, &outcome, &self.world.state, true);
+
+            let earned = self.world.state.members.values().map(|member| member.hot.earned);
+            assert_eq!(self.summary.flows.closing(), earned.fold(Points::ZERO, Points::plus));
+        }
+
+        fn operate(&mut self, operation: Operation) {
+            self.apply(testing::operate(operation, "test", self.world.now_ms));
+        }
+
+        /// Settles a round, and closes a payout. Returns its derived points, all its points, and whether it lacks rounds.
+        fn pay(&mut self, name: &str) -> (i64, i64, bool) {
+            self.world.now_ms += 10_000;
+            self.apply(Command::Settle(self.world.settlement(&SimulatedRound::default()).into()));
+            self.operate(Operation::ClosePayout { name: name.into(), minimum: 0 });
+
+            let payout = self.world.state.payout(name).unwrap();
+            (self.summary.derived_points(payout).0, payout.paid.points.0, self.summary.lacks_rounds_of(payout))
+        }
+    }
+
+    #[test]
+    fn points_from_before_the_start_stay_underived_through_a_return() {
+        let world = with_address();
+        let mut audited = Audited { summary: Summary::new(&world.state), world };
+        let grant = Compensation { node: id(1), points: Points(500), round: RoundId(1), reason: "ours".into() };
+        audited.operate(Operation::Compensate([grant].into()));
+        assert_eq!(audited.pay("march"), (510, 530, true));
+
+        let rows = (0..).zip(audited.world.stored_rows.payout_rows[&1].to_vec()).collect();
+        audited.operate(Operation::ReturnPayout { name: "march".into(), rows });
+        assert_eq!(audited.pay("april"), (520, 540, false));
+        assert_eq!(audited.pay("may"), (10, 10, false));
+
+        let Summary { flows, grants, .. } = audited.summary;
+        assert_eq!([flows.opening, flows.rewards, flows.grants, flows.returned].map(|it| it.0), [40, 60, 500, 530]);
+        assert_eq!(grants.values().map(|grant| (grant.node, grant.points.0)).collect::<Vec<_>>(), [(id(1), 500)]);
+    }
+}

@@ -1,0 +1,245 @@
+//! Payouts wait while there is a sign of history that the cluster lacks, because that history may have paid the same points.
+//!
+//! The signs are a restore, a super that the restore has kept and that has not rejoined, and a validator that has checked
+//! rounds which the cluster lacks. An admin's confirmation ends the hold. Nothing else waits for it.
+
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::operator::operate::Decision;
+use crate::points::payout::PayoutError;
+use crate::{ChangeLogEntry, ChangeSubject, Effects, Feature, NodeId, Rejection, Reply, RoundId, State, Super};
+
+/// See [`Command::ValidatorAhead`](crate::Command::ValidatorAhead).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ValidatorAhead {
+    #[n(0)]
+    pub validator: NodeId,
+    /// The last round that it has checked.
+    #[n(1)]
+    pub checked: RoundId,
+    /// Whether the cluster has another settlement of that round.
+    #[n(2)]
+    pub is_replaced: bool,
+    /// Time set by the leader, ms since 1970.
+    #[n(3)]
+    pub now_ms: u64,
+}
+
+/// Rounds that a validator has checked, and that the cluster lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct MissingRounds {
+    #[n(0)]
+    pub validator: NodeId,
+    /// The last of them.
+    #[n(1)]
+    pub checked: RoundId,
+    /// The cluster's last round when the validator reported them.
+    #[n(2)]
+    pub settled: RoundId,
+    /// When it did, ms since 1970.
+    #[n(3)]
+    pub time_ms: u64,
+    /// The validator repeats its report, so a confirmed one stays stored.
+    #[n(4)]
+    pub is_confirmed: bool,
+}
+
+impl State {
+    /// Whether payouts wait for an admin.
+    pub fn holds_payouts(&self) -> bool {
+        self.check_hold().is_err()
+    }
+
+    pub(crate) fn check_hold(&self) -> Result<(), PayoutError> {
+        if self.unconfirmed_restore().is_some() {
+            return Err(PayoutError::UnconfirmedRestore);
+        }
+        match self.missing_rounds().map(|missing| missing.checked).max() {
+            Some(checked) => Err(PayoutError::MissingRounds { checked }),
+            None => Ok(()),
+        }
+    }
+
+    /// The reports of validators that no admin has confirmed.
+    pub fn missing_rounds(&self) -> impl Iterator<Item = &MissingRounds> {
+        self.meta.missing_rounds.iter().flatten().filter(|missing| !missing.is_confirmed)
+    }
+
+    /// The supers that the last restore has kept, and that have neither rejoined nor been given up.
+    pub fn awaited_supers(&self) -> &[Super] {
+        self.meta.restored.as_ref().and_then(|restored| restored.awaited.as_deref()).unwrap_or_default()
+    }
+
+    /// Whether a validator's report of rounds up to `checked` would tell the cluster something new.
+    pub fn is_new_sign(&self, validator: &NodeId, checked: RoundId) -> bool {
+        let is_known = |known: &MissingRounds| known.validator == *validator && checked <= known.checked;
+        self.has(Feature::MissingHistory)
+            && self.validators.get(validator).is_some()
+            && !self.meta.missing_rounds.iter().flatten().any(is_known)
+    }
+
+    pub(crate) fn note_validator_ahead(&mut self, ahead: ValidatorAhead, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.require(Feature::MissingHistory)?;
+        let ValidatorAhead { validator, checked, is_replaced, now_ms } = ahead;
+        let settled = self.meta.settled;
+
+        // After an election or a start, the proposing super may not have applied all rounds. This command follows them.
+        let is_missing = is_replaced || checked > settled;
+        if !is_missing || !self.is_new_sign(&validator, checked) {
+            return Ok(Reply::Changed { count: 0 });
+        }
+
+        let time_ms = self.advance_time(now_ms);
+        let mut all = self.meta.missing_rounds.take().unwrap_or_default();
+        all.retain(|known| known.validator != validator && self.validators.get(&known.validator).is_some());
+        all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false });
+        self.meta.missing_rounds = Some(all);
+
+        let change =
+            ChangeLogEntry::new(ChangeSubject::MissingRounds(validator), settled.to_string(), checked.to_string());
+        fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    pub(crate) fn await_super(&mut self, holder: &Super) {
+        if self.has(Feature::MissingHistory)
+            && let Some(restored) = &mut self.meta.restored
+        {
+            restored.awaited.get_or_insert_default().push(holder.clone());
+        }
+    }
+
+    /// A super gets a seat only without its old data, which `cluster rejoin` has compared.
+    pub(crate) fn note_rejoined(&mut self, node: NodeId) {
+        if let Some(restored) = &mut self.meta.restored {
+            restored.awaited.take_if(|awaited| {
+                awaited.retain(|holder| holder.node != node);
+                awaited.is_empty()
+            });
+        }
+    }
+
+    pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        if !self.awaited_supers().is_empty() {
+            let names = self.awaited_supers().iter().map(Super::display_name).collect();
+            return Err(Rejection::SupersAwaited(names));
+        }
+        if !self.holds_payouts() {
+            return Ok(Reply::Changed { count: 0 });
+        }
+
+        let keeps_report = self.has(Feature::WholeRestoreReport);
+        if let Some(restored) = self.meta.restored.as_mut().filter(|restored| restored.report.is_some()) {
+            restored.confirmed = restored.report.take().filter(|_| keeps_report);
+        }
+        self.meta.missing_rounds.iter_mut().flatten().for_each(|missing| missing.is_confirmed = true);
+
+        decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// The permits of these supers stay, because a late `cluster rejoin` still names what the cluster lacks.
+    pub(crate) fn give_up_supers_and_confirm(
+        &mut self,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let awaited: Vec<Super> =
+            self.meta.restored.as_mut().and_then(|restored| restored.awaited.take()).unwrap_or_default();
+        for holder in awaited {
+            let subject = ChangeSubject::SuperGivenUp(holder.display_name());
+            decision.log_change(subject, holder.node.to_string(), String::new(), fx);
+        }
+        self.confirm_restore(decision, fx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::points::payout::tests::{close, with_address};
+    use crate::records::validators::Validator;
+    use crate::scripts::world::{World, node};
+    use crate::{Command, LogIndex, Operation, UpdateSupers};
+
+    /// A cluster with the validator V, after some rounds.
+    fn cluster() -> World {
+        let mut world = with_address();
+        let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
+        world.operate("", Operation::AddValidator(validator)).reply.unwrap();
+        world.settle_rounds(3);
+        world
+    }
+
+    fn report(world: &mut World, name: &str, checked: RoundId, is_replaced: bool) {
+        let ahead = ValidatorAhead { validator: node(name), checked, is_replaced, now_ms: world.now_ms };
+        world.apply(Command::ValidatorAhead(ahead)).reply.unwrap();
+    }
+
+    #[test]
+    fn only_rounds_that_a_validator_has_and_the_cluster_lacks_hold_payouts() {
+        let mut world = cluster();
+        let settled = world.state.meta.settled;
+        report(&mut world, "V", settled, false);
+        report(&mut world, "stranger", settled.plus(20), true);
+        assert!(!world.state.holds_payouts());
+
+        let checked = settled.plus(2);
+        report(&mut world, "V", checked, false);
+        world.settle_rounds(5);
+        world.operate("", Operation::RemoveValidator(node("V"))).reply.unwrap();
+        let refused = world.operate("", Operation::ClosePayout { name: "march".into(), minimum: 0 }).reply;
+        assert_eq!(refused, Err(Rejection::Payout(PayoutError::MissingRounds { checked })));
+
+        world.operate("", Operation::ConfirmRestore).reply.unwrap();
+        close(&mut world, "march");
+    }
+
+    #[test]
+    fn a_confirmed_report_does_not_hold_payouts_again() {
+        let mut world = cluster();
+        let checked = world.state.meta.settled;
+        report(&mut world, "V", checked, true);
+        assert_eq!(world.operate("", Operation::ConfirmRestore).reply, Ok(Reply::Changed { count: 1 }));
+
+        report(&mut world, "V", checked, true);
+        report(&mut world, "V", RoundId(1), true);
+        assert!(!world.state.holds_payouts());
+
+        report(&mut world, "V", checked.next(), false);
+        assert!(world.state.holds_payouts());
+    }
+
+    #[test]
+    fn a_restore_is_confirmed_when_each_kept_super_has_rejoined_or_is_given_up() {
+        for is_given_up in [false, true] {
+            let mut world = cluster();
+            let old = world.state.meta.seats[0].holder.clone();
+            world.restore_with(21, None, true);
+            // A second restore keeps the supers that the first one still awaits.
+            world.restore_with(22, None, true);
+            world.start_restored();
+
+            // The end of its permit is no decision about that super.
+            world.now_ms += 30 * 24 * 3_600_000;
+            let refusal = Rejection::SupersAwaited(Vec::from([old.display_name()]));
+            assert_eq!(world.operate("", Operation::ConfirmRestore).reply, Err(refusal));
+
+            let confirmation = if is_given_up {
+                Operation::GiveUpSupersAndConfirm
+            } else {
+                let supers = Vec::from([old, world.state.meta.seats[0].holder.clone()]);
+                let now_ms = world.now_ms;
+                let update = UpdateSupers { membership_index: LogIndex(1), supers, now_ms, reason: None, author: None };
+                world.apply(Command::UpdateSupers(update)).reply.unwrap();
+                Operation::ConfirmRestore
+            };
+            assert!(world.state.holds_payouts());
+            world.operate("", confirmation).reply.unwrap();
+            assert!(!world.state.holds_payouts() && world.state.awaited_supers().is_empty());
+        }
+    }
+}

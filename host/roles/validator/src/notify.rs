@@ -1,0 +1,99 @@
+//! The notifications of a validator to its own operator: that it signs no statements, and that the signing policy has changed.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::view::SigningPolicyView;
+use net::cluster_time::system_time_ms;
+use net::json_file::JsonFile;
+use notify::delivery::AlertStatus;
+use notify::{Kind, Notification, Sink};
+use serde::{Deserialize, Serialize};
+
+use crate::ValidatorPart;
+use crate::statements::Progress;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the hooks have been sent.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Reported {
+    /// The code of the open alert.
+    alert: Option<String>,
+    /// The digest of the signing policy.
+    policy: Option<String>,
+}
+
+impl Reported {
+    fn update(&mut self, name: &str, progress: &Progress, policy: Option<SigningPolicyView>) -> Vec<Notification> {
+        let notification = |kind, text: String| Notification::new(kind, system_time_ms(), &text);
+        let checked = progress.checked;
+        let code = progress.alert.as_ref().map(|alert| alert.code.to_string());
+        let mut all = Vec::new();
+
+        if progress.has_result && self.alert != code {
+            if let Some(ended) = std::mem::replace(&mut self.alert, code) {
+                let text = match progress.alert {
+                    None => format!("resolved on {name}: it checks rounds again, and has reached round {checked}"),
+                    Some(_) => format!("resolved on {name}: {ended}; the next alert has the present cause"),
+                };
+                all.push(notification(Kind::Resolved, text).of_alert(ended));
+            }
+            if let Some(alert) = &progress.alert {
+                let text = format!("alert on {name}, after round {checked}: {}; {}", alert.summary, alert.hint);
+                all.push(notification(Kind::Alert, text).of_alert(alert.code.to_string()));
+            }
+        }
+
+        // Its name is known once it is compiled. The first policy is no change.
+        if let Some(policy) = policy.filter(|policy| policy.name.is_some())
+            && self.policy.replace(policy.digest.clone()).is_some_and(|before| before != policy.digest)
+        {
+            all.push(notification(Kind::Warning, format!("{name} signs records by a new policy: {policy}")));
+        }
+        all
+    }
+}
+
+/// Never returns.
+pub(crate) async fn run(name: String, part: Arc<ValidatorPart>, file: Option<PathBuf>, sink: Sink) {
+    let (mut file, mut reported) = JsonFile::open::<Reported>(file);
+    loop {
+        let progress = part.progress.borrow().clone();
+        reported.update(&name, &progress, part.signer.active_policy()).into_iter().for_each(|one| sink.send(one));
+        sink.review_paused_alerts(|code| match &reported.alert {
+            _ if !progress.has_result => AlertStatus::Unknown,
+            Some(open) if open == code => AlertStatus::Firing,
+            Some(_) | None => AlertStatus::Ended,
+        });
+
+        sink.store().await;
+        file.store(&reported).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::view::AlertCode;
+    use kernel::RoundId;
+
+    use super::*;
+
+    #[test]
+    fn an_alert_ends_only_with_a_checked_round_and_a_policy_is_reported_when_it_changes() {
+        let mut reported = Reported::default();
+        let mut kinds = |alert: Option<AlertCode>, has_result, digest: &str| {
+            let progress = Progress { checked: RoundId(7), alert: alert.map(|code| code.alert("", "")), has_result };
+            let policy = SigningPolicyView { digest: digest.into(), name: Some("sign 1".into()) };
+            reported.update("v", &progress, Some(policy)).into_iter().map(|one| one.kind).collect::<Vec<_>>()
+        };
+
+        assert_eq!(kinds(None, true, "a"), []);
+        assert_eq!(kinds(Some(AlertCode::StatementRefused), true, "a"), [Kind::Alert]);
+        assert_eq!(kinds(None, false, "a"), [], "a restart ends nothing");
+        assert_eq!(kinds(Some(AlertCode::StatementRefused), true, "b"), [Kind::Warning]);
+        assert_eq!(kinds(None, true, "b"), [Kind::Resolved]);
+    }
+}

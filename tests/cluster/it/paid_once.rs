@@ -1,0 +1,181 @@
+//! Old data, edited files and empty disks pay no point twice in silence.
+
+use std::fs;
+use std::process::Command;
+
+use cluster::kit::{
+    Process, Site, get, last_round, run, run_err, start_followers, start_super, try_get, until, wait_for_round,
+    wait_for_rounds,
+};
+use serde_json::Value;
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+fn copy_data(site: &Site) {
+    assert!(Command::new("cp").args(["-a", "data", "copy"]).current_dir(&site.folder).status().unwrap().success());
+}
+
+fn put_back_data(site: &Site) {
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    fs::rename(site.folder.join("copy"), site.folder.join("data")).unwrap();
+}
+
+fn alerts(site: &Site) -> String {
+    get(&site.api, "/v1/status")["alerts"].to_string()
+}
+
+fn wait_until_checked(validator: &Site, round: u64) {
+    until("the validator's check", || {
+        (try_get(&validator.api, "/v1/status")?["checked_round"].as_u64()? > round).then_some(())
+    });
+}
+
+/// A follower with a payout address.
+fn start_payee(site: &Site) -> Process {
+    let (follower, process) = start_followers(site, site.folder.parent().unwrap(), 1).remove(0);
+    follower.run_ok(&words(&format!("owner payout-address account-1 --config node.toml --api {}", site.api)));
+    process
+}
+
+#[test]
+fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_refusal() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _payee = start_payee(&site);
+    let validator = Site::of_validator(folder.path(), "v-1", &site);
+    validator.add_config("[notify]\ncommand = ['tee', '-a', 'seen']\n");
+    let checking = validator.start();
+    site.add_validator(&validator);
+    wait_until_checked(&validator, last_round(&site.api));
+
+    // An ordinary restart holds nothing.
+    running.kill();
+    copy_data(&site);
+    let running = site.start();
+    site.run_ok(&words("payout close january --yes"));
+    wait_until_checked(&validator, last_round(&site.api) + 1);
+    let status = validator.run_ok(&["status", "--config", "node.toml"]);
+    assert!(status.contains("checked round") && status.contains("sign-basic"), "{status}");
+
+    // The validator is restarted too, and returns only when the super has passed its round.
+    checking.stop();
+    let checked = last_round(&site.api);
+    running.kill();
+    put_back_data(&site);
+    let running = site.start();
+    wait_for_round(&site.api, checked + 2);
+    let checking = validator.start();
+
+    until("the hold", || alerts(&site).contains("restore_unconfirmed").then_some(()));
+    assert!(run_err(&site.folder, &words("payout close february --yes")).1.contains("may be paid already"));
+    assert!(site.run_ok(&words("cluster confirm-restore --dry-run")).contains("validator v-1"));
+    site.run_ok(&words("cluster confirm-restore --yes"));
+    site.run_ok(&words("payout close february --yes"));
+
+    let seen = |text: &str| until(text, || fs::read_to_string(validator.folder.join("seen")).ok()?.find(text));
+    seen("history changed after it was checked");
+    assert!(validator.doctor().contains("PROBLEM  statements"), "{}", validator.doctor());
+
+    running.stop();
+    site.run_ok(&words("cluster restore --replace"));
+    let _running = site.start();
+    until("the refusal", || try_get(&validator.api, "/v1/status")?["alerts"].to_string().find("restored since"));
+
+    checking.stop();
+    validator.add_config(&format!("[statements]\naccept_until_round = {}\n", last_round(&site.api)));
+    let _checking = validator.start();
+    seen("it checks rounds again");
+    assert_eq!(alerts(&validator), "[]");
+}
+
+#[test]
+fn an_edited_compensation_pays_only_its_new_line_and_the_audit_names_the_receiver() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), "");
+    let _payee = start_payee(&site);
+    let write =
+        |lines: &str| fs::write(site.folder.join("lost.csv"), format!("node,points,round,reason\n{lines}")).unwrap();
+    let pay = words("compensate lost.csv --yes");
+
+    write("f-1,100000,1,ours\n");
+    site.run_ok(&pay);
+    write("f-1,100000,1,edited\nf-1,30,0,forgotten\n");
+    let preview = site.run_ok(&words("compensate lost.csv --dry-run"));
+    assert!(preview.contains("paid before") && preview.contains("would pay 30 points in 1 line"), "{preview}");
+    assert!(site.run_ok(&pay).contains("paid 30 points in 1 line"));
+    assert!(run_err(&site.folder, &pay).1.contains("--again"));
+
+    write("f-1,7,1,other points\n");
+    assert!(run_err(&site.folder, &pay).1.contains("got 100000 points for round 1"));
+    site.run_ok(&words("compensate lost.csv --yes --again"));
+    assert!(site.run_ok(&words("changes --node f-1")).contains("this node: 100000 points"));
+
+    site.run_ok(&words("payout close january --rate 2 --yes"));
+    let payout = get(&site.api, "/v1/payouts")["payouts"][0].take();
+    let report: Value = serde_json::from_str(&site.run_ok(&words("audit --json"))).unwrap();
+    assert_eq!((&report["grants"][0]["name"], &report["points"]["grants"]), (&"f-1".into(), &100_037.into()));
+    assert_eq!(report["all_payouts"][0]["derived_points"], payout["points"]);
+
+    let text = site.run_ok(&["audit"]);
+    assert!(text.contains(payout["digest"].as_str().unwrap()) && !text.contains("not derived"), "{text}");
+}
+
+#[test]
+fn a_rejected_folder_is_never_chosen_and_the_audit_names_the_loss() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _payee = start_payee(&site);
+    site.run_ok(&words("cluster backup before"));
+    fs::write(site.folder.join("wrong.csv"), "f-1,1000000,1,a mistake\n").unwrap();
+    site.run_ok(&words("compensate wrong.csv --yes"));
+    running.stop();
+
+    site.edit_config("[listen]\n", &format!("[listen]\nadvertise = \"{}\"\n", site.grpc));
+    site.edit_config(
+        &format!("grpc = \"{}", site.grpc),
+        &format!("grpc = \"{}", site.grpc.replace("127.0.0.1", "0.0.0.0")),
+    );
+    site.run_ok(&words("cluster restore before --replace --no-previous"));
+    let stored = store::StoppedSuper::read(&site.folder.join("data/super.redb")).unwrap().state;
+    assert_eq!(stored.meta.seats[0].holder.address, site.grpc);
+
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    let output = run(&site.folder, &words("cluster restore before"));
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("has rejected it"));
+
+    let _running = site.start();
+    wait_for_rounds(&site.api, 1);
+    assert!(get(&site.api, "/v1/rewards")["total_issued"].as_i64().unwrap() < 1_000_000);
+    let report = site.run_ok(&["audit"]);
+    assert!(report.contains("the rounds after") && report.contains("but not all was derived"), "{report}");
+}
+
+#[test]
+fn a_new_cluster_on_an_empty_disk_raises_an_alert_and_deletes_no_backup() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _payee = start_payee(&site);
+    let backup = words("cluster backup backups --keep 1");
+    let count = || fs::read_dir(site.folder.join("backups")).unwrap().count();
+    site.run_ok(&backup);
+
+    running.stop();
+    site.run_ok(&words("cluster restore --replace"));
+    let running = site.start();
+    site.run_ok(&backup);
+    assert_eq!(count(), 1, "a restored cluster is the same one");
+
+    fs::remove_file(site.folder.join("node.key.cluster")).unwrap();
+    assert!(site.doctor().contains("would create a new cluster"));
+    running.kill();
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    let _running = site.start();
+    until("the alert", || alerts(&site).find("other_cluster"));
+
+    for _ in 0..2 {
+        assert!(String::from_utf8_lossy(&run(&site.folder, &backup).stderr).contains("of another cluster"));
+    }
+    assert_eq!(count(), 2);
+}

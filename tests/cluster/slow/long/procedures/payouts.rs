@@ -1,0 +1,149 @@
+//! Payouts during the procedures. The operator keeps each export outside of the cluster.
+//!
+//! Before each payout, one node gets twice as many points as before. So the last grant exceeds all others together, and the
+//! exports exceed the grants if it is paid twice.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+
+use cluster::kit::{Process, Site, get, last_round, run, run_err, try_get, until, wait_until_paid};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::operator::Operator;
+use crate::hints::wait_for_voters;
+
+/// The first grant. All rewards together are less.
+const UNIT: u64 = 1_000_000;
+
+#[derive(Default)]
+pub struct Payouts {
+    payee: String,
+    /// In units.
+    granted: u64,
+    /// The units in each export, without the payouts whose loss the operator has confirmed.
+    exports: BTreeMap<String, u64>,
+    closed: u32,
+}
+
+impl Operator {
+    pub fn begin_payouts(&mut self, payee: &Site) {
+        let api = &self.supers[0].api;
+        wait_until_paid(api, &payee.name);
+        payee.run_ok(&["owner", "payout-address", "account-1", "--config", "node.toml", "--api", api]);
+        self.payouts.payee.clone_from(&payee.name);
+        self.grant();
+    }
+
+    fn grant(&mut self) {
+        let units = self.payouts.granted + 1;
+        let first = &self.supers[0];
+        fs::write(first.folder.join("grant.csv"), format!("{},{},1,work\n", self.payouts.payee, units * UNIT)).unwrap();
+        first.run_ok(&["compensate", "grant.csv", "--again", "--yes"]);
+        self.payouts.granted += units;
+    }
+
+    /// `has_accepted_losses`: the operator has just confirmed a restore that warned of lost payouts.
+    pub fn pay(&mut self, has_accepted_losses: bool) {
+        if has_accepted_losses {
+            let known = get(&self.supers[0].api, "/v1/payouts?limit=100")["payouts"].to_string();
+            self.payouts.exports.retain(|name, _| known.contains(&format!("\"{name}\"")));
+        }
+        self.close_and_export(0);
+        self.grant();
+    }
+
+    fn close_and_export(&mut self, at: usize) {
+        self.payouts.closed += 1;
+        let name = format!("payout-{}", self.payouts.closed);
+        let site = &self.supers[at];
+        until(&name, || run(&site.folder, &["payout", "close", &name, "--yes"]).status.success().then_some(()));
+
+        let payout: Value = serde_json::from_str(&site.run_ok(&["payout", "show", &name, "--json"])).unwrap();
+        let points = payout["points"].as_u64().unwrap();
+        if points > 0 {
+            site.run_ok(&["payout", "export", &name, "--out-file", &format!("../{name}.csv")]);
+            let export = fs::read_to_string(self.folder.join(format!("{name}.csv"))).unwrap();
+            assert!(export.contains(&format!("account-1,{points},")), "{export}");
+        }
+
+        let Payouts { granted, exports, .. } = &mut self.payouts;
+        exports.insert(name, points / UNIT);
+        assert!(exports.values().sum::<u64>() <= *granted, "{granted} units were granted: {exports:?}");
+    }
+
+    fn restart_supers(&mut self, meanwhile: &str) {
+        self.running.drain(..).for_each(Process::kill);
+        for site in &self.supers {
+            assert!(Command::new("sh").args(["-ec", meanwhile]).current_dir(&site.folder).status().unwrap().success());
+        }
+        self.running = self.supers.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
+        until("a leader", || try_get(&self.supers[0].api, "/v1/payouts"));
+    }
+
+    pub fn start_from_old_disks(&mut self) {
+        self.restart_supers("cp -a data copy");
+        self.close_and_export(0);
+        self.operate("cluster backup ../newest.backup --force");
+
+        let paid = last_round(&self.supers[0].api);
+        for (site, _) in &self.validators {
+            until("a check", || (try_get(&site.api, "/v1/status")?["checked_round"].as_u64()? > paid).then_some(()));
+        }
+
+        self.restart_supers("rm -r data; mv copy data");
+        let (_, error) = run_err(&self.supers[0].folder, &["payout", "close", "again", "--yes"]);
+        assert!(error.contains("may be paid already"), "{error}");
+
+        self.restore("../newest.backup", false, 1);
+        self.finish_restore(false);
+        self.end_refusals();
+        self.pay(false);
+    }
+
+    /// A validator that has seen the old disks' rounds refuses until its operator accepts the restored cluster.
+    fn end_refusals(&mut self) {
+        let round = last_round(&self.supers[0].api);
+        for (site, running) in &mut self.validators {
+            if site.folder.join("data/statements.refusal").exists() {
+                running.end();
+                site.add_config(&format!("[statements]\naccept_until_round = {round}\n"));
+                *running = site.start();
+            }
+        }
+    }
+
+    /// The others are paused, which the first super cannot tell from a broken link.
+    pub fn restore_during_partition(&mut self) {
+        let Ok([first, second, third]) = <[Site; 3]>::try_from(self.supers.clone()) else { return };
+        self.running.remove(0).kill();
+        self.close_and_export(1);
+
+        self.running.iter().for_each(|process| process.signal(Signal::STOP));
+        let restore = run(&first.folder, &["cluster", "restore", "--replace", "--keep-supers"]);
+        assert!(String::from_utf8_lossy(&restore.stderr).contains("did not answer"), "{restore:?}");
+        let restored = first.start();
+        assert!(run_err(&first.folder, &["cluster", "confirm-restore", "--yes"]).1.contains("have not rejoined"));
+        run_err(&first.folder, &["payout", "close", "again", "--yes"]);
+
+        self.running.drain(..).for_each(Process::kill);
+        assert!(run_err(&second.folder, &["cluster", "rejoin"]).1.contains("--previous DIR"));
+        restored.kill();
+
+        // Either of the others may have led, and have a later entry.
+        for other in [&second, &third] {
+            let previous = format!("../{}/data", other.name);
+            first.run_ok(&["cluster", "restore", "--replace", "--keep-supers", "--previous", &previous]);
+        }
+        self.running.push(first.start());
+        for other in [&second, &third] {
+            other.run_ok(&["cluster", "rejoin"]);
+            self.running.push(Process::start(&other.name, &other.folder, &["run"]));
+        }
+
+        wait_for_voters(&first, 3);
+        self.finish_restore(true);
+        self.pay(false);
+    }
+}
