@@ -12,5 +12,6 @@ pub mod object;
 pub mod objections;
 pub mod payout_address;
 pub mod retire;
+mod several;
 mod token;
 pub mod transfer;

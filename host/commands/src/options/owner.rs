@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use api::payload::Payload;
 use api::problem::Code;
 use api::view::{NodeDetail, NodeView};
-use clap::Args;
+use clap::{Arg, ArgAction, Args};
 use kernel::NodeId;
 use serde_json::Value;
 
@@ -27,8 +27,15 @@ pub struct OwnerOptions {
     #[arg(long, value_name = "FILE")]
     owner_key: Option<PathBuf>,
     /// With --owner-key: the node's key, at least 8 digits of it, or its name
-    #[arg(long = "node", id = "owned_node", value_name = "NODE", conflicts_with = "key", requires = "owner_key")]
-    node: Option<String>,
+    #[arg(
+        long = "node",
+        id = "owned_node",
+        value_name = "NODE",
+        action = ArgAction::Set,
+        conflicts_with = "key",
+        requires = "owner_key"
+    )]
+    nodes: Vec<String>,
     #[command(flatten)]
     pub request: RequestOptions,
 }
@@ -67,6 +74,14 @@ pub(crate) struct Validity {
 }
 
 impl OwnerOptions {
+    /// Lets a command take `--node` several times. Such a command uses [`Self::load_all`].
+    pub(crate) fn allow_several(node: Arg) -> Arg {
+        node.action(ArgAction::Append).help(
+            "With --owner-key: a node's key, at least 8 digits of it, or its name; repeat it for several nodes. The \
+             default is the follower of --config, or else all nodes of the owner",
+        )
+    }
+
     /// The connection options, with `./node.toml` if the key comes from there.
     pub(crate) fn connection(&self) -> ConnectionOptions {
         let source = &self.request.source;
@@ -75,21 +90,35 @@ impl OwnerOptions {
 
     /// A super, the key that signs, and the node if the options name one.
     pub(crate) async fn load(&self) -> Result<(ApiClient, Signer, Option<NodeId>), Failure> {
+        let (api, signer, nodes) = self.load_all().await?;
+        Ok((api, signer, nodes.first().copied()))
+    }
+
+    /// A super, the key that signs, and the nodes that the options name, each once.
+    pub(crate) async fn load_all(&self) -> Result<(ApiClient, Signer, Vec<NodeId>), Failure> {
         let sign = &self.request.sign;
         let Some(owner_key) = &self.owner_key else {
             let (api, signer) = self.request.signer(self.key.as_deref())?;
             let node = signer.id();
-            return Ok((api, signer, Some(node)));
+            return Ok((api, signer, vec![node]));
         };
 
         let signer = sign.signer(owner_key)?;
         let api = self.request.api(self.key.as_ref().unwrap_or(owner_key))?.reading_as(&signer);
-        let node = match (&self.node, &self.key) {
-            (Some(node), _) => Some(sign.resolve(&api, node).await?),
-            (None, Some(key)) => Some(Signer::load(key)?.id()),
-            (None, None) => self.request.source.own_node()?,
-        };
-        Ok((api, signer, node))
+        let mut nodes = Vec::new();
+        for text in &self.nodes {
+            let node = sign.resolve(&api, text).await?;
+            if !nodes.contains(&node) {
+                nodes.push(node);
+            }
+        }
+
+        if let Some(key) = &self.key {
+            nodes.push(Signer::load(key)?.id());
+        } else if nodes.is_empty() {
+            nodes.extend(self.request.source.own_node()?);
+        }
+        Ok((api, signer, nodes))
     }
 
     /// Loads the key, and reads the details of its node. An owner with one node need not name it.

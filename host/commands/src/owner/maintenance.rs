@@ -1,29 +1,34 @@
 //! `pingward maintenance`: declares, ends and shows planned maintenance.
 
-use api::payload::{MaintenanceEndPayload, MaintenancePayload};
-use api::view::{MaintenanceList, MaintenanceView, NextMaintenance};
+use api::kinds::WindowStatus;
+use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload};
+use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance};
 use clap::{Args, Subcommand};
+use kernel::NodeId;
 use kernel::base::limits::CLOCK_OFF_MS;
 use net::cluster_time::system_time_ms;
 
+use super::several::{Requests, Results};
 use crate::block_on;
+use crate::client::decode;
 use crate::client::pages::List;
 use crate::failure::Failure;
 use crate::options::duration::duration_ms;
-use crate::options::owner::{OwnerOptions, Validity};
+use crate::options::owner::{Owner, OwnerOptions, Validity, node_key};
 use crate::options::pages::{Listing, PageOptions};
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::options::values::time_ms;
 use crate::text::{Columns, duration_text, field, note, short, time};
 
-/// Show planned maintenance; declare or end it for your node
+/// Show planned maintenance; declare or end it for your nodes
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward maintenance declare --config node.toml --for 30m
   pingward maintenance declare --config node.toml --start 2027-01-31T22:00+01:00 --for 2h
+  pingward maintenance declare --owner-key owner.key --node home-1 --node home-2 --for 1h
   pingward maintenance end --config node.toml
   pingward maintenance follower-1"
 )]
@@ -41,10 +46,11 @@ pub struct Maintenance {
 
 #[derive(Debug, Subcommand)]
 enum Change {
-    /// Declare a window in which your node may be down
+    /// Declare a window in which your nodes may be down
     ///
     /// The default policies give a node that is down in the window no strikes, and no points. By default, a node may
     /// have 8 hours of maintenance in any 30 days.
+    #[command(mut_arg("owned_node", OwnerOptions::allow_several))]
     Declare {
         /// Length of the window, such as 30m or 1h30m
         #[arg(long = "for", value_name = "DURATION", value_parser = duration_ms, required_unless_present = "end")]
@@ -59,7 +65,7 @@ enum Change {
         owner: OwnerOptions,
     },
     /// End a window early, or cancel a planned one; the unused time returns to the quota
-    #[command(visible_alias = "cancel")]
+    #[command(visible_alias = "cancel", mut_arg("owned_node", OwnerOptions::allow_several))]
     End {
         /// Start of the window; the default is the active window, or else the next one
         #[arg(long, value_name = "TIME", value_parser = time_ms)]
@@ -88,13 +94,12 @@ impl Maintenance {
                     duration_ms,
                 };
 
-                let owner = owner.connect().await?;
-                if let Some(warning) = clock_warning(system_time_ms(), owner.signing.now_ms) {
+                let selection = Selection::read(&owner).await?;
+                let cluster_ms = selection.owners.first().map(|owner| owner.signing.now_ms);
+                if let Some(warning) = cluster_ms.and_then(|cluster_ms| clock_warning(system_time_ms(), cluster_ms)) {
                     note(&warning);
                 }
-
-                let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
-                owner.output().show(&answer, node_text)
+                selection.send(payload).await
             }
             (Some(Change::End { start: start_ms, owner }), _) => {
                 let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenanceEndPayload {
@@ -105,9 +110,9 @@ impl Maintenance {
                     start_ms,
                 };
 
-                let owner = owner.connect().await?;
-                let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
-                owner.output().show(&answer, node_text)
+                let mut selection = Selection::read(&owner).await?;
+                selection.keep_nodes_with_window(start_ms)?;
+                selection.send(payload).await
             }
             (None, Some(node)) => {
                 let node = resolve::node(&self.source.api()?, &node).await?;
@@ -120,6 +125,89 @@ impl Maintenance {
             }
         }
     }
+}
+
+/// The nodes for which a command declares or ends maintenance.
+struct Selection<'a> {
+    requests: Requests<'a>,
+    owners: Vec<Owner<'a>>,
+    /// Whether these are all nodes of an owner who has several and named none.
+    is_all: bool,
+}
+
+impl<'a> Selection<'a> {
+    /// Checks all nodes before any request is sent, so that a wrong name changes nothing.
+    async fn read(options: &'a OwnerOptions) -> Result<Self, Failure> {
+        let (api, signer, mut nodes) = options.load_all().await?;
+        let is_unnamed = nodes.is_empty();
+        if is_unnamed {
+            let active = options.request.active_nodes(&api, signer.id()).await?;
+            nodes = active.iter().map(node_key).collect::<Result<_, _>>()?;
+        }
+
+        let requests = Requests { options: &options.request, api, signer };
+        let mut owners = Vec::new();
+        for node in &nodes {
+            let owner = options.request.connect(requests.api.clone(), requests.signer.clone(), *node).await?;
+            if nodes.len() > 1 {
+                owner.require_owner().map_err(|failure| failure.at(owner.name()))?;
+            }
+            owners.push(owner);
+        }
+        Ok(Self { requests, owners, is_all: is_unnamed && nodes.len() > 1 })
+    }
+
+    /// Narrows all nodes of an owner to those that have the window to end: see [`may_end`].
+    fn keep_nodes_with_window(&mut self, start_ms: Option<u64>) -> Result<(), Failure> {
+        if !self.is_all {
+            return Ok(());
+        }
+
+        let next = |owner: &Owner<'_>| owner.detail.as_ref().and_then(|detail| detail.maintenance.clone());
+        let windows: Vec<MaintenanceWindow> = self.owners.iter().filter_map(next).collect();
+        self.owners.retain(|owner| next(owner).is_some_and(|window| may_end(&window, &windows, start_ms)));
+        if self.owners.is_empty() {
+            let hint = "`pingward maintenance` lists the windows";
+            return Err(Failure::new("no node of this owner has such a window", hint));
+        }
+        Ok(())
+    }
+
+    async fn send<P: Payload>(&self, payload: impl Fn(Validity) -> P) -> Result<(), Failure> {
+        if !self.is_all
+            && let [owner] = self.owners.as_slice()
+        {
+            let Some(answer) = owner.send(None, payload).await? else { return Ok(()) };
+            return owner.output().show(&answer, node_text);
+        }
+
+        let nodes: Vec<NodeId> = self.owners.iter().map(|owner| owner.node).collect();
+        let results = Results {
+            heading: "maintenance",
+            cell: |answer| decode::<MaintenanceView>(answer).map(|answer| summary_text(&answer)),
+            hint: "the others have the change; repeat the command only for the failed ones, with --node",
+        };
+        self.requests.send(&nodes, payload, results).await
+    }
+}
+
+/// Whether `maintenance end` concerns a node with this next window. `all` has the next window of each node. While any
+/// is active, the planned windows of the other nodes stay.
+fn may_end(window: &MaintenanceWindow, all: &[MaintenanceWindow], start_ms: Option<u64>) -> bool {
+    match start_ms {
+        // A node's later windows are unknown here, so the super decides.
+        Some(start_ms) => window.start_ms <= start_ms,
+        None if all.iter().any(MaintenanceWindow::is_active) => window.is_active(),
+        None => true,
+    }
+}
+
+/// The active and planned windows of a node and its quota, in one line.
+fn summary_text(answer: &MaintenanceView) -> String {
+    let windows = answer.windows.iter().filter(|window| window.status != WindowStatus::Over.name());
+    let windows: Vec<String> = windows.map(|it| format!("{} to {}", time(it.start_ms), time(it.end_ms))).collect();
+    let windows = if windows.is_empty() { "none".into() } else { windows.join(", ") };
+    format!("{windows}; {} left", duration_text(answer.available_ms))
 }
 
 /// Warns if this machine's clock is not the cluster's, because the owner plans the work by the former.
@@ -163,6 +251,19 @@ mod tests {
         assert_eq!(clock_warning(30_000, 0), None);
         assert!(clock_warning(3_600_000, 0).unwrap().contains("ahead of the cluster's time, which is 1970-01-01"));
         assert!(clock_warning(0, 3_600_000).unwrap().contains("behind the cluster's time"));
+    }
+
+    #[test]
+    fn the_end_of_active_windows_spares_the_planned_ones_of_other_nodes() {
+        let window = |start_ms, status: &'static str| MaintenanceWindow { start_ms, end_ms: 99, status: status.into() };
+        let all = [window(1, "active"), window(50, "planned")];
+        let ends = |all: &[MaintenanceWindow], start_ms| -> Vec<bool> {
+            all.iter().map(|window| may_end(window, all, start_ms)).collect()
+        };
+
+        assert_eq!(ends(&all, None), [true, false]);
+        assert_eq!(ends(&all[1..], None), [true]);
+        assert_eq!(ends(&all, Some(1)), [true, false]);
     }
 
     #[test]

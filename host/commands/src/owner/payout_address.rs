@@ -1,18 +1,16 @@
 //! `owner payout-address`: names the address to which the points of nodes are paid out.
 
 use api::payload::PayoutAddressPayload;
-use api::view::{NodeView, Ownership};
+use api::view::Ownership;
 use clap::Args;
-use kernel::NodeId;
 use kernel::points::address::{AddressError, PayoutAddress};
-use serde_json::{Value, json};
 
 use super::keys::name;
-use crate::client::{ApiClient, decode};
+use super::several::{Requests, Results};
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::owner::{OwnerOptions, Validity, node_key};
-use crate::signed::Signer;
-use crate::text::{Columns, field, note, short};
+use crate::text::{field, note};
 
 /// Say where the points of your nodes are paid out
 ///
@@ -49,70 +47,27 @@ impl SetPayoutAddress {
             note("note: this is not an Ethereum address, so pingward cannot detect a typing error");
         }
 
-        let nodes = match node {
-            Some(node) if !options.sign.is_sign_only() => {
-                return options.source.output.show(&self.submit(&api, &signer, node).await?, payout_address_text);
-            }
-            Some(node) => return self.write(&api, &signer, &[node]).await,
-            // Retired nodes count too: their points wait for the next payout, and must not go to an old address.
-            None => options.nodes_where(&api, signer.id(), |_| true).await?,
-        };
-
-        if options.sign.is_sign_only() {
-            return self.write(&api, &signer, &nodes.iter().map(node_key).collect::<Result<Vec<_>, _>>()?).await;
+        let requests = Requests { options, api, signer };
+        let payload = |validity: Validity| self.payload(validity);
+        if let Some(node) = node {
+            let Some(answer) = requests.connect(node).await?.send(None, payload).await? else { return Ok(()) };
+            return options.source.output.show(&answer, payout_address_text);
         }
-        self.submit_all(&api, &signer, nodes).await
+
+        // Retired nodes count too: their points wait for the next payout, and must not go to an old address.
+        let nodes = options.nodes_where(&requests.api, requests.signer.id(), |_| true).await?;
+        let nodes = nodes.iter().map(node_key).collect::<Result<Vec<_>, _>>()?;
+        let results = Results {
+            heading: "payout address",
+            cell: |answer| decode::<Ownership>(answer).map(|answer| field(&answer.payout_address)),
+            hint: "the others have the change; it is safe to repeat the command",
+        };
+        requests.send(&nodes, payload, results).await
     }
 
     fn payload(&self, Validity { cluster, sequence, expires_ms, node }: Validity) -> PayoutAddressPayload {
         let address = self.address.as_ref().map(ToString::to_string);
         PayoutAddressPayload { cluster, sequence, expires_ms, node, address }
-    }
-
-    async fn write(&self, api: &ApiClient, signer: &Signer, nodes: &[NodeId]) -> Result<(), Failure> {
-        let options = &self.owner.request;
-        let mut requests = Vec::new();
-        for node in nodes {
-            let owner = options.connect(api.clone(), signer.clone(), *node).await?;
-            owner.require_owner()?;
-            requests.push(owner.prepare(|validity| self.payload(validity))?);
-        }
-        options.sign.write(&requests, options.source.output).map(drop)
-    }
-
-    async fn submit(&self, api: &ApiClient, signer: &Signer, node: NodeId) -> Result<Value, Failure> {
-        let owner = self.owner.request.connect(api.clone(), signer.clone(), node).await?;
-        owner.require_owner()?;
-        Ok(owner.send(None, |validity| self.payload(validity)).await?.unwrap_or_default())
-    }
-
-    /// Continues after a refusal, so that one node does not keep the others at an old address.
-    async fn submit_all(&self, api: &ApiClient, signer: &Signer, nodes: Vec<NodeView>) -> Result<(), Failure> {
-        let mut columns = Columns::new(&["name", "key", "payout address"]);
-        let mut results = Vec::new();
-        let mut failed = 0;
-
-        for node in &nodes {
-            let (cell, result) = match self.submit(api, signer, node_key(node)?).await {
-                Ok(answer) => {
-                    let Ownership { payout_address, .. } = decode(&answer)?;
-                    (field(&payout_address), json!({ "node": node.node, "answer": answer }))
-                }
-                Err(failure) => {
-                    failed += 1;
-                    (format!("failed: {}", failure.message), json!({ "node": node.node, "error": failure.to_json() }))
-                }
-            };
-            columns.row([field(&node.name), short(&node.node), cell]);
-            results.push(result);
-        }
-
-        self.owner.request.source.output.print(&json!({ "results": results }), |_| columns.text("no nodes"))?;
-        if failed == 0 {
-            return Ok(());
-        }
-        let message = format!("the request failed for {failed} of {} nodes", nodes.len());
-        Err(Failure::new(message, "the others have the change; it is safe to repeat the command"))
     }
 }
 
