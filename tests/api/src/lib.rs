@@ -4,6 +4,7 @@
 
 mod approvals;
 mod backup;
+mod bans;
 mod budget;
 mod checks;
 mod claims;

@@ -55,6 +55,7 @@ mod restores;
 mod rules;
 mod service_tls;
 mod settings;
+mod several_nodes;
 mod spot_checks;
 mod submissions;
 mod swaps;

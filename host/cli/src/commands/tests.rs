@@ -237,6 +237,10 @@ fn a_wrong_command_line_gets_a_useful_error() {
     assert_usage_error("pingward status --ouput json", "--output");
     assert_usage_error("pingward status --output yaml", "json");
     assert_usage_error("pingward bans add abc", "--for");
+    assert_usage_error("pingward bans add --for 1h --reason a", "NODE");
+    assert_usage_error("pingward bans lift --reason a", "NODE");
+    assert_usage_error("pingward bans lift abc --label a=b --reason a", "--label");
+    assert_usage_error("pingward retire --owner-key k --node a --node b", "--node");
     assert_usage_error("pingward init --role king", "follower");
     assert_usage_error("pingward claim --key k --amount 0", "1");
     assert_usage_error("pingward bans lift --policy sha256:00", "--from");
@@ -292,7 +296,11 @@ fn commands_of_the_documentation_are_valid() {
         "rewards",
         "bans",
         "bans add follower-1 --rounds 5 --reason test",
+        "bans add --label rack=1 --rounds 5 --reason test --dry-run",
         "bans lift follower-1 --reason test",
+        "bans lift follower-1 follower-2 --reason test --yes",
+        "bans lift --label rack=1 --reason test",
+        "maintenance end --owner-key k --node a --node b",
         "bans lift --policy sha256:00 --from 5 --reason test",
         "rounds",
         "rounds 5",

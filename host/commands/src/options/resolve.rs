@@ -1,7 +1,7 @@
 //! Finds a node or record by its key or digest, by the first digits, or by its name. Each is understood as people copy
 //! it, for example with `0x` before it or dots after the digits.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Code;
 use api::view::{Members, NodeView, Nodes, ValidatorsView};
@@ -19,6 +19,8 @@ use crate::text::field;
 
 /// Maximum number of matches that are listed when a name is ambiguous.
 const MAX_LISTED: usize = 20;
+/// Names that one request looks up. More could exceed the length of URLs that proxies accept.
+const NAMES_PER_REQUEST: usize = 50;
 /// The `cause` of a failure if no node has a name.
 const UNKNOWN_NAME: &str = "unknown_name";
 
@@ -95,6 +97,38 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         // Listed nodes on one host can have the same name.
         let candidate = |node: NodeView| (node.node, node.list.and(node.endpoint).or(node.name));
         single_match(text, &matches.into_iter().map(candidate).collect::<Vec<_>>())
+    })
+}
+
+/// Finds several nodes as [`node`] does, with few requests. Each node is returned once, and an unknown one is an error.
+pub fn nodes<'a>(api: &'a ApiClient, texts: &'a [String]) -> BoxFuture<'a, Result<Vec<NodeView>, Failure>> {
+    Box::pin(async move {
+        let mut found = BTreeMap::new();
+        for texts in texts.chunks(NAMES_PER_REQUEST) {
+            let keys: Vec<String> = texts.iter().map(|text| query_text(&NodeName::new(text).as_stored())).collect();
+            let selection = List::new(api, "/v1/nodes", "nodes").with(&format!("&keys={}", keys.join(",")));
+            let candidates = match selection.read_all::<NodeView>().await {
+                Ok((candidates, _)) => candidates,
+                // The search for single nodes below names the invalid text.
+                Err(failure) if is_bad_request(&failure) => Vec::new(),
+                Err(failure) => return Err(failure),
+            };
+
+            for text in texts {
+                let wanted = NodeName::new(text);
+                let is_wanted = |view: &&NodeView| wanted.is_name_of(&view.node, view.name.as_deref());
+                let matches: Vec<&NodeView> = candidates.iter().filter(is_wanted).collect();
+                let view: NodeView = match matches.as_slice() {
+                    [view] => (*view).clone(),
+                    _ => {
+                        let key = node(api, text).await?;
+                        api.read(&format!("/v1/nodes/{key}")).await?
+                    }
+                };
+                found.insert(view.node.clone(), view);
+            }
+        }
+        Ok(found.into_values().collect())
     })
 }
 
@@ -229,6 +263,18 @@ mod tests {
             serde_json::json!({ "nodes": [NodeView { node: A.into(), name: Some("home-7".into()), ..NodeView::default() }] })
         });
         assert_eq!(node(&api, "Home-7").await.unwrap().to_string(), A);
+    }
+
+    #[tokio::test]
+    async fn several_names_are_found_with_one_request() {
+        let api = crate::client::pages::tests::serve(|target| {
+            assert!(target.contains("&keys=home-7,twin,home-7"), "{target}");
+            let view =
+                |key: &str, name: &str| NodeView { node: key.into(), name: Some(name.into()), ..NodeView::default() };
+            serde_json::json!({ "nodes": [view(A, "home-7"), view(B, "twin")] })
+        });
+        let found = nodes(&api, &["Home-7", "twin", "home-7"].map(String::from)).await.unwrap();
+        assert_eq!(found.into_iter().map(|view| view.node).collect::<Vec<_>>(), [B, A]);
     }
 
     #[test]

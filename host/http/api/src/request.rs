@@ -39,12 +39,16 @@ pub struct RewindBody {
     pub reason: String,
 }
 
-/// A ban by an operator.
+/// A ban by an operator, of `node` or `nodes`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BanBody {
     /// Public key of the member, 64 hex digits.
-    pub node: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// Public keys of several members, at most 10,000. All are banned, or none. This needs feature level 11.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<Vec<String>>,
     /// Length of the ban in rounds, from the last settled one.
     #[schema(minimum = 1)]
     pub rounds: u64,
@@ -69,6 +73,9 @@ pub struct LiftBody {
     pub since: Option<u64>,
     /// Reason for the change log, at most 200 characters.
     pub reason: String,
+    /// Only check the request, and return the number of members that it would change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// Points to pay from the treasury.

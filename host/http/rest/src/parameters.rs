@@ -2,7 +2,7 @@
 //! never lets a change happen.
 
 use api::problem::{Code, Problem};
-use api::request::{BanBody, CompensateBody, RemoveAbsentBody};
+use api::request::{BanBody, CompensateBody, LiftBody, RemoveAbsentBody};
 use api::view::{ClosePayoutBody, LabelTableBody, ReturnPayoutBody, SyncListBody};
 use axum::extract::{FromRequest, FromRequestParts as _, Query, Request};
 use axum::http::{Method, Uri};
@@ -121,6 +121,7 @@ has_dry_run!(
     ClosePayoutBody,
     CompensateBody,
     LabelTableBody,
+    LiftBody,
     RemoveAbsentBody,
     ReturnPayoutBody,
     SyncListBody

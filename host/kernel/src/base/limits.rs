@@ -150,8 +150,8 @@ pub const ANSWERED_REQUESTS: usize = 4_096;
 pub const SETTING_CHANGES: usize = 100;
 /// Values of one key of the config files that the cluster remembers, to recognise old copies.
 pub const FILE_VERSIONS: usize = 32;
-/// Nodes that one `bans lift` can name.
-pub const LIFTED_NODES: usize = 10_000;
+/// Nodes that one `bans add` or `bans lift` can name.
+pub const SELECTED_NODES: usize = 10_000;
 /// Members that one command can remove. Their rows are deleted in one transaction, and commands wait for it.
 pub const REMOVED_MEMBERS: usize = 10_000;
 /// Longest time until a signed claim, transfer or record expires. The answer to it is stored until then, so this limits

@@ -59,7 +59,8 @@ impl State {
             Operation::AcceptRound => self.accept_round(decision, fx),
             Operation::AcceptMoves(Slot::Reward) if self.has(Feature::PayFlow) => Ok(self.accept_pause(decision, fx)),
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
-            Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
+            Operation::Ban { node, rounds } => self.ban_nodes(&[*node], *rounds, decision, fx),
+            Operation::BanNodes { nodes, rounds } => self.ban_nodes(nodes, *rounds, decision, fx),
             Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
             Operation::AnswerObjection { node, accepted, reason, number } => {
                 self.answer_objection((*node, *number), *accepted, reason, decision, fx)

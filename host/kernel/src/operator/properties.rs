@@ -128,6 +128,7 @@ impl Operation {
             Self::ResetApprovers => (Admin, None, Enforced(Feature::ApproverReset), Allowed, Kept, Socket),
 
             Self::Ban { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody),
+            Self::BanNodes { .. } => (Operator, None, Enforced(Feature::GroupBans), Allowed, Kept, Nobody),
             Self::LiftNodes(_) | Self::LiftPolicy { .. } => {
                 (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody)
             }

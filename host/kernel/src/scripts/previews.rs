@@ -136,7 +136,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
     }
 
     if let Operation::Ban { node, rounds } = operation {
-        let until = state.check_ban(node, *rounds);
+        let until = state.check_ban(&[*node], *rounds).map(|(_, until)| until);
         assert_eq!(until.as_ref().err(), refusal);
         let differs = |write: &RowWrite| matches!(write, RowWrite::Move(moved) if moved.until != until.clone().ok());
         assert!(!outcome.writes.iter().any(differs));

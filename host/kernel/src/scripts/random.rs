@@ -8,7 +8,7 @@ use test_support::seeds;
 
 use super::stored_rows::{check_encoding, check_roundtrip};
 use super::world::{SimulatedRound, World, node, policy};
-use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, LIFTED_NODES};
+use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, SELECTED_NODES};
 use crate::base::random::Random;
 use crate::members::owner::OwnerAction;
 use crate::operator::idempotency::request_digest;
@@ -445,7 +445,7 @@ impl CommandGenerator {
                 Operation::SetShadow { slot: NativePolicy::parse(policy_name).slot(), policy }
             }
             12 => Operation::StoreFilePolicy { slot, policy: policy(policy_name) },
-            _ if self.one_in(100) => Operation::LiftNodes(vec![self.node(); LIFTED_NODES + 1]),
+            _ if self.one_in(100) => Operation::LiftNodes(vec![self.node(); SELECTED_NODES + 1]),
             _ if self.one_in(100) => {
                 let line = Compensation { node: self.node(), points: Points(1), round: settled, reason: String::new() };
                 Operation::Compensate(vec![line; COMPENSATIONS + 1])

@@ -19,7 +19,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::limits::LIFTED_NODES;
+use crate::base::limits::SELECTED_NODES;
 use crate::members::{Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
@@ -180,39 +180,52 @@ impl State {
         (banned, left)
     }
 
-    /// The last round of an operator's ban. Previews call this too.
-    pub fn check_ban(&self, node: &NodeId, rounds: u64) -> Result<RoundId, Rejection> {
+    /// The members that an operator names. A node that is named twice counts once. Previews call this too.
+    pub fn select_members(&self, nodes: &[NodeId]) -> Result<BTreeSet<NodeId>, Rejection> {
+        let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
+        if nodes.is_empty() || nodes.len() > SELECTED_NODES {
+            return Err(Rejection::OutOfBounds { what: "nodes".into(), min: 1, max: SELECTED_NODES as u64 });
+        }
+        match nodes.iter().find(|node| !self.members.contains_key(node)) {
+            Some(node) => Err(self.no_member(node)),
+            None => Ok(nodes),
+        }
+    }
+
+    /// The members and the last round of an operator's ban. Previews call this too.
+    pub fn check_ban(&self, nodes: &[NodeId], rounds: u64) -> Result<(BTreeSet<NodeId>, RoundId), Rejection> {
         let longest = self.meta.settings.longest_ban_rounds();
         if !(1..=longest).contains(&rounds) {
             return Err(Rejection::OutOfBounds { what: "rounds".into(), min: 1, max: longest });
         }
-        if self.members.contains_key(node) { Ok(self.meta.settled.plus(rounds)) } else { Err(self.no_member(node)) }
+        Ok((self.select_members(nodes)?, self.meta.settled.plus(rounds)))
     }
 
-    /// Bans a member for an operator.
-    pub(crate) fn ban_node(
+    /// Bans members for an operator.
+    pub(crate) fn ban_nodes(
         &mut self,
-        node: NodeId,
+        nodes: &[NodeId],
         rounds: u64,
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let until = self.check_ban(&node, rounds)?;
-        let member = self.members.get(&node).ok_or(Rejection::UnknownNode)?;
-        let from = member.hot.standing;
-        let strikes = member.hot.strikes;
+        let (nodes, until) = self.check_ban(nodes, rounds)?;
+        let count = nodes.len() as u64;
+        let only = nodes.first().filter(|_| count == 1);
+        let (subject, from) = match only.and_then(|node| Some((*node, self.members.get(node)?))) {
+            Some((node, member)) => (ChangeSubject::Ban(node, until), member.hot.standing.to_string()),
+            None => (ChangeSubject::BanSeveral { members: count, until }, String::new()),
+        };
 
-        self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
+        for node in &nodes {
+            let Some(strikes) = self.members.get(node).map(|member| member.hot.strikes) else { continue };
+            self.override_standing(*node, Standing::Banned, strikes, until, decision, fx);
+        }
         self.record_bans(None, fx);
 
-        decision.log_change(
-            ChangeSubject::Ban(node, until),
-            from.to_string(),
-            format!("banned through round {until}"),
-            fx,
-        );
-        fx.events.push(ClusterEvent::Disconnect(Vec::from([node])));
-        Ok(Reply::Changed { count: 1 })
+        decision.log_change(subject, from, format!("banned through round {until}"), fx);
+        fx.events.push(ClusterEvent::Disconnect(nodes.into_iter().collect()));
+        Ok(Reply::Changed { count })
     }
 
     /// Restores members to good standing, and clears their strikes and the ban policies' memory of them.
@@ -222,15 +235,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        // A node that is named twice counts once.
-        let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
-        if nodes.is_empty() || nodes.len() > LIFTED_NODES {
-            return Err(Rejection::OutOfBounds { what: "nodes".into(), min: 1, max: LIFTED_NODES as u64 });
-        }
-        if let Some(node) = nodes.iter().find(|node| !self.members.contains_key(node)) {
-            return Err(self.no_member(node));
-        }
-
+        let nodes = self.select_members(nodes)?;
         for node in &nodes {
             self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
             let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
@@ -250,6 +255,23 @@ impl State {
         Ok(Reply::Changed { count: nodes.len() as u64 })
     }
 
+    /// The members for which a policy has requested an exclusion since a round, each with whether it took effect.
+    /// Previews call this too.
+    pub fn affected_by_policy(&self, policy: Digest, since: RoundId) -> Vec<(NodeId, bool)> {
+        let was_held = |member: &Member| member.hot.held_by == Some(policy) && member.hot.held_at >= since;
+        let is_excluded = |member: &Member| {
+            let hot = &member.hot;
+            let is_affected = hot.standing.is_excluded() || hot.standing == Standing::Probation;
+            is_affected && hot.excluded_at >= since && (member.profile.decided_by == Some(policy) || was_held(member))
+        };
+
+        self.members
+            .iter()
+            .filter(|(_, member)| is_excluded(member) || was_held(member))
+            .map(|(node, member)| (*node, is_excluded(member)))
+            .collect()
+    }
+
     /// Undoes the exclusions by a policy since a round. Members that the policy excluded return to good standing, even
     /// if they are already on probation. If a guardrail held the policy's request, and another policy then excluded the
     /// member, that exclusion is undone as well. A member whose exclusion was only held keeps its standing. All these
@@ -261,20 +283,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let was_held = |member: &Member| member.hot.held_by == Some(policy) && member.hot.held_at >= since;
-        let is_excluded = |member: &Member| {
-            let hot = &member.hot;
-            let is_affected = hot.standing.is_excluded() || hot.standing == Standing::Probation;
-            is_affected && hot.excluded_at >= since && (member.profile.decided_by == Some(policy) || was_held(member))
-        };
-
-        let affected: Vec<(NodeId, bool)> = self
-            .members
-            .iter()
-            .filter(|(_, member)| is_excluded(member) || was_held(member))
-            .map(|(node, member)| (*node, is_excluded(member)))
-            .collect();
-
+        let affected = self.affected_by_policy(policy, since);
         for (node, is_excluded) in &affected {
             let Some(member) = self.members.get(node) else { continue };
             if *is_excluded {
@@ -371,3 +380,6 @@ impl State {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,7 @@
 //! `bans`: shows, adds and lifts bans.
 
+mod selection;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::request::{BanBody, LiftBody};
@@ -11,13 +13,13 @@ use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::pages::{Listing, PageOptions};
-use commands::options::resolve;
 use commands::options::source::ReadOptions;
 use commands::options::values::reason;
 use commands::options::values::time_ms;
 use commands::text::{Columns, field, name_or_key, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
+use selection::{Keys, Selection};
 use serde_json::Value;
 
 use super::find_policy::find_policy;
@@ -26,7 +28,7 @@ use super::units::{interval_ms, rounds_for, settled_round};
 /// Number of nodes that a cure names.
 const NAMED_NODES: usize = 3;
 
-/// Show bans; ban a node, or lift bans
+/// Show bans; ban nodes, or lift bans
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -113,20 +115,24 @@ fn bans_text(answer: &view::Bans) -> String {
     columns.text("no node was banned")
 }
 
-/// Ban a node
+/// Ban nodes
+///
+/// All are banned, or none. A node that is banned already gets the new end, even if that is earlier. For several nodes
+/// or a label, the command shows the nodes, and asks first.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward bans add follower-3 --for 1h --reason \"asked to leave\"")]
+#[command(after_help = "Examples:
+  pingward bans add follower-3 follower-4 --for 1h --reason \"asked to leave\"
+  pingward bans add --label provider=host07 --for 1d --reason \"altered files\" --dry-run")]
 pub struct BanAdd {
-    /// The node's key, at least 8 digits of it, or its name
-    node: String,
+    #[command(flatten)]
+    selection: Selection,
     /// Length of the ban, such as 30m or 7d; it is rounded up to whole rounds
     #[arg(long = "for", value_name = "DURATION", value_parser = duration_ms, required_unless_present = "rounds")]
     duration: Option<u64>,
     /// Length of the ban in rounds, instead of --for
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "duration")]
     rounds: Option<u64>,
-    /// Reason, also shown to the node
+    /// Reason, also shown to the nodes
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]
@@ -136,15 +142,23 @@ pub struct BanAdd {
 impl BanAdd {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
-        let node = resolve::node(&api, &self.node).await?;
         let rounds = match self.duration {
             Some(ms) => rounds_for(&api, ms).await?,
             None => self.rounds.unwrap_or_default(),
         };
 
-        let body = BanBody { node: node.to_string(), rounds, reason: self.reason, dry_run: false };
+        let question = |nodes: &str| format!("Ban {nodes} for {}?", pluralize(&rounds, "round", "rounds"));
+        let Keys { node, nodes } = self.selection.confirm(&api, self.connection.output, question).await?;
+
+        let dry_run = self.selection.dry_run;
+        let body = BanBody { node, nodes, rounds, reason: self.reason, dry_run };
         let message = |answer: &Banned| {
-            format!("banned {} through round {}, until about {}", self.node, answer.until_round, time(answer.until_ms))
+            let verb = if dry_run { "this would ban" } else { "banned" };
+            let nodes = match answer.changed {
+                Some(count) => pluralize(&count, "node", "nodes"),
+                None => self.selection.only_name().unwrap_or_default().into(),
+            };
+            format!("{verb} {nodes} through round {}, until about {}", answer.until_round, time(answer.until_ms))
         };
         let Err(failure) = self.connection.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await else {
             return Ok(());
@@ -158,20 +172,24 @@ impl BanAdd {
     }
 }
 
-/// Lift a node's ban, or all bans and suspensions of a policy since a round
+/// Lift the bans of nodes, or all bans and suspensions of a policy since a round
 ///
 /// The nodes return to good standing, and their strikes and ban policy memory are cleared. Banned nodes return when
-/// they next connect to a super, and those from a list when the round ends.
+/// they next connect to a super, and those from a list when the round ends. For several nodes or a label, the command
+/// shows the nodes, and asks first.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward bans lift follower-3 --reason \"back in order\"
-  pingward bans lift --policy 8a88e3dd --from 2h --reason \"the policy was wrong\"")]
+#[command(
+    mut_arg("nodes", |nodes| nodes.required_unless_present("policy")),
+    after_help = "Examples:
+  pingward bans lift follower-3 follower-4 --reason \"back in order\"
+  pingward bans lift --label provider=host07 --reason \"the provider is back\"
+  pingward bans lift --policy 8a88e3dd --from 2h --reason \"the policy was wrong\""
+)]
 pub struct BanLift {
-    /// The node's key, at least 8 digits of it, or its name
-    #[arg(required_unless_present = "policy", conflicts_with = "policy")]
-    node: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
     /// Lift the decisions of this policy: its digest, at least 8 digits of it, or a name, which means the one staged last
-    #[arg(long, value_name = "DIGEST", requires = "since")]
+    #[arg(long, value_name = "DIGEST", requires = "since", conflicts_with_all = ["nodes", "label"])]
     policy: Option<String>,
     /// Lift decisions from this round or time on, or those of the last minutes, hours or days, such as 2h
     #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION|TIME", value_parser = start, requires = "policy")]
@@ -201,9 +219,12 @@ fn start(text: &str) -> Result<Start, &'static str> {
 impl BanLift {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
-        let (node, policy) = match (&self.node, &self.policy) {
-            (Some(node), _) => (Some(resolve::node(&api, node).await?.to_string()), None),
-            (None, policy) => (None, Some(resolve_policy(&api, policy.as_deref().unwrap_or_default()).await?)),
+        let (keys, policy) = match &self.policy {
+            Some(policy) => (Keys::default(), Some(resolve_policy(&api, policy).await?)),
+            None => {
+                let question = |nodes: &str| format!("Give {nodes} a good standing, and clear their strikes?");
+                (self.selection.confirm(&api, self.connection.output, question).await?, None)
+            }
         };
         let since = match self.since.filter(|_| policy.is_some()) {
             None => None,
@@ -212,12 +233,15 @@ impl BanLift {
             Some(Start::AtMs(ms)) => Some(first_round_since(&api, ms).await?),
         };
 
-        let body = LiftBody { node, nodes: None, policy, since, reason: self.reason };
+        let dry_run = self.selection.dry_run;
+        let body = LiftBody { node: keys.node, nodes: keys.nodes, policy, since, reason: self.reason, dry_run };
         let message = |answer: &Changed| {
             let nodes = pluralize(&answer.changed, "node", "nodes");
+            let verb = if dry_run { "this would lift" } else { "lifted" };
             // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
             match since {
-                Some(round) => format!("lifted this policy's suspensions and bans: {nodes}, from round {round} on"),
+                Some(round) => format!("{verb} this policy's suspensions and bans: {nodes}, from round {round} on"),
+                None if dry_run => format!("this would give {nodes} a good standing"),
                 None => format!("lifted: good standing for {nodes}"),
             }
         };

@@ -61,8 +61,12 @@ pub struct Accepted {
 /// A ban that was set.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Banned {
-    /// Public key of the member.
-    pub node: String,
+    /// Public key of the member; absent if the request has `nodes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// Number of banned members; absent unless the request has `nodes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed: Option<u64>,
     /// Last round of the ban.
     pub until_round: u64,
     /// Estimated end of that round, ms since 1970.

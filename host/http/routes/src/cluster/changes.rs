@@ -19,8 +19,8 @@ use crate::short_ids::{Origin, find_node};
 
 /// Maximum number of rows that are read for one page.
 const MAX_ROWS_READ: usize = 10_000;
-/// This many members in a table of labels count as one of those rows.
-const TABLE_MEMBERS_PER_ROW: usize = 100;
+/// This many members in an operation count as one of those rows.
+const MEMBERS_PER_ROW: usize = 100;
 /// Rows that are read at once for a node. Each can stand for a large table.
 const NODE_BATCH_ROWS: usize = 25;
 /// A node rarely has more than one line in a compensation.
@@ -34,8 +34,9 @@ list_query! {
         pub topic: Option<String>,
         /// Only changes with this `kind`, such as `rollback`.
         pub kind: Option<String>,
-        /// Only changes that name this node: its key, the first digits, or its name. For a table of labels,
-        /// `text` then has the node's new values, as long as history has them. For a compensation, it has the node's points.
+        /// Only changes that name this node: its key, the first digits, or its name. Tables of labels, and
+        /// bans and lifts of several nodes, are found as long as history has their commands. For a table, `text` then
+        /// has the node's new values, and for a compensation its points.
         pub node: Option<String>,
         /// Only changes with this `author`: an operator's name, or for example `admin token`.
         pub operator: Option<String>,
@@ -56,17 +57,27 @@ struct Filter {
 }
 
 impl Filter {
-    /// The table of labels behind a change, if the query is about a node. The change log has only its first members.
-    fn read_table(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<LabelTable>, StoreError> {
-        if self.keys.is_none() || !matches!(change.about(), Some(ChangeSubject::LabelTable { .. })) {
+    /// The operation behind a change of many members, if the query is about a node. The change log has their number,
+    /// and only the operation names them all.
+    fn read_operation(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<Operation>, StoreError> {
+        use ChangeSubject::{BanSeveral, LabelTable, LiftSeveral};
+
+        if self.keys.is_none() || !matches!(change.about(), Some(LabelTable { .. } | BanSeveral { .. } | LiftSeveral)) {
             return Ok(None);
         }
+        Ok(store.entry(change.index)?.as_ref().and_then(Command::operation).cloned())
+    }
 
-        let command = store.entry(change.index)?;
-        let Some(Operation::SetLabelTable(table)) = command.as_ref().and_then(Command::operation) else {
-            return Ok(None);
-        };
-        Ok(Some(LabelTable::clone(table)))
+    /// The number of members that an operation names, and a remark if the node is among them.
+    fn search_operation(&self, operation: &Operation) -> (usize, Option<String>) {
+        if let Operation::SetLabelTable(table) = operation {
+            (table.rows.len(), self.values_in(table).map(|values| format!("this node: {values}")))
+        } else if let Operation::BanNodes { nodes, .. } | Operation::LiftNodes(nodes) = operation {
+            let is_named = self.all_keys.iter().any(|key| nodes.contains(key));
+            (nodes.len(), is_named.then(|| "this node is one of them".into()))
+        } else {
+            (0, None)
+        }
     }
 
     /// The points that the node got in a compensation. The change log has only the sum, and the ledger has the lines.
@@ -83,7 +94,7 @@ impl Filter {
             points = own.fold(points, |sum, line| sum.plus(line.points));
             after = page.next.filter(|next| next.index == change.index);
         }
-        Ok((points > Points::ZERO).then(|| pluralize(&points, "point", "points")))
+        Ok((points > Points::ZERO).then(|| format!("this node: {}", pluralize(&points, "point", "points"))))
     }
 
     /// Such as `bytes=5, no stake`; `None` if the table does not change the node.
@@ -94,7 +105,7 @@ impl Filter {
         Some(changes.into_iter().map(text).collect::<Vec<_>>().join(", "))
     }
 
-    fn matches(&self, change: &ChangeView, has_values: bool) -> bool {
+    fn matches(&self, change: &ChangeView, has_remark: bool) -> bool {
         let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
         let stored = || [Some(&change.what), change.from.as_ref(), change.to.as_ref()].into_iter().flatten();
 
@@ -114,7 +125,7 @@ impl Filter {
             && kind.as_deref().is_none_or(|kind| change.kind == kind)
             && operator.as_deref().is_none_or(|operator| change.author == operator)
             && routine.is_none_or(|routine| change.routine == routine)
-            && (has_values || self.keys.as_ref().is_none_or(names_node))
+            && (has_remark || self.keys.as_ref().is_none_or(names_node))
             && search.as_deref().is_none_or(has_words)
     }
 }
@@ -187,15 +198,16 @@ fn read_page(
         context.complete(|digest| part.store.past_policy(digest))?;
 
         for change in &rows.items {
-            let table = filter.read_table(&part.store, change)?;
-            read += table.as_ref().map_or(0, |table| table.rows.len() / TABLE_MEMBERS_PER_ROW);
+            let operation = filter.read_operation(&part.store, change)?;
+            let (members, remark) = operation.map_or((0, None), |operation| filter.search_operation(&operation));
+            read += members / MEMBERS_PER_ROW;
 
             let mut view = ChangeView::of(change, &context);
-            let values = table.and_then(|table| filter.values_in(&table)).or(filter.granted_in(&part.store, change)?);
-            if let Some(values) = &values {
-                view.text += &format!("; this node: {values}");
+            let remark = remark.or(filter.granted_in(&part.store, change)?);
+            if let Some(remark) = &remark {
+                view.text += &format!("; {remark}");
             }
-            if filter.matches(&view, values.is_some()) {
+            if filter.matches(&view, remark.is_some()) {
                 found.push(view);
             }
         }

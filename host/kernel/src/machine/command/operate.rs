@@ -141,6 +141,14 @@ pub enum Operation {
         #[n(1)]
         rounds: u64,
     },
+    /// The same as [`Operation::Ban`] for several members: all are banned, or none.
+    #[n(160)]
+    BanNodes {
+        #[n(0)]
+        nodes: Vec<NodeId>,
+        #[n(1)]
+        rounds: u64,
+    },
     /// Restores members to good standing; clears their strikes and the ban policy's memory of them.
     #[n(3)]
     LiftNodes(#[n(0)] Vec<NodeId>),

@@ -360,6 +360,8 @@ features! {
     MissingHistory = 11,
     /// The cluster stores the lines of compensations, and pays each once.
     PaidLines = 11,
+    /// One operation bans several members.
+    GroupBans = 11,
 }
 
 #[cfg(test)]

@@ -102,6 +102,14 @@ pub enum ChangeSubject {
     /// An operator banned a member through a round.
     #[n(3)]
     Ban(#[n(0)] NodeId, #[n(1)] RoundId),
+    /// An operator banned a number of members through a round.
+    #[n(160)]
+    BanSeveral {
+        #[n(0)]
+        members: u64,
+        #[n(1)]
+        until: RoundId,
+    },
     #[n(4)]
     LiftOne(#[n(0)] NodeId),
     #[n(5)]
@@ -261,6 +269,7 @@ impl fmt::Display for ChangeSubject {
             Self::RequestApproved(number) => write!(f, "request {number} approved"),
             Self::Setting(key) => write!(f, "setting {key}"),
             Self::Ban(node, _) | Self::Removal(node) => write!(f, "member {node}"),
+            Self::BanSeveral { members, .. } => write!(f, "bans of members ({members})"),
             Self::LiftOne(_) | Self::LiftSeveral | Self::LiftByPolicy => f.write_str("bans lifted"),
             Self::Objection(node) => write!(f, "objection of {node}"),
             Self::RemovalOfAbsent(_) => f.write_str("members"),

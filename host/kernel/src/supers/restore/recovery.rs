@@ -292,7 +292,7 @@ impl State {
             }
             Recovery::Ban(node, rounds, reason) => {
                 let rounds = self.meta.settings.ban_rounds(*rounds);
-                return self.ban_node(*node, rounds, Decision { reason, ..decision }, fx).is_ok();
+                return self.ban_nodes(&[*node], rounds, Decision { reason, ..decision }, fx).is_ok();
             }
             Recovery::List(change) => {
                 let count = (change.dropped.len() + change.rows.len()) as u64;

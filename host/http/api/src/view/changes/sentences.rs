@@ -39,6 +39,7 @@ impl Sentence {
             S::Setting(key) => settings("setting", format!("set {key}: {from} → {to}")),
 
             S::Ban(node, until) => nodes("ban", format!("banned {node} through round {until}")),
+            S::BanSeveral { members, until } => nodes("ban", format!("banned {members} nodes through round {until}")),
             S::LiftOne(node) => nodes("lift", format!("restored the good standing of {node}")),
             S::LiftSeveral => nodes("lift", format!("lifted bans and suspensions: {to}")),
             S::LiftByPolicy => nodes("lift", format!("lifted the bans and suspensions {from}: {to}")),

@@ -1,0 +1,145 @@
+//! The nodes that `bans add` and `bans lift` change, and the preview of that change.
+
+use api::view::NodeView;
+use clap::Args;
+use commands::client::pages::List;
+use commands::client::{ApiClient, query_parameters};
+use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
+use commands::options::output::OutputOptions;
+use commands::options::resolve;
+use commands::text::{Columns, field, pluralize, short};
+use kernel::base::limits::SELECTED_NODES;
+use kernel::members::labels::LabelFilter;
+
+/// Number of nodes that a preview names.
+const PREVIEWED_NODES: usize = 10;
+/// The order of a preview.
+const STANDINGS: [&str; 5] = ["banned", "suspended", "warned", "probation", "good"];
+
+#[derive(Debug, Args)]
+pub(super) struct Selection {
+    /// The nodes: each one's key, at least 8 digits of it, or its name
+    #[arg(value_name = "NODE", required_unless_present = "label", conflicts_with = "label")]
+    nodes: Vec<String>,
+    /// Select all nodes with this label, as `pingward nodes` does; if you repeat the option, all must match
+    #[arg(long, value_name = "KEY=VALUE")]
+    label: Vec<LabelFilter>,
+    /// Show what would change, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
+}
+
+/// The selected nodes, as the fields of a request.
+#[derive(Default)]
+pub(super) struct Keys {
+    pub node: Option<String>,
+    pub nodes: Option<Vec<String>>,
+}
+
+impl Selection {
+    /// The name as it was typed, if the selection is one named node.
+    pub(super) fn only_name(&self) -> Option<&str> {
+        if let [name] = self.nodes.as_slice() { Some(name) } else { None }
+    }
+
+    /// Finds the nodes. Unless one node is named, it shows them, and asks the question about their number.
+    pub(super) async fn confirm(
+        &self,
+        api: &ApiClient,
+        output: OutputOptions,
+        question: impl FnOnce(&str) -> String,
+    ) -> Result<Keys, Failure> {
+        if let Some(name) = self.only_name() {
+            return Ok(Keys { node: Some(resolve::node(api, name).await?.to_string()), nodes: None });
+        }
+
+        let nodes = self.find(api).await?;
+        if self.dry_run {
+            output.explain(&preview_text(&nodes))?;
+        } else {
+            self.confirm.preview(output, &preview_text(&nodes))?;
+            self.confirm.ask(&question(&pluralize(&nodes.len(), "node", "nodes")))?;
+        }
+
+        // The request names the nodes of the preview, so a node that gets the label meanwhile is not changed.
+        Ok(Keys { node: None, nodes: Some(nodes.into_iter().map(|node| node.node).collect()) })
+    }
+
+    async fn find(&self, api: &ApiClient) -> Result<Vec<NodeView>, Failure> {
+        let label = LabelFilter::parameter(&self.label);
+        let nodes = if label.is_some() {
+            let list = List::new(api, "/v1/nodes", "nodes").with(&query_parameters(&[("label", &label)]));
+            list.read_all::<NodeView>().await?.0
+        } else {
+            resolve::nodes(api, &self.nodes).await?
+        };
+
+        if nodes.is_empty() {
+            let labels: Vec<String> = self.label.iter().map(ToString::to_string).collect();
+            let message = format!("no node has the label {}", labels.join(" and "));
+            return Err(Failure::new(message, "`pingward nodes NODE` shows the labels of a node"));
+        }
+        if nodes.len() > SELECTED_NODES {
+            let message =
+                format!("{} nodes are selected, and one command changes at most {SELECTED_NODES}", nodes.len());
+            return Err(Failure::new(message, "select fewer nodes, for example with another --label"));
+        }
+        Ok(nodes)
+    }
+}
+
+/// The standing by which `nodes --standing` selects a node; `None` if it is no member.
+fn standing(node: &NodeView) -> Option<&str> {
+    match (node.ban_ended, node.banned) {
+        (true, _) => Some("probation"),
+        (false, true) => Some("banned"),
+        (false, false) => node.standing.as_deref(),
+    }
+}
+
+/// The first nodes, those with the worst standing first, and the number of all nodes in each standing.
+fn preview_text(nodes: &[NodeView]) -> String {
+    let mut sorted = api::text::by_name(nodes, |node| node.name.as_deref());
+    sorted.sort_by_key(|node| STANDINGS.iter().position(|it| standing(node) == Some(*it)));
+
+    let mut columns = Columns::new(&["name", "key", "standing"]);
+    for node in sorted.iter().take(PREVIEWED_NODES) {
+        columns.row([field(&node.name), short(&node.node), field(&standing(node).map(String::from))]);
+    }
+    let more = match nodes.len().saturating_sub(PREVIEWED_NODES) {
+        0 => String::new(),
+        more => format!("and {more} more\n"),
+    };
+
+    let count_text = |name: &str| {
+        let count = nodes.iter().filter(|node| standing(node) == Some(name)).count();
+        (count > 0).then(|| format!("{count} {name}"))
+    };
+    let counts: Vec<String> = STANDINGS.into_iter().filter_map(count_text).collect();
+    format!("{}{more}{}: {}\n", columns.text(""), pluralize(&nodes.len(), "node", "nodes"), counts.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preview_is_short_and_ends_with_the_number_in_each_standing() {
+        // A listed member serves its ban as a suspension.
+        let node = |number: usize| NodeView {
+            node: format!("{number:08}"),
+            name: Some(format!("m{number}")),
+            standing: Some(if number < 20 { "good" } else { "suspended" }.into()),
+            banned: number >= 20,
+            ..NodeView::default()
+        };
+        let text = preview_text(&(0..500).map(node).collect::<Vec<_>>());
+
+        assert_eq!(text.lines().count(), PREVIEWED_NODES + 3);
+        assert!(text.lines().skip(1).take(PREVIEWED_NODES).all(|line| line.ends_with("banned")), "{text}");
+        assert!(text.ends_with("and 490 more\n500 nodes: 480 banned, 20 good\n"), "{text}");
+    }
+}
