@@ -71,3 +71,17 @@ async fn a_name_stands_for_a_key_while_only_one_node_has_it() {
     assert_eq!((several.code().as_str(), several.json()["candidates"].as_array().unwrap().len()), ("bad_json", 2));
     assert_eq!(rig.read(&format!("/v1/nodes/{}", &id(2)[..8])).await["node"], id(2), "a name hides no key");
 }
+
+#[tokio::test]
+async fn a_wildcard_selects_a_part_of_a_name() {
+    let rig = Rig::new().await.with_followers(2).await;
+    for (name, expected) in [
+        ("follower*", json!(["follower-1", "follower-2"])),
+        ("*-1", json!(["follower-1", "super-1"])),
+        ("*up*", json!(["super-1"])),
+        ("follower", json!([])),
+    ] {
+        let found = rig.read(&format!("/v1/nodes?sort=name&name={name}")).await;
+        assert_eq!(super::rig::column(&found["nodes"], "name"), expected, "{name}");
+    }
+}

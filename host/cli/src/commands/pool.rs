@@ -19,6 +19,8 @@ use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, pluralize, short, time};
 use selection::{Selection, with_upgrade_hint};
 
+/// Number of nodes that a terminal shows, as in `pingward nodes`.
+const TERMINAL_ROWS: usize = 100;
 const OFF: &str = "checks are off";
 const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode observe`";
 const STALE: &str = "the super has no leader, or settles no rounds";
@@ -58,11 +60,12 @@ impl Pool {
             return watch.run().await;
         }
         let answer = self.source.api()?.get(&self.selection.route()).await.map_err(with_upgrade_hint)?;
-        self.source.output().show(&answer, |pool| pool_text(pool, &self.selection))
+        let output = self.source.output();
+        output.show(&answer, |pool| pool_text(pool, &self.selection, output.limit(None, TERMINAL_ROWS)))
     }
 }
 
-fn pool_text(pool: &PoolView, selection: &Selection) -> String {
+fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> String {
     let remark = match (pool.state, &pool.old) {
         (PoolState::Off, _) => return format!("the pool is empty, because {OFF}; {OFF_HINT}\n"),
         (PoolState::Stale, Some(old)) => {
@@ -85,7 +88,8 @@ fn pool_text(pool: &PoolView, selection: &Selection) -> String {
     }
 
     let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
-    for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()) {
+    let shown = limit.unwrap_or(usize::MAX);
+    for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()).into_iter().take(shown) {
         columns.row([
             field(&entry.name),
             short(&entry.node),
@@ -97,12 +101,16 @@ fn pool_text(pool: &PoolView, selection: &Selection) -> String {
         ]);
     }
 
+    let more = match pool.entries.len().saturating_sub(shown) {
+        0 => String::new(),
+        more => format!("and {more} more; a pipe or --json gets all\n"),
+    };
     let members = pluralize(&pool.entries.len(), "node", "nodes");
     let old = match pool.entries.iter().filter(|entry| entry.old).count() {
         0 => String::new(),
         count => format!(", {count} of them without a current pass"),
     };
-    format!("{}{members}{scope} after round {}{old}\n{remark}", columns.text(""), pool.round)
+    format!("{}{more}{members}{scope} after round {}{old}\n{remark}", columns.text(""), pool.round)
 }
 
 #[cfg(test)]

@@ -86,6 +86,13 @@ pub struct Shown {
     pub fields: Map<String, Value>,
 }
 
+impl Shown {
+    /// Whether the list has no other items.
+    pub fn is_whole(&self) -> bool {
+        ["next", "previous"].iter().all(|link| self.fields.get(*link).is_none_or(Value::is_null))
+    }
+}
+
 impl PageOptions {
     fn position(&self) -> Position {
         match (&self.after, &self.before) {
@@ -154,7 +161,7 @@ pub(crate) async fn print_selection(
 /// Says how long a shortened list is, and how to go on.
 async fn print_notes(list: &List<'_>, order: Option<&str>, shown: &Shown) -> Result<(), Failure> {
     let links = Page { items: Vec::new(), fields: shown.fields.clone() };
-    if links.next().or_else(|| links.previous()).is_some() {
+    if !shown.is_whole() {
         note_shortened(shown.count, &total_text(list, &links, shown.count).await?);
     }
 

@@ -24,6 +24,9 @@ use crate::options::pages::{Listing, PageOptions};
 use crate::options::source::ReadOptions;
 use crate::text::note;
 
+/// A table with more nodes than one can count at a glance ends with their number.
+const COUNTABLE_NODES: usize = 20;
+
 /// Show the nodes, or one of them with its strikes and checks
 #[derive(Debug, Args)]
 #[command(
@@ -34,6 +37,7 @@ use crate::text::note;
   pingward nodes --state not_up
   pingward nodes --open --standing warned
   pingward nodes --role validator
+  pingward nodes --name '*.example.org'
   pingward nodes --list mirrors --label country=DE
   pingward nodes --sort=-joined_round
   pingward nodes --sort=-down_6h_percent
@@ -57,7 +61,7 @@ pub struct Nodes {
         default_missing_value = "true"
     )]
     open: Option<bool>,
-    /// Show only nodes in this state; not_up shows all that do not serve, and banned all whose ban is in force
+    /// Show only nodes in this state; not_up shows all that do not serve, idle all that serve without traffic, and banned all whose ban is in force
     #[arg(long, value_name = "STATE", value_parser = PossibleValuesParser::new(StateFilter::codes()))]
     state: Option<String>,
     /// Show only nodes with this standing
@@ -66,7 +70,7 @@ pub struct Nodes {
     /// Show only nodes with this role
     #[arg(long, value_name = "ROLE", value_parser = config::Role::NAMES)]
     role: Option<String>,
-    /// Show only nodes with this display name; several nodes can have the same
+    /// Show only nodes with this display name; a `*` at its start or end stands for any text
     #[arg(long, value_name = "NAME", value_parser = display_name)]
     name: Option<String>,
     /// Show only the nodes of this list, also the dropped ones
@@ -149,7 +153,17 @@ impl Nodes {
         let sort = self.sort.as_deref();
         let listing =
             Listing::new(List::new(&api, "/v1/nodes", "nodes").with(&self.filters()), output).sorted(sort, orders);
-        self.page.show(listing, |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort)).await?;
+        let shown = self.page.show(listing, |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort)).await?;
+
+        if is_table && shown.is_whole() && shown.count > COUNTABLE_NODES {
+            note(&format!("{} nodes", shown.count));
+        }
+        if is_table
+            && shown.count == 0
+            && let Some(name) = self.name.as_ref().filter(|name| !name.contains('*'))
+        {
+            note(&format!("to find a part of a name, use `--name '*{name}*'`"));
+        }
 
         // A dead follower is soon `banned`, so this state alone can look like good news.
         if is_table && self.state.as_deref().and_then(StateFilter::parse) == Some(StateFilter::Is(NodeState::Down)) {
@@ -163,8 +177,12 @@ impl Nodes {
 }
 
 fn display_name(text: &str) -> Result<String, String> {
-    let hint = "a name has at most 32 of a-z, 0-9 and -, or is a host name in lower case";
-    if is_member_name(text) { Ok(text.into()) } else { Err(hint.into()) }
+    let part = text.trim_matches('*');
+    let is_in_names = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
+    let is_pattern = part != text && part.bytes().all(is_in_names);
+
+    let hint = "a name has at most 32 of a-z, 0-9 and -, or is a host name in lower case; a `*` can begin or end it";
+    if is_pattern || is_member_name(text) { Ok(text.into()) } else { Err(hint.into()) }
 }
 
 /// Parses a field to sort by. The node knows which ones are possible.
@@ -177,6 +195,12 @@ fn sort_field(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_can_begin_or_end_with_a_wildcard() {
+        assert!(["home-1", "home-*", "*.org", "*07*"].iter().all(|text| display_name(text).is_ok()));
+        assert!(["a*b", "*A*", "a b*"].iter().all(|text| display_name(text).is_err()));
+    }
 
     #[test]
     fn filters_are_escaped_for_the_query() {

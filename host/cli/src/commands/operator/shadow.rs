@@ -15,6 +15,9 @@ use super::activate::handover_text;
 use super::find_policy::find_policy;
 use super::stage::policies_of_slot;
 
+/// Number of nodes in the table of differences. More would push the totals off the screen.
+const SHOWN_NODES: usize = 20;
+
 /// Run a staged policy beside the active one, without effect, and compare their decisions
 ///
 /// With a digest, the shadow starts in the next round, with its own points and standings. With a slot, this command
@@ -130,7 +133,7 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
 
 /// The nodes for which the shadow decides differently.
 fn members_text(shadow: &ShadowView) -> String {
-    let members = &shadow.members;
+    let members = shadow.members.get(..SHOWN_NODES).unwrap_or(&shadow.members);
     if members.is_empty() {
         return "no node would get other points or another standing\n".into();
     }
@@ -172,7 +175,9 @@ fn members_text(shadow: &ShadowView) -> String {
 
     let all = shadow.members_otherwise;
     if all > members.len() as u64 {
-        text.push_str(&format!("and {} more\n", all - members.len() as u64));
+        let listed = shadow.members.len();
+        let hint = if listed > members.len() { format!("; --json lists {listed} nodes") } else { String::new() };
+        text.push_str(&format!("and {} more{hint}\n", all - members.len() as u64));
     }
     text
 }
@@ -204,6 +209,13 @@ mod tests {
              8a88e3dd  follower-1  11           warned    banned           20      0              too many misses\n\
              and 1 more\n"
         );
+
+        let mut long = shadow.clone();
+        long["members"] = vec![shadow["members"][0].clone(); 800].into();
+        long["members_otherwise"] = json!(900);
+        let text = shadow_text(Slot::Ban, Some(&decode(&long).unwrap()));
+        assert_eq!(text.lines().count(), SHOWN_NODES + 6);
+        assert!(text.ends_with("and 880 more; --json lists 800 nodes\n"), "{text}");
 
         shadow["members"][0]["unseen_rounds"] = json!(40);
         let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));

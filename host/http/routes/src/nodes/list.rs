@@ -37,7 +37,7 @@ list_query! {
         /// Only the nodes of this owner key, 64 hex digits.
         #[param(value_type = Option<String>)]
         pub owner: Option<OwnerFilter>,
-        /// Only nodes with this display name.
+        /// Only nodes with this display name. A `*` at its start or end stands for any text.
         pub name: Option<String>,
         /// Only nodes with this label, such as `country=DE`. Join several with `;`; all must match. Of values with commas, any
         /// can match.
@@ -46,7 +46,7 @@ list_query! {
         /// Only the nodes of the list with this name, also the dropped ones.
         pub list: Option<String>,
         /// Only members in this state, such as `up`, `no_traffic` or `down`. `not_up` selects all that do not serve,
-        /// and `banned` all whose field `banned` is true.
+        /// `idle` all that serve without traffic, and `banned` all whose field `banned` is true.
         pub state: Option<String>,
         /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`. `banned` selects the same
         /// nodes as in `state`. A node whose ban is over is under `probation`.
@@ -200,7 +200,7 @@ impl NodesQuery {
             StateFilter::parse(code).zip(member).is_some_and(|(filter, member)| filter.selects(node, member, state))
         };
 
-        self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
+        self.name.as_ref().is_none_or(|wanted| has_name(row.name(), wanted))
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
             && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
             && self.label.as_ref().is_none_or(|wanted| member.is_some_and(|member| wanted.matches(member)))
@@ -217,6 +217,18 @@ impl NodesQuery {
         check_word("standing", self.standing.as_deref(), &STANDINGS)?;
         check_word("role", self.role.as_deref(), &Role::NAMES)
     }
+}
+
+/// Whether the parameter `name` selects a name. No name has a `*`.
+fn has_name(name: &str, wanted: &str) -> bool {
+    let part = wanted.trim_matches('*');
+    let is_match = match (wanted.starts_with('*'), wanted.ends_with('*')) {
+        (true, true) => name.contains(part),
+        (true, false) => name.ends_with(part),
+        (false, true) => name.starts_with(part),
+        (false, false) => name == part,
+    };
+    is_match && !name.is_empty()
 }
 
 /// Checks that a parameter of a query is one of these words.
