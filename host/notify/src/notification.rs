@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use api::text::{after_standing, format_utc, node_page};
-use api::view::{Cause, ListMembership, NodeState, OutageView};
+use api::view::{Cause, GroupCount, ListMembership, NodeState, OutageView};
 use config::Kind;
 use kernel::base::plain;
 use kernel::{Digest, NodeId, Standing};
@@ -30,6 +30,9 @@ pub struct Notification {
     pub list: Option<ListMembership>,
     /// The URL of the node's service, if the sender knows it.
     pub url: Option<String>,
+    /// The node's groups on the first page, with their numbers in that round. Only supers know them.
+    #[serde(default)]
+    pub groups: Vec<GroupCount>,
     /// The node's state, if this is about an outage.
     pub state: Option<NodeState>,
     /// The outage that began or ended.
@@ -119,6 +122,7 @@ impl Notification {
             link: None,
             list: None,
             url: None,
+            groups: Vec::new(),
             state: None,
             outage: None,
             is_symptom: false,

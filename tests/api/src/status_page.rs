@@ -88,6 +88,15 @@ async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
     let groups: Vec<_> = page["groups"].as_array().unwrap().iter().map(counts).collect();
     assert_eq!(json!(groups), json!([["AT", 1, 1], ["CH", 0, 1], ["DE", 1, 2], [null, 0, 21]]));
     assert_eq!(column(&page["groups"], "health"), json!(["healthy", "down", "degraded", "down"]));
+    assert_eq!(page["troubled_groups"], json!([]), "one failing node makes no troubled group");
+
+    for (node, country) in [(3, "FR"), (4, "FR"), (5, "IT"), (6, "IT"), (7, "IT")] {
+        rig.decide(Operation::SetLabels { node: key(node).id(), labels: vec![("country".into(), country.into())] })
+            .await;
+    }
+    let page = rig.read("/v1/page/nodes").await;
+    assert_eq!(column(&page["troubled_groups"], "value"), json!(["IT", "FR"]));
+    assert!(page["troubled_groups"][0]["since_ms"].is_u64(), "{page}");
 }
 
 #[tokio::test]

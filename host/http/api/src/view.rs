@@ -26,6 +26,7 @@ mod ledger;
 mod lists;
 mod missing_records;
 mod node_detail;
+mod node_groups;
 mod nodes;
 mod operators;
 mod outages;
@@ -89,6 +90,7 @@ pub use lists::{
 };
 pub use missing_records::MissingRecords;
 pub use node_detail::{BanNow, NodeDetail};
+pub use node_groups::{GroupCount, GroupTallies, GroupTally, NodeGroup, OutageStart, since_clause};
 pub use nodes::{
     NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, last_success_ms, other_view,
     points_of,

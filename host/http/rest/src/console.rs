@@ -77,6 +77,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/navigation.js",
     "parts/node-actions.js",
     "parts/node-folds.js",
+    "parts/node-groups.js",
     "parts/node-picker.js",
     "parts/node-rounds.js",
     "parts/node-state.js",

@@ -1,7 +1,7 @@
 use std::cell::RefCell;
 use std::future::ready;
 
-use api::view::{Cause, CauseKind, NodeState, OutageView};
+use api::view::{Cause, CauseKind, GroupCount, NodeState, OutageView};
 use config::Audience;
 use kernel::base::random::Random;
 use kernel::{NodeId, Standing};
@@ -166,6 +166,28 @@ async fn thousands_of_nodes_are_one_message_with_all_names_that_fit() {
     let mail = messages[0].text(MAIL_BYTES);
     assert_eq!(mail.matches("mirror-").count(), 5_000);
     assert!(mail.lines().all(|line| line.len() < 998));
+}
+
+#[test]
+fn many_nodes_begin_with_their_groups_and_the_time_at_which_most_failed() {
+    let failed = |number: u16| {
+        let (value, up, round) = if number < 6 { ("host12", 494, 1) } else { ("host07", 0, 6) };
+        let mut down = down(number, "answered 404");
+        down.groups = vec![GroupCount { label: "provider".into(), value: value.into(), up, total: 500 }];
+        let outage = down.outage.as_mut().unwrap();
+        outage.round = round;
+        outage.from_ms = round * 20_000;
+        down
+    };
+    let text = |count: u16| {
+        Message { notifications: (0..count).map(failed).collect(), ..Message::default() }.text(CONTENT_BYTES)
+    };
+
+    let expected = "pingward: 506 nodes are down (most since 1970-01-01 00:02:00Z):
+provider host07: 0 of 500 up (since 1970-01-01 00:02:00Z)
+- failed its check: answered 404 (506): mirror-0, ";
+    assert!(text(506).starts_with(expected) && text(506).len() <= CONTENT_BYTES, "{}", text(506));
+    assert!(!text(20).contains("provider"), "{}", text(20));
 }
 
 #[test]

@@ -1,9 +1,11 @@
-//! The text of a message. Like changes of many nodes are one paragraph, which names the nodes by cause.
+//! The text of a message. Like changes of many nodes are one paragraph, which names the nodes by cause. If they
+//! are too many to read, their groups come first.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::text::{by_name, format_utc};
+use api::view::{GroupCount, OutageStart, since_clause};
 use kernel::base::format::format_duration;
 use kernel::base::plain;
 
@@ -16,6 +18,9 @@ const GROUP_BYTES: usize = 400;
 /// Further causes in a paragraph share a line, so that they do not displace the names.
 const CAUSES: usize = 8;
 const CAUSE_BYTES: usize = 200;
+/// A paragraph about more nodes than this begins with their groups.
+const READABLE_NAMES: usize = 20;
+const NAMED_GROUPS: usize = 5;
 /// Mail servers refuse lines of 1,000 bytes.
 const LINE_BYTES: usize = 900;
 /// Enough for "and 20000 more:".
@@ -109,7 +114,15 @@ impl<'a> Paragraph<'a> {
         let mut text =
             format!("{PREFIX}{} nodes {}{}:", self.all.len(), self.predicate(), self.time().unwrap_or_default());
 
-        let fixed_bytes = text.len() + MORE_BYTES + link.as_ref().map_or(0, String::len);
+        let end_bytes = MORE_BYTES + link.as_ref().map_or(0, String::len);
+        for line in self.group_lines() {
+            if text.len() + line.len() + end_bytes > max_bytes {
+                break;
+            }
+            text += &line;
+        }
+
+        let fixed_bytes = text.len() + end_bytes;
         let (names, named) = fill(&self.causes(), max_bytes.saturating_sub(fixed_bytes));
         text += &names;
         if named < self.all.len() {
@@ -132,12 +145,42 @@ impl<'a> Paragraph<'a> {
     fn time(&self) -> Option<String> {
         let outages = self.all.iter().filter_map(|one| one.outage.as_ref()).filter(|outage| !outage.never_served);
         match self.first.kind {
-            Kind::Down => Some(format!(" (since {})", format_utc(outages.map(|outage| outage.from_ms).min()?))),
+            Kind::Down => {
+                let since_ms = failed_since_ms(&self.all)?;
+                let most = if outages.map(|outage| outage.from_ms).min()? < since_ms { "most " } else { "" };
+                Some(format!(" ({most}since {})", format_utc(since_ms)))
+            }
             Kind::Up => {
                 Some(format!(" after up to {}", format_duration(outages.map(|outage| outage.duration_ms).max()?)))
             }
             _ => None,
         }
+    }
+
+    /// A line for each group that has a notable part of the nodes, the largest part first.
+    fn group_lines(&self) -> Vec<String> {
+        if self.all.len() <= READABLE_NAMES {
+            return Vec::new();
+        }
+
+        let mut by_value = BTreeMap::<&str, (&GroupCount, Vec<&Notification>)>::new();
+        for one in self.all.iter().copied() {
+            for group in &one.groups {
+                let (latest, nodes) = by_value.entry(&group.value).or_insert((group, Vec::new()));
+                *latest = group;
+                nodes.push(one);
+            }
+        }
+
+        // In a large network, single nodes of other groups fail at the same time.
+        let mut groups = Vec::from_iter(by_value.into_values().filter(|(_, nodes)| 20 * nodes.len() >= self.all.len()));
+        groups.sort_by_key(|(_, nodes)| Reverse(nodes.len()));
+
+        let line = |(group, nodes): &(&GroupCount, Vec<&Notification>)| {
+            let since_ms = failed_since_ms(nodes).filter(|_| self.first.kind == Kind::Down);
+            format!("\n{}{}", plain::for_chat(&group.to_string()), since_clause(since_ms))
+        };
+        groups.iter().take(NAMED_GROUPS).map(line).collect()
     }
 
     /// The advice, if it is the same for all.
@@ -179,6 +222,13 @@ impl<'a> Paragraph<'a> {
         }
         causes
     }
+}
+
+/// When most of these nodes stopped serving, ms since 1970.
+fn failed_since_ms(notifications: &[&Notification]) -> Option<u64> {
+    let outages = notifications.iter().filter_map(|one| one.outage.as_ref()).filter(|outage| !outage.never_served);
+    let starts = outages.map(|outage| OutageStart { from_ms: outage.from_ms, round: outage.round });
+    OutageStart::of_most(&Vec::from_iter(starts))
 }
 
 struct NamesOfCause {

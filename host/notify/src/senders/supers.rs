@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use api::events::{EventKind, WarningEvent};
 use api::kinds::OwnerEventKind;
 use api::text::format_utc;
-use api::view::{Cause, MoveView, OwnerEvent, name_of, successor};
+use api::view::{Cause, GroupTallies, MoveView, OwnerEvent, name_of, successor};
 use kernel::members::Member;
 use kernel::round::Presence;
-use kernel::{NodeId, Standing, State};
+use kernel::{NodeId, RoundId, Standing, State};
 use rest::bus::Event;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,9 @@ pub struct ReportedMembers {
     /// Whether the file may be out of date. Comparing it in each round would be slow during a large outage.
     #[serde(skip)]
     pub is_unsaved: bool,
+    /// The groups in one round. Counting them for each of thousands of notifications would be slow.
+    #[serde(skip)]
+    groups: Option<(RoundId, GroupTallies)>,
 }
 
 impl ReportedMembers {
@@ -57,7 +60,7 @@ impl ReportedMembers {
 
         all.extend(self.outages.update(&readings, round));
         self.is_unsaved |= self.outages.has_changed() || !all.is_empty();
-        all
+        all.into_iter().map(|notification| self.with_groups(notification, state)).collect()
     }
 
     /// The notification about an event. `cause_of` returns what a member is failing at.
@@ -90,7 +93,19 @@ impl ReportedMembers {
         };
 
         self.is_unsaved = true;
-        self.annotated(notification, &node, state)
+        let notification = self.annotated(notification, &node, state)?;
+        Some(self.with_groups(notification, state))
+    }
+
+    fn with_groups(&mut self, notification: Notification, state: &State) -> Notification {
+        let Some(label) = GroupTallies::label(state) else { return notification };
+        let node = notification.node.as_deref().and_then(|key| NodeId::parse_unchecked(key).ok());
+        let Some(member) = node.and_then(|node| state.members.get(&node)) else { return notification };
+
+        let round = state.meta.settled;
+        self.groups.take_if(|(counted, _)| *counted != round);
+        let (_, tallies) = self.groups.get_or_insert_with(|| (round, GroupTallies::of(state)));
+        Notification { groups: tallies.counts_of(member, label), ..notification }
     }
 
     fn annotated(&mut self, notification: Notification, node: &NodeId, state: &State) -> Option<Notification> {

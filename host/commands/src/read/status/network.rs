@@ -1,6 +1,6 @@
 //! What the status of a super says about the whole network: its health, the nodes in trouble, and the pay.
 
-use api::view::{MemberSummary, NetworkHealth, PoliciesView, Rewards, StateView};
+use api::view::{MemberSummary, NetworkHealth, NodeGroup, PoliciesView, Rewards, StateView, since_clause};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -28,6 +28,11 @@ struct Troubles {
     idle: Vec<TroubledNode>,
     #[serde(default)]
     idle_total: usize,
+    group_by: Option<String>,
+    #[serde(default)]
+    troubled_groups: Vec<NodeGroup>,
+    /// `None` from a super that also lacks the filter `idle`.
+    troubled_groups_total: Option<usize>,
 }
 
 #[derive(Deserialize)]
@@ -79,9 +84,37 @@ fn health_text(health: &NetworkHealth) -> String {
 
 impl Troubles {
     fn text(&self) -> String {
-        let not_up = list_text("not up", &self.not_up, self.not_up_total, "pingward nodes --state not_up");
-        let idle = list_text("without traffic", &self.idle, self.idle_total, "pingward nodes");
-        format!("{not_up}{idle}")
+        let idle_state = if self.troubled_groups_total.is_some() { "idle" } else { "no_traffic" };
+        let lists = [
+            ("not up", &self.not_up, self.not_up_total, "pingward nodes --state not_up".to_owned()),
+            ("without traffic", &self.idle, self.idle_total, format!("pingward nodes --state {idle_state}")),
+        ];
+
+        let names_fit = self.not_up_total.max(self.idle_total) <= SHOWN_NODES;
+        if names_fit || self.troubled_groups.is_empty() {
+            return lists.map(|(heading, nodes, total, command)| list_text(heading, nodes, total, &command)).concat();
+        }
+
+        // A few names out of hundreds explain nothing, and would push the groups off the screen.
+        let mut text = self.groups_text();
+        for (heading, _, total, command) in lists.iter().filter(|(_, _, total, _)| *total > 0) {
+            text += &format!("{} {heading}: see `{command}`\n", pluralize(total, "node is", "nodes are"));
+        }
+        text + "\n"
+    }
+
+    fn groups_text(&self) -> String {
+        let label = self.group_by.as_deref().unwrap_or_default();
+        let line = |group: &NodeGroup| {
+            let idle = if group.idle > 0 { format!(", {} without traffic", group.idle) } else { String::new() };
+            Some(sentence(&format!("{}{idle}{}", group.count(label)?, since_clause(group.since_ms)), 2))
+        };
+        let lines: String = self.troubled_groups.iter().filter_map(line).collect();
+
+        match self.troubled_groups_total.unwrap_or_default().saturating_sub(self.troubled_groups.len()) {
+            0 => lines,
+            count => format!("{lines}and {}\n", pluralize(&count, "other group", "other groups")),
+        }
     }
 }
 
@@ -127,5 +160,29 @@ mod tests {
 
         assert_eq!(text.matches("was not connected").count(), SHOWN_NODES);
         assert!(text.ends_with("and 31 others: see `pingward nodes --state not_up`\n\n"), "{text}");
+    }
+
+    #[test]
+    fn groups_replace_the_names_that_do_not_fit() {
+        let text = |not_up_total: usize, idle_total: usize| {
+            let conditions =
+                json!({ "up": 0, "down": 490, "doubtful": 0, "maintenance": 0, "unobserved": 10, "out": 0 });
+            let group =
+                json!({ "value": "host07", "conditions": conditions, "idle": 0, "health": "down", "since_ms": 0 });
+            let page = json!({
+                "not_up": [{ "node": "8a", "name": "attic", "state": "down" }], "not_up_total": not_up_total,
+                "idle_total": idle_total, "group_by": "provider", "troubled_groups": [group], "troubled_groups_total": 3,
+            });
+            decode::<Troubles>(&page).unwrap().text()
+        };
+
+        let expected = "provider host07: 0 of 500 up (since 1970-01-01 00:00:00Z)
+and 2 other groups
+823 nodes are not up: see `pingward nodes --state not_up`
+1 node is without traffic: see `pingward nodes --state idle`
+
+";
+        assert_eq!(text(823, 1), expected);
+        assert!(text(SHOWN_NODES, 0).contains("attic") && !text(SHOWN_NODES, 0).contains("host07"));
     }
 }

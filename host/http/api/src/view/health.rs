@@ -318,7 +318,11 @@ fn numbers_text(active: &ConditionCounts, serving: u64, pool: Option<PoolHealth>
         |count: u64, what: &str| (count > 0).then(|| format!("{} {what}", pluralize(&count, "other is", "others are")));
     let about_pool = match pool {
         Some(pool) if pool.old.is_some() => Some("users may be sent to nodes that do not work".to_owned()),
-        Some(pool) if pool.size > active.up => Some(count_is(pool.size, "offered to users")),
+        // The pool keeps nodes without a result, so it can exceed the number of observed nodes.
+        Some(pool) if pool.size > active.up => {
+            let are = if pool.size == 1 { "is" } else { "are" };
+            Some(format!("{} of all {} {are} offered to users", pool.size, active.total().max(pool.size)))
+        }
         _ => None,
     };
     let parts = [
@@ -364,6 +368,10 @@ mod tests {
             (
                 text(&[(Up, 8), (Unobserved, 2)], None, None),
                 "seems to be healthy: 8 of 8 nodes are up, and 2 others are without a result.",
+            ),
+            (
+                text(&[(Up, 18), (Down, 1), (Unobserved, 2)], pool(20, None, true), None),
+                "18 of 19 nodes are up, 2 others are without a result, and 20 of all 21 are offered to users.",
             ),
             (text(&[(Up, 1)], pool(1, None, true), None), "is healthy: 1 of 1 node is up."),
             (

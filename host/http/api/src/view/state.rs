@@ -162,6 +162,8 @@ impl NodeState {
 pub enum StateFilter {
     /// The members that belong to the network and did not serve, for any reason.
     NotUp,
+    /// The members that serve, and are banned, suspended or outside of the pool.
+    Idle,
     /// The members in this state. `banned` selects every member whose ban is in force, whatever its state.
     Is(NodeState),
 }
@@ -169,18 +171,21 @@ pub enum StateFilter {
 impl StateFilter {
     /// The word for [`Self::NotUp`] in queries.
     pub const NOT_UP: &'static str = "not_up";
+    /// The word for [`Self::Idle`].
+    pub const IDLE: &'static str = "idle";
 
     /// The words of all filters.
     pub fn codes() -> Vec<String> {
-        std::iter::once(Self::NOT_UP.to_owned()).chain(NodeState::ALL.map(NodeState::code)).collect()
+        [Self::NOT_UP, Self::IDLE].map(str::to_owned).into_iter().chain(NodeState::ALL.map(NodeState::code)).collect()
     }
 
     /// Reads one of [`Self::codes`].
     pub fn parse(code: &str) -> Option<Self> {
-        if code == Self::NOT_UP {
-            return Some(Self::NotUp);
+        match code {
+            Self::NOT_UP => Some(Self::NotUp),
+            Self::IDLE => Some(Self::Idle),
+            _ => NodeState::parse(&code.replace('_', " ")).map(Self::Is),
         }
-        NodeState::parse(&code.replace('_', " ")).map(Self::Is)
     }
 
     /// Whether the filter selects a member.
@@ -189,6 +194,11 @@ impl StateFilter {
             Self::NotUp => {
                 let has_failed = !matches!(cluster.facts_of(member).condition, Condition::Up | Condition::Unobserved);
                 has_failed && cluster.may_return(node, member)
+            }
+            Self::Idle => {
+                cluster.facts_of(member).condition == Condition::Up
+                    && NodeState::of(node, member, cluster) != NodeState::Up
+                    && cluster.may_return(node, member)
             }
             Self::Is(NodeState::Banned) => member.is_banned(cluster.meta.settled),
             Self::Is(wanted) => NodeState::of(node, member, cluster) == wanted,

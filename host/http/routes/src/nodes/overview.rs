@@ -2,14 +2,12 @@
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use api::problem::Problem;
-use api::view::{Cause, Conditions, HealthState, NodeState, PoolHealth, StateFilter, StateView, non_empty};
+use api::view::{Cause, GroupTallies, HealthState, NodeGroup, StateFilter, StateView, non_empty};
 use axum::extract::State;
-use kernel::checks::CheckMode;
-use kernel::members::{Member, labels};
-use kernel::round::facts::{Condition, ConditionCounts};
+use kernel::members::Member;
 use kernel::{NodeId, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
@@ -23,6 +21,7 @@ use crate::response::ReadResponse;
 const MAX_NODES: usize = 20;
 /// Enough for all countries.
 const MAX_GROUPS: usize = 300;
+const MAX_TROUBLED_GROUPS: usize = 5;
 
 /// The members of the network in the last settled round. Retired, expelled and dropped ones are left out.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -44,6 +43,11 @@ pub struct PageNodes {
     pub groups: Vec<NodeGroup>,
     /// Number of all groups.
     pub groups_total: u64,
+    /// Up to 5 groups that are `degraded` or `down`, and have several members that fail or get no traffic. Those with the
+    /// most such members come first.
+    pub troubled_groups: Vec<NodeGroup>,
+    /// Number of all such groups.
+    pub troubled_groups_total: u64,
 }
 
 /// A member that does not serve.
@@ -94,19 +98,6 @@ pub struct UntroubledNode {
     pub state: StateView,
 }
 
-/// The members with one value of a label.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct NodeGroup {
-    /// The value; null for the members without the label.
-    pub value: Option<String>,
-    /// The members by their condition.
-    pub conditions: Conditions,
-    /// Number of those that are up and get no traffic.
-    pub idle: u64,
-    /// The verdict on these members, by the rule of the network's health.
-    pub health: HealthState,
-}
-
 /// Returns the members that do not serve or get no traffic, with the causes, and counts the members by the page's label.
 #[utoipa::path(get, path = "/v1/page/nodes", tag = "read", params(ReadQuery), responses((status = 200, body = PageNodes)))]
 pub async fn page_nodes(
@@ -131,35 +122,7 @@ pub(super) struct Tally {
     not_up_total: u64,
     idle: BTreeSet<(String, NodeId)>,
     idle_total: u64,
-    /// By the value in lower case, because filters ignore capitals too. Each group has the first spelling that was seen.
-    groups: BTreeMap<Option<String>, GroupTally>,
-}
-
-#[derive(Debug, Default)]
-struct GroupTally {
-    value: Option<String>,
-    counts: ConditionCounts,
-    in_pool: u64,
-    idle: u64,
-}
-
-impl GroupTally {
-    fn into_view(self, state: &Cluster) -> NodeGroup {
-        let is_enforced = state.check_mode() == CheckMode::Enforce;
-        // A member that keeps the pool old is not up, so it lowers only the verdict on its own group.
-        let pool = state.running_check().map(|_| PoolHealth { size: self.in_pool, old: None, is_enforced });
-
-        NodeGroup {
-            value: self.value,
-            conditions: self.counts.into(),
-            idle: self.idle,
-            health: HealthState::of_group(&self.counts, pool),
-        }
-    }
-}
-
-fn group_key(state: &Cluster) -> Option<&str> {
-    state.meta.page.as_ref().map(|page| page.group_by.as_str()).filter(|key| !key.is_empty())
+    groups: GroupTallies,
 }
 
 impl Tally {
@@ -204,7 +167,6 @@ impl Tally {
             self.all.clear();
         }
 
-        let condition = state.facts_of(member).condition;
         if StateFilter::NotUp.selects(node, member, state) {
             self.not_up_total += 1;
             self.not_up.insert((Reverse(state.last_served_ms(member)), member.profile.name.clone(), *node));
@@ -213,8 +175,7 @@ impl Tally {
             }
         }
 
-        let is_idle = condition == Condition::Up && NodeState::of(node, member, state) != NodeState::Up;
-        if is_idle {
+        if StateFilter::Idle.selects(node, member, state) {
             self.idle_total += 1;
             self.idle.insert((member.profile.name.clone(), *node));
             if self.idle.len() > MAX_NODES {
@@ -222,20 +183,7 @@ impl Tally {
             }
         }
 
-        let Some(key) = group_key(state) else { return };
-        let items = labels::items(member.label(key).unwrap_or_default());
-        let mut values: BTreeMap<_, _> = items.map(|item| (Some(labels::normal_item(item)), Some(item))).collect();
-        if values.is_empty() {
-            values.insert(None, None);
-        }
-
-        for (value, spelling) in values {
-            let new_group = || GroupTally { value: spelling.map(str::to_owned), ..GroupTally::default() };
-            let group = self.groups.entry(value).or_insert_with(new_group);
-            group.counts.add(condition, 1);
-            group.idle += u64::from(is_idle);
-            group.in_pool += u64::from(state.is_in_pool(member));
-        }
+        self.groups.add(node, member, state);
     }
 
     fn into_view(self, observations: &Observations, state: &Cluster) -> PageNodes {
@@ -250,7 +198,7 @@ impl Tally {
                 banned: member.is_banned(state.meta.settled),
                 cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
                 last_served_ms: state.last_served_ms(member),
-                group: group_key(state).and_then(|key| member.label(key)).map(str::to_owned),
+                group: GroupTallies::label(state).and_then(|key| member.label(key)).map(str::to_owned),
             })
         };
 
@@ -268,9 +216,14 @@ impl Tally {
         };
 
         let others = self.describe_others(observations, state);
-        let mut groups: Vec<_> = self.groups.into_values().collect();
+        let mut groups: Vec<NodeGroup> = self.groups.groups.values().map(|group| group.view(state)).collect();
+        let mut troubled_groups = troubled_groups(&groups);
+        let troubled_groups_total = troubled_groups.len() as u64;
+        troubled_groups.truncate(MAX_TROUBLED_GROUPS);
+
         groups.sort_by_key(|group| group.value.is_none());
         let groups_total = groups.len() as u64;
+        groups.truncate(MAX_GROUPS);
 
         PageNodes {
             not_up: self.not_up.iter().filter_map(|(_, _, node)| describe(node)).collect(),
@@ -278,9 +231,23 @@ impl Tally {
             idle: self.idle.iter().filter_map(|(_, node)| describe_idle(node)).collect(),
             idle_total: self.idle_total,
             others,
-            group_by: group_key(state).map(str::to_owned),
-            groups: groups.into_iter().take(MAX_GROUPS).map(|group| group.into_view(state)).collect(),
+            group_by: GroupTallies::label(state).map(str::to_owned),
+            groups,
             groups_total,
+            troubled_groups,
+            troubled_groups_total,
         }
     }
+}
+
+/// The groups that explain the troubles of the network, the worst first.
+fn troubled_groups(groups: &[NodeGroup]) -> Vec<NodeGroup> {
+    let is_troubled = |group: &&NodeGroup| {
+        group.value.is_some()
+            && group.troubled() > 1
+            && matches!(group.health, HealthState::Degraded | HealthState::Down)
+    };
+    let mut troubled: Vec<NodeGroup> = groups.iter().filter(is_troubled).cloned().collect();
+    troubled.sort_by_key(|group| Reverse(group.troubled()));
+    troubled
 }

@@ -7,7 +7,7 @@ import { Failure, Loaded, badge, nodeLink } from "./basics.js";
 import { StripLegend, StripPicture, withStandings } from "./strip.js";
 
 /** In a large network, a link leads to the other nodes of a section. */
-const SHOWN_NODES = 10;
+export const SHOWN_NODES = 10;
 
 /** `history` is the answer of `/v1/page/rounds`. */
 function roundsOf(node, history) {

@@ -2,32 +2,19 @@
 
 import { html } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
-import { count, number, time } from "../lib/format.js";
+import { time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
-import { HEALTH_TONES } from "../lib/states.js";
 import { Attention } from "../parts/attention.js";
-import { Card, Loaded, Notice, Page, labelLink, siteLink } from "../parts/basics.js";
+import { Loaded, Notice, Page, siteLink } from "../parts/basics.js";
 import { NetworkDays } from "../parts/days.js";
 import { LatestDecisions } from "../parts/decisions.js";
 import { actionButton } from "../parts/dialog.js";
 import { Figures, Health } from "../parts/health.js";
+import { Groups, TroubledGroups } from "../parts/node-groups.js";
 import { NodeStrips } from "../parts/node-strips.js";
 import { RecentOutages } from "../parts/outages.js";
 import { editPage } from "../parts/page-actions.js";
-
-const sum = (conditions) => Object.values(conditions).reduce((all, nodes) => all + nodes);
-
-function Groups({ groups, groups_total: total, group_by: label }) {
-  const tile = (group) => html`<li key=${group.value} class=${HEALTH_TONES[group.health]}>
-    <strong>${group.value === null ? "Others" : labelLink(label, group.value, group.value)}</strong>
-    <span>${number(group.conditions.up)} of ${number(sum(group.conditions))} up${group.idle > 0 && `, ${number(group.idle)} without traffic`}</span>
-  </li>`;
-  return html`<${Card} title="Nodes by ${label}" actions=${html`<a href="#/nodes">All nodes</a>`}>
-    <ul class="groups">${groups.map(tile)}</ul>
-    ${total > groups.length && html`<p class="muted">And ${count(total - groups.length, "other")}.</p>`}
-  <//>`;
-}
 
 /** The banner and the list below it are read together, so that their numbers change together. */
 function useHealthAndNodes() {
@@ -59,6 +46,7 @@ export default function Status({ status, page }) {
       </section>`
     }
     <${Health} summary=${summary} isPlain=${!isSignedIn} />
+    ${nodes.data && !nodes.error && summary.data?.health.state !== "unknown" && html`<${TroubledGroups} ...${nodes.data} />`}
     <${NodeStrips} nodes=${nodes} outages=${outages} isUnknown=${summary.data?.health.state === "unknown"}>
       ${isSignedIn && html`<${Attention} status=${status} />`}
     <//>
