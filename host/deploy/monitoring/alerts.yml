@@ -23,6 +23,16 @@ groups:
         annotations:
           summary: "Three or more rounds in a row are suspect, so nobody is judged."
           description: "The log of a super names the cause. If the missing nodes are really gone: `pingward rounds accept --reason TEXT`."
+      - alert: PingwardLargeOutage
+        expr: |-
+          max by (cluster) ((pingward_large_outages and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Over a tenth of the network is down, or over a quarter of a group, and at least ten nodes."
+          description: "`pingward status` names the groups. See Large networks (monitoring.md#large-networks)."
       - alert: PingwardManyBans
         expr: |-
           max by (cluster) (increase(pingward_standing_changes_total{to="banned"}[1h]) and on (cluster, instance) pingward_leading == 1) >= 5

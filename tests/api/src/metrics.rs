@@ -53,7 +53,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 72] = [
+const SUPER: [&str; 73] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -79,6 +79,7 @@ const SUPER: [&str; 72] = [
     "pingward_history_bytes",
     "pingward_history_max_bytes",
     "pingward_issued_points",
+    "pingward_large_outages",
     "pingward_leader_term",
     "pingward_leading",
     "pingward_link_doubted_paths",

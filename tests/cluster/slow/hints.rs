@@ -31,6 +31,8 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         BatchStuck => validators::all_waiting_batches_get_sealed,
         // Their hints name a key of the config, and no command.
         SuperDistant | ValidatorDiskLow => return None,
+        // No command ends it: the owners must repair their nodes.
+        LargeOutage => return None,
         // These are about policies, config files, checks, history, credentials and notifications.
         MovesHeld | PolicyCannotRun | PolicyFailing | PolicyUnapproved | PayStopped | ConfigNotApplied
         | ConfigNotLoaded | CheckMissing | ChecksVoid | ChecksDisagree | ChecksExcused | CheckFaults | PoolEmpty

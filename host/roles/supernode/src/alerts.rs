@@ -16,6 +16,7 @@ mod hold;
 mod link;
 mod load;
 mod other_cluster;
+mod outages;
 mod tracker;
 
 use std::sync::Arc;
@@ -30,11 +31,12 @@ pub use health::Health;
 use history::HistoryWatch;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
-use kernel::{NodeId, RoundId};
+use kernel::{NodeId, RoundId, State};
 pub use link::LinkWatch;
 pub use load::LoadWatch;
 use net::listen::certificate::ServedCertificate;
 pub(crate) use other_cluster::OtherCluster;
+use outages::OutageWatch;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use store::Store;
@@ -95,6 +97,7 @@ struct AlertState {
     settled: (RoundId, Instant),
     firing: AlertTracker,
     checks: CheckWatch,
+    outages: OutageWatch,
 }
 
 impl Alerts {
@@ -106,6 +109,7 @@ impl Alerts {
             settled: (RoundId(0), Instant::now()),
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
+            outages: OutageWatch::default(),
         };
         let other_cluster = hub.other_cluster().clone();
         let history = HistoryWatch::new(Arc::clone(&store));
@@ -156,6 +160,11 @@ impl Alerts {
         (state.is_watching, state.settled.1) = (true, Instant::now());
     }
 
+    /// Continues the alert `large_outage` that the previous process run has sent about a part of the network.
+    pub(crate) fn resume_outage(&self, about: &str) {
+        self.lock().outages.resume(about);
+    }
+
     /// Updates the measurement behind [`Health::history`]. It reads the disk.
     pub fn measure_history(&self) {
         // The next write or request reports a failing disk. Until then, the last measurement applies.
@@ -185,6 +194,7 @@ impl Alerts {
 
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
+            let large_outages = self.large_outages(state);
             let set = state.validators.set.iter();
             let checking = set.clone().filter(|_| state.statement_rounds().is_some());
             let reports = checking.filter_map(|row| Some((row.display_name(), self.audit_reports.get(&row.node)?)));
@@ -206,6 +216,7 @@ impl Alerts {
                 level: state.meta.level,
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
+                large_outages,
                 suspect_rounds: decisions::suspect_rounds(state, causes),
                 unready_policies: decisions::unready_policies(state, self.node),
                 failing_policies: decisions::failing_policies(state),
@@ -245,6 +256,12 @@ impl Alerts {
     fn suspect_causes(&self) -> u8 {
         let (is_suspect, round) = self.group.read(|state| (state.meta.suspect, state.meta.settled));
         if is_suspect && let Ok(Some(record)) = self.store.round(round) { record.guard_result.causes } else { 0 }
+    }
+
+    fn large_outages(&self, cluster: &State) -> Vec<Alert> {
+        let mut state = self.lock();
+        // A super that starts applies old rounds again.
+        if state.is_watching { state.outages.update(cluster) } else { Vec::new() }
     }
 
     fn settled_ago(&self, settled: RoundId) -> Duration {

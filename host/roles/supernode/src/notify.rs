@@ -52,6 +52,7 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
     let (mut members_file, mut members) = JsonFile::open::<ReportedMembers>(members_path);
     let (mut alerts_file, open) = JsonFile::open(file);
     let mut reporter = Reporter { url: part.public_url.clone(), ..Reporter::new(context.name.clone(), open, sink) };
+    reporter.alerts.subjects(AlertCode::LargeOutage).for_each(|about| alerts.resume_outage(about));
 
     let group = part.group.clone();
     let checker = part.checks.clone();

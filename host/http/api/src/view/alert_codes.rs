@@ -58,6 +58,7 @@ alert_codes! {
     RestoreUnconfirmed = "restore_unconfirmed", Cluster;
     OtherCluster = "other_cluster", EachSuper;
     RoundsSuspect = "rounds_suspect", Cluster;
+    LargeOutage = "large_outage", Cluster;
     LinkDoubted = "link_doubted", EachSuper;
     MembersRefused = "members_refused", EachSuper;
     MovesHeld = "moves_held", Cluster;

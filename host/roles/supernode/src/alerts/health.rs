@@ -63,6 +63,8 @@ pub struct Health {
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
     pub suspect_rounds: Option<SuspectRounds>,
+    /// One alert for each outage of many members.
+    pub large_outages: Vec<Alert>,
     /// Active and scheduled policies that a super or validator cannot run.
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Slots in which a policy has failed recently.
@@ -117,6 +119,7 @@ impl Health {
         all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
         self.push_approval_alerts(&mut all);
 
+        all.extend(self.large_outages.iter().cloned());
         all.extend(self.decision_alerts());
         all.extend(self.doubted_paths.iter().cloned());
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));

@@ -96,6 +96,9 @@ impl Health {
         let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
         series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));
 
+        let help = "Outages of a large part of the network, or of sizeable groups of its members";
+        series.add_gauge("large_outages", help, Some(self.large_outages.len()));
+
         let help = "1 while payouts wait for an admin's confirmation, after a restore or the return of old data";
         series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.payout_hold.is_some())));
         let help = "1 while nodes expect another cluster of the same name at this super";

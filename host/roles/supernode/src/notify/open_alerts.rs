@@ -74,6 +74,11 @@ impl OpenAlerts {
         &self.open
     }
 
+    /// What the open alerts of one kind are about.
+    pub fn subjects(&self, code: AlertCode) -> impl Iterator<Item = &str> {
+        self.open.iter().filter(move |open| open.code == code.name()).map(|open| open.about.as_str())
+    }
+
     /// Makes sure that the alert with this key gets an end. If it was not open, its code serves as its summary.
     pub fn ensure_open(&mut self, key: &str) {
         if self.open.iter().all(|open| open.key() != key) {

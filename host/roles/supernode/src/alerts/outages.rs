@@ -1,0 +1,214 @@
+//! The alert about a large outage, of the network or of groups of its members.
+//!
+//! Parts that fail together share one alert, which lasts until all of them have recovered. A part that fails later gets
+//! its own alert, so that a long outage hides no other one. An alert ends at a lower share than it begins, and only after
+//! some calm rounds.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::text::shell_word;
+use api::view::{Alert, AlertCode, GroupCount, GroupTallies, GroupTally, OutageStart, since_clause};
+use kernel::base::format::pluralize;
+use kernel::{RoundId, State};
+
+/// In a smaller network, the messages about single nodes say enough.
+const MIN_NETWORK: u64 = 50;
+const MIN_GROUP: u64 = 20;
+/// The least number of failing nodes that begins an alert. Below half of it, a part has recovered.
+const MIN_FAILING: u64 = 10;
+/// The network's alert begins where its health becomes `degraded`.
+const NETWORK_LIMITS: Limits = Limits { begin_percent: 10, end_percent: 7 };
+/// A group is smaller, so chance moves its share further.
+const GROUP_LIMITS: Limits = Limits { begin_percent: 25, end_percent: 10 };
+/// For this many rounds, an alert takes in further parts.
+const GATHER_ROUNDS: u32 = 3;
+/// An alert ends after this many calm rounds, or after [`CALM_MS`] if rounds are long.
+const CALM_ROUNDS: u64 = 10;
+const CALM_MS: u64 = 15 * 60_000;
+const NAMED_GROUPS: usize = 3;
+/// The key of the whole network among the parts. That of a group is `label=value`.
+const NETWORK: &str = "";
+
+/// Shares of failing nodes: an outage begins above the first, and ends at the second.
+struct Limits {
+    begin_percent: u64,
+    end_percent: u64,
+}
+
+/// The network or one group, in one round.
+#[derive(Debug)]
+struct Part {
+    /// `None` for the network.
+    group: Option<GroupCount>,
+    expected: u64,
+    failing: u64,
+    since_ms: Option<u64>,
+}
+
+/// The parts by their keys.
+type Parts = BTreeMap<String, Part>;
+
+impl Part {
+    fn new(tally: &GroupTally, group: Option<GroupCount>) -> Self {
+        let failing = tally.confirmed.len() as u64;
+        Self { group, expected: tally.expected, failing, since_ms: OutageStart::of_most(&tally.confirmed) }
+    }
+
+    fn all(state: &State) -> Parts {
+        let tallies = GroupTallies::of(state);
+        let mut parts = Parts::from([(NETWORK.to_owned(), Self::new(&tallies.network, None))]);
+
+        let Some(label) = GroupTallies::label(state) else { return parts };
+        for (value, tally) in &tallies.groups {
+            let Some(value) = value else { continue };
+            parts.insert(format!("{label}={value}"), Self::new(tally, tally.count(label)));
+        }
+        parts
+    }
+
+    const fn limits(&self) -> Limits {
+        if self.group.is_some() { GROUP_LIMITS } else { NETWORK_LIMITS }
+    }
+
+    const fn has_large_outage(&self) -> bool {
+        self.expected >= MIN_GROUP
+            && self.failing >= MIN_FAILING
+            && 100 * self.failing > self.limits().begin_percent * self.expected
+    }
+
+    const fn is_calm(&self) -> bool {
+        2 * self.failing < MIN_FAILING || 100 * self.failing <= self.limits().end_percent * self.expected
+    }
+
+    fn text(&self) -> String {
+        let since = since_clause(self.since_ms);
+        match &self.group {
+            Some(group) => format!("{group}{since}"),
+            None => format!("{} of {} nodes are down{since}", self.failing, self.expected),
+        }
+    }
+}
+
+/// An outage with an open alert.
+#[derive(Debug)]
+struct LargeOutage {
+    /// The key of its largest part when it began. It identifies the alert.
+    about: String,
+    parts: BTreeSet<String>,
+    rounds: u32,
+    calm_rounds: u64,
+}
+
+impl LargeOutage {
+    fn new(about: String) -> Self {
+        Self { parts: BTreeSet::from([about.clone()]), about, rounds: 0, calm_rounds: 0 }
+    }
+
+    /// Its parts that have not recovered: the network, and then the groups with the most failing nodes.
+    fn failing<'a>(&self, parts: &'a Parts) -> Vec<&'a Part> {
+        let own = self.parts.iter().filter_map(|key| parts.get(key));
+        let mut failing: Vec<&Part> = own.filter(|part| !part.is_calm()).collect();
+        failing.sort_by_key(|part| (part.group.is_some(), Reverse(part.failing)));
+        failing
+    }
+
+    fn alert(&self, parts: &Parts) -> Alert {
+        let failing = self.failing(parts);
+        let groups: Vec<&GroupCount> = failing.iter().filter_map(|part| part.group.as_ref()).collect();
+        let unnamed = groups.len().saturating_sub(NAMED_GROUPS);
+        let mut texts: Vec<String> = failing.iter().take(failing.len() - unnamed).map(|part| part.text()).collect();
+        if unnamed > 0 {
+            texts.push(format!("and {}", pluralize(&unnamed, "other group", "other groups")));
+        }
+
+        let summary = if texts.is_empty() {
+            "a large outage is over, unless its nodes fail again in the next rounds".to_owned()
+        } else {
+            format!("large outage: {}", texts.join("; "))
+        };
+        let hint = hint(&groups);
+        AlertCode::LargeOutage.alert(summary, hint).about(&self.about)
+    }
+}
+
+fn hint(groups: &[&GroupCount]) -> String {
+    let [group] = groups else {
+        return "`pingward nodes --state not_up` lists the nodes, and `pingward outages` the causes".into();
+    };
+
+    let label = format!("--label {}={}", group.label, shell_word(&group.value));
+    format!(
+        "`pingward nodes --state not_up {label}` lists the nodes. After the repair, `pingward bans lift {label} --reason \
+         TEXT` ends their bans"
+    )
+}
+
+/// Evaluates each settled round once.
+#[derive(Debug, Default)]
+pub(super) struct OutageWatch {
+    /// The last evaluated round; `None` after a start.
+    round: Option<RoundId>,
+    /// Whether that round had a large outage without an alert. One fault shows in two rounds, so its alert waits for one.
+    is_pending: bool,
+    open: Vec<LargeOutage>,
+    alerts: Vec<Alert>,
+}
+
+impl OutageWatch {
+    /// Continues an alert of the previous process run, so that a restart neither ends nor repeats it.
+    pub fn resume(&mut self, about: &str) {
+        if self.open.iter().all(|outage| !outage.parts.contains(about)) {
+            self.open.push(LargeOutage::new(about.to_owned()));
+            self.round = None;
+        }
+    }
+
+    pub fn update(&mut self, state: &State) -> Vec<Alert> {
+        let round = state.meta.settled;
+        if self.round != Some(round) {
+            // An outage that a start finds needs no wait.
+            self.is_pending |= self.round.is_none();
+            self.round = Some(round);
+
+            let calm_rounds = (CALM_MS / state.meta.settings.interval_ms.max(1)).clamp(2, CALM_ROUNDS);
+            self.evaluate(&Part::all(state), calm_rounds);
+        }
+        self.alerts.clone()
+    }
+
+    fn evaluate(&mut self, parts: &Parts, calm_rounds: u64) {
+        let is_large_network = parts.get(NETWORK).is_some_and(|network| network.expected >= MIN_NETWORK);
+        let has_alert = |key: &String| self.open.iter().any(|outage| outage.parts.contains(key));
+        let mut new: Vec<(&String, &Part)> =
+            parts.iter().filter(|(key, part)| is_large_network && part.has_large_outage() && !has_alert(key)).collect();
+        new.sort_by_key(|(_, part)| Reverse(part.failing));
+        self.begin(new.into_iter().map(|(key, _)| key.clone()).collect());
+
+        self.open.retain_mut(|outage| {
+            outage.rounds = outage.rounds.saturating_add(1);
+            outage.calm_rounds = if outage.failing(parts).is_empty() { outage.calm_rounds + 1 } else { 0 };
+            outage.calm_rounds < calm_rounds
+        });
+        self.alerts = self.open.iter().map(|outage| outage.alert(parts)).collect();
+    }
+
+    /// `keys` are the failing parts without an alert, the largest first.
+    fn begin(&mut self, keys: Vec<String>) {
+        let was_pending = std::mem::take(&mut self.is_pending);
+        let Some(largest) = keys.first() else { return };
+
+        if let Some(recent) = self.open.iter_mut().find(|outage| outage.rounds <= GATHER_ROUNDS) {
+            recent.parts.extend(keys);
+        } else if was_pending {
+            let mut outage = LargeOutage::new(largest.clone());
+            outage.parts.extend(keys);
+            self.open.push(outage);
+        } else {
+            self.is_pending = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,99 @@
+use api::text::format_utc;
+use kernel::operator::page::PageChange;
+use kernel::{Operation, Settings};
+
+use super::*;
+use crate::test_cluster::TestCluster;
+
+/// A network of 20 providers with `size` nodes each. The first providers have these numbers of failing nodes.
+fn parts(size: u64, failing: &[u64]) -> Parts {
+    let network = Part { group: None, expected: 20 * size, failing: failing.iter().sum(), since_ms: None };
+    let mut parts = Parts::from([(NETWORK.to_owned(), network)]);
+    for (number, failing) in failing.iter().copied().enumerate() {
+        let value = format!("host{number}");
+        let key = format!("provider={value}");
+        let group = GroupCount { label: "provider".into(), value, up: size - failing, total: size };
+        parts.insert(key, Part { group: Some(group), expected: size, failing, since_ms: None });
+    }
+    parts
+}
+
+/// Evaluates equal rounds, and returns the number of alerts after each one.
+fn play(watch: &mut OutageWatch, parts: &Parts, rounds: usize) -> String {
+    let after_round = |_| {
+        watch.evaluate(parts, CALM_ROUNDS);
+        watch.alerts.len().to_string()
+    };
+    (0..rounds).map(after_round).collect()
+}
+
+#[test]
+fn a_group_has_one_alert_until_it_has_recovered_for_some_rounds() {
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &parts(500, &[125]), 3), "000");
+    assert_eq!(play(watch, &parts(500, &[500]), 3), "011");
+    assert_eq!(watch.alerts[0].summary, "large outage: provider host0: 0 of 500 up");
+    assert!(watch.alerts[0].hint.starts_with("`pingward nodes --state not_up --label provider=host0`"));
+
+    assert_eq!(play(watch, &parts(500, &[51]), 12), "111111111111");
+    assert_eq!(play(watch, &parts(500, &[0]), 9), "111111111");
+    assert_eq!(play(watch, &parts(500, &[500]), 1), "1");
+    assert_eq!(play(watch, &parts(500, &[50]), 11), "11111111100");
+}
+
+#[test]
+fn parts_that_fail_together_share_an_alert_and_a_later_one_has_its_own() {
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &parts(500, &[200, 100, 100]), 1), "0");
+    assert_eq!(play(watch, &parts(500, &[500, 500, 400]), 1), "1");
+    assert_eq!(play(watch, &parts(500, &[500, 500, 400, 300]), 5), "11111");
+    let summary = "large outage: 1700 of 10000 nodes are down; provider host0: 0 of 500 up; provider host1: 0 of 500 up; \
+                   provider host2: 100 of 500 up; and 1 other group";
+    assert_eq!(watch.alerts[0].summary, summary);
+
+    assert_eq!(play(watch, &parts(500, &[0, 500]), 12), "111111111111");
+    assert_eq!(play(watch, &parts(500, &[0, 500, 0, 0, 500]), 2), "12");
+    assert_eq!(Vec::from_iter(watch.alerts.iter().map(|alert| &alert.about)), [NETWORK, "provider=host4"]);
+}
+
+#[test]
+fn ordinary_failures_small_groups_and_small_networks_cause_no_alert() {
+    for parts in [parts(500, &[18; 20]), parts(19, &[19]), parts(20, &[9]), parts(2, &[2; 20])] {
+        assert_eq!(play(&mut OutageWatch::default(), &parts, 3), "000", "{parts:?}");
+    }
+    assert_eq!(play(&mut OutageWatch::default(), &parts(5, &[5, 5, 5, 3]), 3), "011");
+}
+
+#[test]
+fn a_restart_continues_the_alert_of_a_group_that_has_partly_recovered() {
+    let watch = &mut OutageWatch::default();
+    watch.resume("provider=host0");
+    assert_eq!(play(watch, &parts(500, &[100]), 12), "111111111111");
+    assert_eq!(watch.alerts[0].about, "provider=host0");
+}
+
+#[test]
+fn the_alert_has_the_time_at_which_most_of_the_group_failed() {
+    let mut cluster = TestCluster::new(Settings::default(), 200);
+    let provider = cluster.nodes[..20].to_vec();
+    for node in provider.iter().copied() {
+        assert!(cluster.operate(Operation::SetLabels { node, labels: vec![("provider".into(), "Host7".into())] }));
+    }
+    let page = PageChange { group_by: Some("provider".into()), ..PageChange::default() };
+    assert!(cluster.operate(Operation::SetPage(Box::new(page))));
+
+    let mut watch = OutageWatch::default();
+    let mut settle = |cluster: &mut TestCluster| {
+        cluster.settle(0);
+        watch.update(&cluster.state)
+    };
+    cluster.down.insert(provider[0]);
+    (0..3).for_each(|_| assert_eq!(settle(&mut cluster), []));
+
+    let since = format_utc(cluster.state.meta.settled_ms);
+    cluster.down.extend(provider);
+    (0..2).for_each(|_| assert_eq!(settle(&mut cluster), []));
+    let alerts = settle(&mut cluster);
+    assert_eq!(alerts[0].summary, format!("large outage: provider Host7: 0 of 20 up (since {since})"));
+    assert_eq!(OutageWatch::default().update(&cluster.state), alerts, "a super that starts agrees at once");
+}
