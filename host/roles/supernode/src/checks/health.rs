@@ -38,6 +38,16 @@ pub(crate) const ROUND_ALERTS: [AlertCode; 6] = [
     AlertCode::PoolOld,
 ];
 
+/// The reasons for a void check that have nothing to do with the node's address.
+const OWN_TROUBLES: [HostReason; 6] = [
+    HostReason::Busy,
+    HostReason::WrongClock,
+    HostReason::Inconclusive,
+    HostReason::TimeJumped,
+    HostReason::NoAuthorities,
+    HostReason::NoSecret,
+];
+
 const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
 
 /// The condition of the cluster's checks.
@@ -185,7 +195,14 @@ fn unjudged(
         }
     }
 
-    let reason = reason_clause(state, checks, commonest(&verdicts)?);
+    let verdict = commonest(&verdicts)?;
+    let cure = if OWN_TROUBLES.iter().any(|reason| reason.code() == verdict.reason) {
+        format!("the cause lies with the super that checked it: {}", cure_of_super(verdict))
+    } else {
+        "correct its address, or let a super reach it".to_owned()
+    };
+
+    let reason = reason_clause(state, checks, verdict);
     let more = if verdicts.len() > names.len() {
         format!(" and {} more", verdicts.len() - names.len())
     } else {
@@ -193,8 +210,7 @@ fn unjudged(
     };
     let alert = AlertCode::ChecksVoid.alert(
         format!("no super can judge the service of {}{more}{reason}", names.join(", ")),
-        "such a node gets neither traffic nor strikes. `pingward explain NODE` shows its checks; correct its address, or \
-         let a super reach it",
+        format!("such a node gets neither traffic nor strikes. `pingward explain NODE` shows its checks; {cure}"),
     );
     Some(alert.about("single nodes"))
 }
@@ -211,6 +227,18 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
     };
     let name = super_name(state, seat);
 
+    let cure = cure_of_super(verdict);
+    let summary =
+        format!("{} of {all} checks by {name} do not count{}", void.len(), reason_clause(state, checks, verdict));
+    let hint = format!(
+        "{cure}. The results of other supers still count. A node without any result does not pass, gets no strike, and \
+         leaves the pool after {PASS_ROUNDS} rounds if others work"
+    );
+    Some(AlertCode::ChecksVoid.alert(summary, hint).about(name))
+}
+
+/// What helps a super whose checks end with this verdict.
+fn cure_of_super(verdict: Verdict) -> &'static str {
     let cures = [
         (
             HostReason::AddressNotAllowed,
@@ -233,22 +261,14 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
             "set `checks.secret_file` on that super, and reload it; `pingward doctor` there tests the file",
         ),
     ];
-    let cure = match cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason) {
+    match cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason) {
         Some((_, cure)) => cure,
         None if verdict.is_by_component() => {
             "the replies permit no judgement: check that super's clock and the load of its uplink, and the clock of the \
              services' origin"
         }
         None => "see the log of that super",
-    };
-
-    let summary =
-        format!("{} of {all} checks by {name} do not count{}", void.len(), reason_clause(state, checks, verdict));
-    let hint = format!(
-        "{cure}. The results of other supers still count. A node without any result does not pass, gets no strike, and \
-         leaves the pool after {PASS_ROUNDS} rounds if others work"
-    );
-    Some(AlertCode::ChecksVoid.alert(summary, hint).about(name))
+    }
 }
 
 /// A super that fails at least two, and more than half, of the members that other supers pass.

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
 use kernel::round::lone::Surroundings;
 use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
-use kernel::{Feature, NodeId, RoundId, Term};
+use kernel::round::{Bits, OpenRound};
+use kernel::{Feature, NodeId, RoundId, State, Term};
 
 use crate::checks::RunningChecks;
 use crate::metrics::PingOutcome;
@@ -17,6 +17,12 @@ use crate::rounds::main_loop::{PingOrder, Supernode};
 const MAX_OPEN_WALKS: usize = 2;
 /// Number of ping orders that are stored. Two rounds may be open, and a new leader may open both again.
 const MAX_ORDERS: usize = 4;
+
+/// A delay also voids the turns of listed members, but they get no pings.
+fn count_void_pings(state: &State, queue: &[NodeId], void: &Bits) -> usize {
+    let is_listed = |node: &NodeId| state.members.get(node).is_some_and(|member| member.is_listed());
+    queue.iter().enumerate().filter(|(at, node)| void.get(*at) && !is_listed(node)).count()
+}
 
 /// An open walk, with the leader that receives its partial report.
 pub(super) struct OpenWalk {
@@ -155,6 +161,7 @@ impl Supernode {
 
         let queue = open_walk.walk.queue();
         self.group.read(|state| self.lone_watch.review(state, queue, &surroundings, &mut partial, &mut doubts));
+        let void_pings = self.group.read(|state| count_void_pings(state, queue, &partial.void));
 
         // The alert promises an excuse that earlier levels do not give.
         if self.level.has(Feature::LinkDoubts) {
@@ -187,7 +194,7 @@ impl Supernode {
         self.load_watch.note_round(is_lagging.then_some(partial.lag_ms));
         let missed = partial.pinged.count().saturating_sub(partial.answered.count());
         (0..missed).for_each(|_| self.metrics.count_ping(PingOutcome::Missed));
-        (0..partial.void.count()).for_each(|_| self.metrics.count_ping(PingOutcome::Void));
+        (0..void_pings).for_each(|_| self.metrics.count_ping(PingOutcome::Void));
 
         let open = partial.open;
         let leader = open_walk.leader;

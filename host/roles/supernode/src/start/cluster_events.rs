@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::text::capture_hint;
-use api::view::cause_names;
+use api::view::{cause_names, name_of};
 use kernel::policies::decide::Slot;
 use kernel::records::fee::RecordFee;
 use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, RoundRecord, State};
@@ -50,7 +50,7 @@ pub(super) async fn publish_cluster_events(
                 if group.read(|state| is_first_setup(&event, state)) {
                     tracing::debug!(?event, "setting up a new cluster");
                 } else {
-                    count_cluster_event(&event, &metrics);
+                    count_cluster_event(&event, &group, &metrics);
                 }
                 group.read(|state| events.publish_cluster_event(&event, state));
             }
@@ -81,13 +81,14 @@ fn is_first_setup(event: &ClusterEvent, state: &State) -> bool {
     is_setup && state.meta.settled.0 <= 1
 }
 
-fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
+fn count_cluster_event(event: &ClusterEvent, group: &Group, metrics: &SuperMetrics) {
     match event {
         ClusterEvent::Round(record) => count_round(record, metrics),
         ClusterEvent::Moved(moved) => {
             metrics.count_standing_change(moved.to);
+            let name = group.read(|state| name_of(state, &moved.node));
             tracing::info!(
-                node = %moved.node, round = moved.round.0, from = moved.from.name(), to = moved.to.name(),
+                node = %moved.node, name, round = moved.round.0, from = moved.from.name(), to = moved.to.name(),
                 until = moved.until.map(|until| until.0), reason = moved.reason, "standing changed"
             );
         }

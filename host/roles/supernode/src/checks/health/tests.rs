@@ -152,13 +152,13 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
     }
 }
 
-#[test]
-fn a_single_node_that_no_super_can_judge_is_an_alert() {
+/// The alert about one of nine nodes, whose checks are void for this reason.
+fn unjudged_alert(reason: HostReason) -> Alert {
     let mut state = TestCluster::new(Settings::default(), 9).state;
     state.meta.settings.set("checks.mode", "observe").unwrap();
     let mut columns = CheckColumns::unchecked(9);
     (1..9).for_each(|at| columns.set(at, PASSED.into()));
-    columns.set(0, Verdict::from(HostReason::NoRoute).into());
+    columns.set(0, Verdict::from(reason).into());
 
     let mut watch = CheckWatch::default();
     let mut alerts = Vec::new();
@@ -168,6 +168,15 @@ fn a_single_node_that_no_super_can_judge_is_an_alert() {
         alerts = watch.update(&state, Some(&checked)).alerts;
     }
 
-    let summary = &alerts.iter().find(|alert| alert.code == "checks_void").unwrap().summary;
+    alerts.into_iter().find(|alert| alert.code == "checks_void").unwrap()
+}
+
+#[test]
+fn a_single_node_that_no_super_can_judge_is_an_alert() {
+    let Alert { summary, hint, .. } = unjudged_alert(HostReason::NoRoute);
     assert!(summary.starts_with("no super can judge") && summary.ends_with("no route to the address"), "{summary}");
+    assert!(hint.contains("correct its address"), "{hint}");
+
+    let hint = unjudged_alert(HostReason::Busy).hint;
+    assert!(hint.contains("more CPU time") && !hint.contains("address"), "{hint}");
 }
