@@ -24,19 +24,37 @@ async function readUptimes() {
   );
 }
 
+/** Yields the pages of a list of nodes. */
+async function* pagesOf(path, signal) {
+  let next;
+  do {
+    const page = await get(next ? `${path}&after=${next}` : path);
+    yield page;
+    next = page.next;
+  } while (next && !signal.aborted);
+}
+
+/** A `load` for `useResource` that joins the `nodes` of all pages. */
+export async function readPages(path, _previous, signal) {
+  const nodes = [];
+  for await (const page of pagesOf(path, signal)) nodes.push(...page.nodes);
+  return { nodes };
+}
+
 async function readAll(path, previous, signal, showPart) {
   const nodes = new Map();
   const pendingUptimes = readUptimes();
   let next;
-  do {
-    const [page, uptimes] = await Promise.all([get(next ? `${path}&after=${next}` : path), pendingUptimes]);
+  for await (const page of pagesOf(path, signal)) {
+    const uptimes = await pendingUptimes;
     for (const node of page.nodes) {
       node.uptime = uptimes[node.node] ?? previous?.nodes.get(node.node)?.uptime;
       nodes.set(node.node, node);
     }
     next = page.next;
     if (next && !previous) showPart({ path, nodes, isLoading: true });
-  } while (next && nodes.size < MAX_NODES && !signal.aborted);
+    if (nodes.size >= MAX_NODES) break;
+  }
   return { nodes, isCut: Boolean(next), readMs: Date.now() };
 }
 

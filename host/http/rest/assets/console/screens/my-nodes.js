@@ -1,9 +1,9 @@
 // Several nodes together: how they are doing, and what they earned.
 
-import { html, useLayoutEffect } from "../vendor/preact.js";
+import { html, useLayoutEffect, useState } from "../vendor/preact.js";
 import { NONE, count, nodeName, number, percent, signed } from "../lib/format.js";
 import { decodeSelection, encodeSelection, myNodes } from "../lib/my-nodes.js";
-import { MAX_KEYS } from "../lib/node-list.js";
+import { MAX_KEYS, readPages } from "../lib/node-list.js";
 import { PERIODS, ZONES, readPeriod } from "../lib/periods.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
@@ -40,6 +40,8 @@ const totalsOf = (columns, earnings) =>
 const UPTIME = "Uptime";
 /** The uptime takes a request for each node, so longer lists leave it to the nodes' pages. */
 const MAX_SHARES = 50;
+/** Rows of the table on one page. */
+const PAGE_ROWS = 50;
 
 function Uptime({ node }) {
   const total = useResource(`v1/nodes/${node}/days`, { gapMs: 60_000 }).data?.total;
@@ -47,6 +49,7 @@ function Uptime({ node }) {
 }
 
 function NodeTable({ earnings, states, onRemove }) {
+  const [wantedPage, setPage] = useState(0);
   const state = (row) => states.get(row.node);
   const amounts = amountColumns(earnings);
   const remove = (row) =>
@@ -73,7 +76,23 @@ function NodeTable({ earnings, states, onRemove }) {
     ...totalsOf(amounts, earnings),
     Unclaimed: number(sum(earnings.nodes.map((row) => row.earned))),
   };
-  return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
+
+  const pages = Math.ceil(earnings.nodes.length / PAGE_ROWS);
+  const page = Math.max(0, Math.min(wantedPage, pages - 1));
+  // A node that needs its owner must not hide on a later page.
+  const isTroubled = (row) => state(row) !== undefined && state(row).state !== "up" && !hasLeft(state(row));
+  const ordered = pages > 1 ? earnings.nodes.toSorted((a, b) => isTroubled(b) - isTroubled(a)) : earnings.nodes;
+  const rows = ordered.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS);
+  const turn = (label, to) => {
+    const exists = to >= 0 && to < pages;
+    return html`<button aria-disabled=${!exists} onClick=${() => exists && setPage(to)}>${label}</button>`;
+  };
+  const pager = html`<div class="actions">
+    ${turn("Previous page", page - 1)}${turn("Next page", page + 1)}
+    <span class="muted">Page ${page + 1} of ${pages}. The total has all ${number(ordered.length)} nodes.</span>
+  </div>`;
+
+  return html`${pages > 1 && pager}<${Table} rows=${rows} columns=${columns} total=${total} rowKey=${(row) => row.node}
     essential=${["Node", "State", "Points", "List"]}
     numbers=${[UPTIME, ...Object.keys(amounts), "Unclaimed"]} none="This owner has no nodes." />`;
 }
@@ -97,6 +116,7 @@ function Report({ earnings, selection, period, path, onRemove }) {
   const filter = selection.owner ? encodeSelection(selection) : `keys=${nodes.map(({ node }) => node)}`;
   const views = useResource(
     nodes.length > 0 && (selection.owner || nodes.length <= MAX_KEYS) ? `v1/nodes?limit=1000&${filter}` : null,
+    { load: readPages },
   ).data?.nodes;
   const states = new Map(views?.map((node) => [node.node, node]));
   const up = views?.filter((node) => node.condition === "up").length;
