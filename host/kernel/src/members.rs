@@ -30,6 +30,7 @@ pub mod away;
 pub mod facts;
 pub mod goodbye;
 mod hello;
+pub mod index;
 pub mod join;
 pub mod labels;
 pub mod list;

@@ -11,7 +11,6 @@ use kernel::round::Presence;
 use kernel::{Digest, LogIndex, MemberStatus, Points, RoundId, Standing};
 use routes::nodes::list::{NodesQuery, page};
 use routes::nodes::observations::Observations;
-use routes::nodes::pool::PoolCache;
 use serde_json::{Value, json};
 use store::Seek;
 use supernode::connected_followers::ConnectedFollowers;
@@ -299,7 +298,6 @@ async fn a_filtered_page_reads_a_limited_number_of_rows_and_has_a_next() {
         caller: rest::access::Caller::default(),
         only_about: None,
         checked: None,
-        pool: PoolCache::default(),
     };
     for (name, role, count) in [
         (Some("zzz"), None, 0),

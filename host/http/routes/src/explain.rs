@@ -234,7 +234,7 @@ pub fn explain(
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
-        let pool_entry = state.pool().into_iter().find(|entry| *entry.node == node);
+        let pool_entry = state.pool_entry(&node);
         let in_pool = (state.check_mode() != CheckMode::Off).then_some(pool_entry.is_some());
         let shows_endpoint = member.is_listed() || in_pool.is_some_and(|in_pool| in_pool || shows_addresses);
         let endpoint = member.profile.endpoint().filter(|_| shows_endpoint);

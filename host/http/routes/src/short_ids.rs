@@ -47,7 +47,7 @@ pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, 
     find_nodes(app, origin, &[text]).await?.pop().ok_or_else(|| Problem::of(Code::Internal))
 }
 
-/// Like [`find_node`] for several texts, with one pass over the members. In the name of the parameter, `[]` gets the
+/// Like [`find_node`] for several texts. In the name of the parameter, `[]` gets the
 /// position of the text that an error is about.
 pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
     let name = origin.name();
@@ -142,52 +142,28 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
     }
 
     let announced: Vec<NodeId> = app.part.announced.current().into_keys().collect();
-    let by_digits = move |state: &State| -> Candidates {
-        let with = |text: &str| IdPrefix::parse(text).map(|prefix| nodes_with(&prefix, &announced, state));
-        texts.iter().map(|text| (text.clone(), with(text).unwrap_or_default())).collect()
+    let find = move |state: &State| -> Candidates {
+        texts.iter().map(|text| (text.clone(), nodes_meant_by(text, &announced, state))).collect()
     };
-    let found = app.read(Freshness::LOCAL, by_digits).await?.body;
-    let (names, mut found): (Candidates, Candidates) = found.into_iter().partition(|(_, keys)| keys.is_empty());
-    if names.is_empty() {
-        return Ok(found);
-    }
-
-    let add =
-        |names: &mut Candidates, node: &NodeId, name: &str| _ = names.get_mut(name).map(|keys| keys.insert(*node));
-    let add_member =
-        move |names: &mut Candidates, node: &NodeId, member: &Member, _: &State| add(names, node, &member.profile.name);
-    let add_others = move |mut names: Candidates, state: &State| {
-        state.meta.seats.iter().for_each(|row| add(&mut names, &row.holder.node, &row.holder.name));
-        state.validators.set.iter().for_each(|validator| add(&mut names, &validator.node, &validator.name));
-        names
-    };
-
-    found.extend(app.fold_members(Freshness::LOCAL, names, add_member, add_others).await?.body);
-    add_listed_members(app, found).await
+    Ok(app.read(Freshness::LOCAL, find).await?.body)
 }
 
-/// Reads each text without a candidate as a host or URL.
-async fn add_listed_members(app: &App, mut found: Candidates) -> Result<Candidates, Problem> {
-    type Located = BTreeMap<Locator, BTreeSet<NodeId>>;
-
-    let open = found.iter().filter(|(_, keys)| keys.is_empty());
-    let open: Vec<_> = open.filter_map(|(text, _)| Some((text.clone(), Locator::parse(text)?))).collect();
-    if open.is_empty() {
-        return Ok(found);
+/// Reads a text as the first digits of a key, or else as a name, or else as a host or URL.
+fn nodes_meant_by(text: &str, announced: &[NodeId], state: &State) -> BTreeSet<NodeId> {
+    let by_digits = IdPrefix::parse(text).map(|prefix| nodes_with(&prefix, announced, state)).unwrap_or_default();
+    if !by_digits.is_empty() {
+        return by_digits;
     }
 
-    let wanted: Located = open.iter().map(|(_, locator)| (locator.clone(), BTreeSet::new())).collect();
-    let add = |located: &mut Located, node: &NodeId, member: &Member, _: &State| {
-        for locator in member.locators() {
-            if let Some(keys) = located.get_mut(&locator) {
-                keys.insert(*node);
-            }
-        }
-    };
+    let supers = state.meta.seats.iter().map(|row| (&row.holder.node, &row.holder.name));
+    let validators = state.validators.set.iter().map(|validator| (&validator.node, &validator.name));
+    let others = supers.chain(validators).filter(|(_, name)| *name == text).map(|(node, _)| node);
+    let by_name: BTreeSet<NodeId> = state.named(text).chain(others).copied().collect();
+    if !by_name.is_empty() {
+        return by_name;
+    }
 
-    let located = app.fold_members(Freshness::LOCAL, wanted, add, |located: Located, _: &State| located).await?.body;
-    found.extend(open.into_iter().map(|(text, locator)| (text, located.get(&locator).cloned().unwrap_or_default())));
-    Ok(found)
+    Locator::parse(text).iter().flat_map(|locator| state.located(locator)).collect()
 }
 
 /// Reads the digest of a policy, or completes it, like [`find_node`].

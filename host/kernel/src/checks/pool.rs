@@ -157,24 +157,42 @@ impl State {
     /// The members in the pool, in order of key. Left out are those that are suspended, leaving, or in maintenance now or in the
     /// next round, and those with the weight 0. Empty while checks are off.
     pub fn pool(&self) -> Vec<PoolEntry<'_>> {
-        let mut entries = Vec::new();
+        // When an endpoint passes to another member, both can have a passed check for a round.
         let mut addresses = BTreeSet::new();
-        for (node, member) in self.members.iter().filter(|(_, member)| self.is_in_pool(member)) {
-            // When an endpoint passes to another member, both can have a passed check for a round.
-            let Some(endpoint) = member.profile.endpoint() else { continue };
-            let path = member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
-            let path = path.filter(|_| self.has(Feature::SharedAddresses)).unwrap_or_default();
+        let entries = self.members.iter().filter_map(|(node, member)| self.entry_if_in_pool(node, member));
+        entries.filter(|entry| addresses.insert(self.pool_address(entry))).collect()
+    }
 
-            if addresses.insert((endpoint.host.clone(), endpoint.service.port, path)) {
-                let is_old = self.is_old_in_pool(member);
-                let address = match endpoint.host {
-                    Host::Ip(ip) => Some(ip),
-                    Host::Name(_) => member.profile.service.as_ref().and_then(|data| data.resolved),
-                };
-                entries.push(PoolEntry { node, member, endpoint, address, is_old });
-            }
+    /// A member's entry in [`Self::pool`], without reading the whole pool.
+    pub fn pool_entry<'a>(&'a self, node: &'a NodeId) -> Option<PoolEntry<'a>> {
+        let entry = self.entry_if_in_pool(node, self.members.get(node)?)?;
+        let address = self.pool_address(&entry);
+
+        let mut occupied = entry.endpoint.clone();
+        occupied.service.path = address.2.into();
+        let earlier = self.rivals_for(&occupied).into_iter().take_while(|(other, _)| *other < node);
+        let mut earlier = earlier.filter_map(|(other, member)| self.entry_if_in_pool(other, member));
+        if earlier.any(|other| self.pool_address(&other) == address) { None } else { Some(entry) }
+    }
+
+    fn entry_if_in_pool<'a>(&self, node: &'a NodeId, member: &'a Member) -> Option<PoolEntry<'a>> {
+        if !self.is_in_pool(member) {
+            return None;
         }
-        entries
+
+        let endpoint = member.profile.endpoint()?;
+        let address = match endpoint.host {
+            Host::Ip(ip) => Some(ip),
+            Host::Name(_) => member.profile.service.as_ref().and_then(|data| data.resolved),
+        };
+        Some(PoolEntry { node, member, endpoint, address, is_old: self.is_old_in_pool(member) })
+    }
+
+    /// The host, port and path that no two entries have in common. Only the path of an approved endpoint counts.
+    fn pool_address<'a>(&self, entry: &PoolEntry<'a>) -> (Host, u16, &'a str) {
+        let path = entry.member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
+        let path = path.filter(|_| self.has(Feature::SharedAddresses)).unwrap_or_default();
+        (entry.endpoint.host.clone(), entry.endpoint.service.port, path)
     }
 
     /// Whether a member gets traffic. If two such members have the same endpoint, [`Self::pool`] has only the first.

@@ -198,7 +198,8 @@ impl State {
 
         let endpoint = declared().ok_or(HostReason::NoService)?;
         let has_it = |member: &Member| member.profile.endpoint().is_some_and(|own| own.shares_address(&endpoint));
-        let others = self.queued().filter(|(other, member)| *other != node && has_it(member));
+        let queued = self.on_host(&endpoint.host).into_iter().filter(|(_, member)| member.hot.queue_state.is_queued());
+        let others = queued.filter(|(other, member)| *other != node && has_it(member));
         match others.map(|(_, other)| rank(other)).min() {
             Some(other) if !has_it(member) || other < rank(member) => Err(HostReason::EndpointTaken.into()),
             Some(_) | None => Ok(endpoint),

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use crate::base::shared::Shared;
 use crate::machine::attachment::Attachment;
+use crate::members::index::MemberIndex;
 use crate::members::reliability::PastBlock;
 use crate::members::{Member, NodeTable};
 use crate::operator::idempotency::AnsweredRequest;
@@ -17,7 +18,6 @@ use crate::points::payout::Payout;
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, RecordIndex};
-use crate::records::owner_index::OwnerIndex;
 use crate::records::usage::UsageTable;
 use crate::records::validators::Validators;
 use crate::round::SeatRow;
@@ -81,7 +81,8 @@ pub struct State {
     pub record_index: RecordIndex,
     /// The records of each author in a day; empty before [`Feature::AuthorFacts`].
     pub usage: UsageTable,
-    pub owner_index: OwnerIndex,
+    /// The members by owner, name and endpoint.
+    pub member_index: MemberIndex,
     /// The latest requests with an idempotency key, by log index.
     pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
     /// The summaries of all payouts, by number.
@@ -123,7 +124,7 @@ impl State {
         shared: &mut SharedRows,
     ) -> Outcome {
         let reply = command.and_then(|command| self.dispatch(command, &mut fx));
-        self.follow_owners(&mut fx);
+        self.follow_profiles(&mut fx);
         self.meta.applied = fx.index;
         self.store_blocks(&mut fx, shared);
         Outcome { reply, writes: fx.writes, events: fx.events }

@@ -336,7 +336,8 @@ impl State {
     fn check_statuses_capacity(&self, node: &NodeId) -> Result<(), Rejection> {
         let by_operators =
             self.key_statuses().filter(|(key, status)| *key != node && !matches!(status, KeyStatus::Replaced { .. }));
-        if by_operators.count() < KEY_STATUSES {
+        // Each status is in a wallet, so the wallets of most networks need not be read.
+        if self.wallets.len() < KEY_STATUSES || by_operators.count() < KEY_STATUSES {
             return Ok(());
         }
         Err(Rejection::Full { what: format!("the list of admitted and expelled keys: at most {KEY_STATUSES}") })

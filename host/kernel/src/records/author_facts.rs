@@ -111,7 +111,7 @@ impl State {
 
     /// The best standing counts, so that one broken node does not exclude an owner of many.
     fn owner_standing(&self, owner: &NodeId) -> Option<Standing> {
-        let standings = || self.owner_index.members_of(*owner).filter_map(|node| self.member_standing(node));
+        let standings = || self.owned_by(*owner).filter_map(|(node, _)| self.member_standing(node));
         // An owner can have thousands of members, and the first one is usually good.
         standings().find(|standing| *standing == Standing::Good).or_else(|| {
             standings().min_by_key(|standing| match standing {

@@ -41,7 +41,6 @@ pub mod export;
 pub mod fee;
 pub mod filter;
 pub mod order;
-pub mod owner_index;
 pub mod past;
 pub mod record;
 pub mod record_set;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use api::problem::{Code, Problem};
-use kernel::members::Member;
 use kernel::members::admission::AdmissionError;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::PayoutRow;
@@ -45,21 +44,23 @@ impl OwnNodes {
     }
 
     async fn read(app: &App, key: NodeId) -> Result<Self, Problem> {
-        let add = move |own: &mut Self, node: &NodeId, member: &Member, _: &State| {
-            if member.belongs_to(node, key) {
+        let read = move |state: &State| {
+            // Routes lead from a replaced key to its successor, but such a key may have been stolen.
+            if let Err(replaced @ AdmissionError::Replaced(_)) = state.check_key(&key) {
+                return Err(Problem::from(replaced));
+            }
+
+            let mut own = Self { key: Some(key), ..Self::default() };
+            let itself = state.members.get(&key).map(|member| (&key, member));
+            for (node, member) in itself.into_iter().chain(state.owned_by(key)) {
                 own.names.insert(*node, member.profile.name.clone());
                 let keys = member.former_keys().iter().map(|(former, _)| *former).chain([*node]);
                 own.owners.extend(keys.map(|key| (key, member.owner_key())));
             }
+            Ok(own)
         };
 
-        // Routes lead from a replaced key to its successor, but such a key may have been stolen.
-        let finish = move |own: Self, state: &State| match state.check_key(&key) {
-            Err(replaced @ AdmissionError::Replaced(_)) => Err(Problem::from(replaced)),
-            Err(_) | Ok(()) => Ok(own),
-        };
-
-        app.fold_members(Freshness::LOCAL, Self { key: Some(key), ..Self::default() }, add, finish).await?.body
+        app.read(Freshness::LOCAL, read).await?.body
     }
 
     /// Whether the key is no node and owns none.

@@ -15,7 +15,7 @@ use supernode::connected_followers::ConnectedFollowers;
 use wire::records::NodeInfo;
 
 use crate::App;
-use crate::nodes::pool::PoolCache;
+use crate::nodes::pool::is_published;
 
 /// Live data of this super about all nodes.
 #[derive(Clone, Debug)]
@@ -39,7 +39,6 @@ pub struct Observations {
     pub only_about: Option<NodeId>,
     /// The checks of the last settled round.
     pub checked: Option<Arc<CheckedRound>>,
-    pub pool: PoolCache,
 }
 
 impl Observations {
@@ -61,7 +60,6 @@ impl Observations {
             caller,
             only_about: caller.only_about(app),
             checked: part.checks.latest(),
-            pool: app.caches.pool.clone(),
         })
     }
 
@@ -110,7 +108,7 @@ impl Observations {
     /// Like [`Self::of_node`], with the member's checks and its place in the pool. Filters and orders do not need these.
     pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
         let checks = MemberChecks::latest(node, self.checked.as_deref(), state);
-        NodeObservation { in_pool: self.pool.of(state).contains(node), checks, ..self.of_node(node, state) }
+        NodeObservation { in_pool: is_published(node, state), checks, ..self.of_node(node, state) }
     }
 }
 

@@ -12,7 +12,7 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
-use kernel::{Digest, LogIndex, NodeId, RoundId};
+use kernel::{Digest, LogIndex, RoundId};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use rest::input::{POOL_HEADER, QueryParams, ReadLevel};
 use rest::tag::{IfNoneMatch, Tag};
@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use supernode::SuperPart;
 use utoipa::{IntoParams, ToSchema};
 
+pub(crate) use self::members::is_published;
 use self::members::{Filter, Members};
 use crate::App;
 use crate::conditions::Tagged;
@@ -105,10 +106,6 @@ impl PoolSnapshot {
 
     pub const fn is_empty(&self) -> bool {
         self.len() == 0
-    }
-
-    pub fn contains(&self, node: &NodeId) -> bool {
-        self.members.is_in_pool(node)
     }
 
     fn stored_response(&self, selection: &Selection, head: &PoolView) -> Option<Arc<Response>> {

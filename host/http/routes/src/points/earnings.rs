@@ -168,12 +168,10 @@ impl<'a> Selection<'a> {
                 app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await?.body
             }
             &Self::Owner(owner) => {
-                let add = move |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
-                    if member.owner_key() == Some(owner) {
-                        nodes.push(Node::of(key, Some(member)));
-                    }
+                let read = move |state: &Cluster| {
+                    state.owned_by(owner).map(|(key, member)| Node::of(key, Some(member))).collect::<Vec<_>>()
                 };
-                let owned = app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await?.body;
+                let owned = app.read(freshness, read).await?.body;
                 let join = move |past: Vec<PastOwner>, state: &Cluster| {
                     let former = past.iter().map(|row| Node::former(row, state));
                     let nodes: BTreeMap<_, _> = former.chain(owned).map(|node| (node.earner.node, node)).collect();

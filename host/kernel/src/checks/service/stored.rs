@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
@@ -173,11 +174,16 @@ impl State {
             conflicts(own) && !member.is_dropped() || member.is_claimed() && own.place() == place
         };
 
-        let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
+        let holder = self.rivals_for(endpoint).into_iter().find(|(other, member)| *other != node && has_it(member));
         if let Some((other, _)) = holder {
             return Err(Rejection::EndpointTaken { node: *other });
         }
         Ok(())
+    }
+
+    /// The members whose endpoint can conflict with this one, in order of key.
+    pub(in crate::checks) fn rivals_for(&self, endpoint: &Endpoint) -> Vec<(&NodeId, &Member)> {
+        if self.has(Feature::SharedAddresses) { self.at_place(&endpoint.place()) } else { self.on_host(&endpoint.host) }
     }
 
     /// Approves an endpoint for a member, or withdraws the approval.

@@ -13,7 +13,7 @@ impl State {
     /// Loads a stored row. To restore a state, load the latest rows into an empty one, profiles first, and then call
     /// [`State::finish_loading`]. Rows of history change nothing.
     pub fn load(&mut self, row: RowWrite) {
-        self.owner_index.update(&row);
+        self.member_index.update(&row);
         match row {
             RowWrite::Meta(meta) => self.meta = *meta,
             RowWrite::Profile(node, Some(profile)) => {

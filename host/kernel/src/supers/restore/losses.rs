@@ -44,7 +44,7 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         group_indexes: _,
         network_members: _,
         record_index: _,
-        owner_index: _,
+        member_index: _,
         // The lost rounds count for no uptime.
         pasts: _,
         // The lost records count for no quota.

@@ -64,7 +64,7 @@ impl Members {
         self.in_pool.len()
     }
 
-    pub fn is_in_pool(&self, node: &NodeId) -> bool {
+    fn is_in_pool(&self, node: &NodeId) -> bool {
         self.in_pool.binary_search_by_key(&node, |row| &row.member.node).is_ok()
     }
 
@@ -100,6 +100,11 @@ impl Members {
 fn is_removed(node: &NodeId, member: &Member, state: &State) -> bool {
     let is_excluded_by_operator = member.hot.standing.is_excluded() && member.profile.decided_by.is_none();
     is_excluded_by_operator || member.is_drained() || !state.may_return(node, member)
+}
+
+/// Whether the pool of [`Members`] has this node.
+pub(crate) fn is_published(node: &NodeId, state: &State) -> bool {
+    state.pool_entry(node).is_some_and(|entry| !is_removed(node, entry.member, state))
 }
 
 #[derive(Debug, PartialEq, Eq)]
