@@ -6,6 +6,7 @@
 mod search;
 mod signing;
 
+use kernel::base::cbor::{Codec as _, to_bytes, to_bytes_sized};
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER, RECORD_RANGES};
 use kernel::records::absence::Unsearched;
 use kernel::records::certificate::{Attestation, Proof, ProofError};
@@ -164,7 +165,7 @@ pub enum SealedPart {
 }
 
 pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
-    kernel::base::cbor::to_bytes(value)
+    to_bytes(value)
 }
 
 pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(bytes: &[u8], what: &'static str) -> Result<T, Malformed> {
@@ -197,7 +198,7 @@ pub fn write_forwarded_records(from: &ForwardedRecords) -> pb::ForwardRecords {
     pb::ForwardRecords {
         call: from.call,
         forward: encode(&from.forward),
-        records: from.records.iter().map(encode).collect(),
+        records: from.records.iter().map(|record| to_bytes_sized(record, record.size_hint())).collect(),
     }
 }
 
@@ -339,7 +340,7 @@ pub fn read_import(bytes: &[u8]) -> Result<Vec<SealedBatch>, Malformed> {
 pub fn write_sealed_part(from: &SealedPart) -> pb::SealedPart {
     use pb::sealed_part::{KeepNone, What};
     let what = match from {
-        SealedPart::Batch(batch) => What::Batch(encode(&**batch)),
+        SealedPart::Batch(batch) => What::Batch(batch.to_cbor()),
         SealedPart::TooManyStreams => What::KeepNone(KeepNone {}),
         SealedPart::SentUpTo(at) => What::ToldTo(at.0),
     };

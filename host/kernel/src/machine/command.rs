@@ -176,7 +176,7 @@ pub enum Command {
     ValidatorAhead(#[n(0)] ValidatorAhead),
 }
 
-impl_codec!(Command);
+impl_codec!(Command, |command| if let Command::Order(order) = command { order.size_hint() } else { 0 });
 impl_codec!(Settle);
 
 /// See [`Command::CreateCluster`].

@@ -16,6 +16,7 @@ use super::fee::RecordFee;
 use super::record::{Forward, Record};
 use super::seal::StoredSeal;
 use super::validators::Validators;
+use crate::base::cbor::impl_codec;
 use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
 use crate::points::ledger::Account;
 use crate::policies::decide::Slot;
@@ -40,6 +41,18 @@ pub struct Order {
     /// The super that proposed it; set by the leader.
     #[n(3)]
     pub via: Option<NodeId>,
+}
+
+impl Order {
+    pub(crate) fn size_hint(&self) -> usize {
+        size_hint(&self.records, &self.forwards)
+    }
+}
+
+/// About the size of the CBOR of records and their forwards, and rather more.
+fn size_hint(records: &[SubmittedRecord], forwards: &[Forward]) -> usize {
+    let records = records.iter().map(|submitted| submitted.record.size_hint());
+    records.chain(forwards.iter().map(|forward| forward.payload.len() + 128)).sum()
 }
 
 /// A record to be ordered.
@@ -150,6 +163,8 @@ pub struct BatchContents {
     #[n(2)]
     pub authors: Option<Vec<AuthorFacts>>,
 }
+
+impl_codec!(BatchContents, |contents| size_hint(&contents.records, &contents.forwards));
 
 impl BatchContents {
     /// Whether the records have exactly these digests, in this order.

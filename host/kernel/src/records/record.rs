@@ -91,6 +91,11 @@ impl Record {
         *self.0.digest.get_or_init(|| Box::new(Digest::of_parts(&[&self.author.0, &self.payload])))
     }
 
+    /// At least the size of its CBOR, together with the facts that a batch has for each record.
+    pub fn size_hint(&self) -> usize {
+        self.payload.len() + 256
+    }
+
     /// The line of JSON; `None` if no newline ends it within [`RECORD_HEADER`] bytes.
     pub fn header(&self) -> Option<&[u8]> {
         self.payload.get(..self.header_end()?)

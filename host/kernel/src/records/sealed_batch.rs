@@ -12,6 +12,7 @@ use super::certificate::{Certificate, Proof, ProofError, Verdict, leaves};
 use super::record::Record;
 use super::tree::{self, Tree};
 use super::witness::VerifiedSignatures;
+use crate::base::cbor::impl_codec;
 use crate::{Digest, Genesis, LogIndex, NodeId};
 
 /// A record of a sealed batch.
@@ -116,6 +117,11 @@ pub struct SealedBatch {
     #[n(5)]
     pub records: Vec<SealedRecord>,
 }
+
+impl_codec!(SealedBatch, |batch| {
+    let records = batch.records.iter().filter_map(SealedRecord::whole).map(Record::size_hint);
+    records.sum::<usize>() + 256 * batch.certificate.signatures.len()
+});
 
 impl SealedBatch {
     /// Checks that a quorum of the validator set signed these records with these verdicts. The signatures do not cover

@@ -12,9 +12,9 @@ const MIN_CURSOR_ROWS: usize = 16;
 
 /// Stores rows with the same result as an `insert` of each. Rows with ascending keys after the table's last one are
 /// packed into pages together, without a search and a copy of the last page for each.
-pub(crate) fn append<'k, K: Key + 'static>(
+pub(crate) fn append<'k, K: Key + 'static, V: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
-    rows: impl ExactSizeIterator<Item = Result<(K::SelfType<'k>, Vec<u8>), StoreError>>,
+    rows: impl ExactSizeIterator<Item = Result<(K::SelfType<'k>, V), StoreError>>,
 ) -> Result<(), StoreError> {
     if rows.len() < MIN_CURSOR_ROWS {
         return insert_each(table, rows);
@@ -24,7 +24,7 @@ pub(crate) fn append<'k, K: Key + 'static>(
     let mut unordered = Vec::new();
     for row in rows {
         let (key, value) = row?;
-        match end.insert_before(&key, value.as_slice()) {
+        match end.insert_before(&key, value.as_ref()) {
             Ok(()) => {}
             Err(CursorError::UnorderedKey) => unordered.push((key, value)),
             Err(error) => return Err(disk_error(error)),
@@ -35,13 +35,13 @@ pub(crate) fn append<'k, K: Key + 'static>(
     insert_each(table, unordered.into_iter().map(Ok))
 }
 
-fn insert_each<'k, K: Key + 'static>(
+fn insert_each<'k, K: Key + 'static, V: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
-    rows: impl Iterator<Item = Result<(K::SelfType<'k>, Vec<u8>), StoreError>>,
+    rows: impl Iterator<Item = Result<(K::SelfType<'k>, V), StoreError>>,
 ) -> Result<(), StoreError> {
     for row in rows {
         let (key, value) = row?;
-        table.insert(key, value.as_slice()).map_err(disk_error)?;
+        table.insert(key, value.as_ref()).map_err(disk_error)?;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kernel::base::cbor::Codec as _;
 use kernel::base::limits::OPEN_BATCHES;
 use kernel::policies::decide::LimitSettings;
 use kernel::policies::decide::WasiAnswers;
@@ -269,7 +270,7 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             component_digest: component.0.to_vec(),
         }),
         ToValidator::Batch(batch, contents) => {
-            What::Batch(Batch { batch: encode(&**batch), contents: encode(&**contents) })
+            What::Batch(Batch { batch: encode(&**batch), contents: contents.to_cbor() })
         }
         ToValidator::BecomeCollector { batch, attempt } => What::Lead(Lead { batch: *batch, attempt: *attempt }),
         ToValidator::Sealed(batch) => What::Sealed(encode(&**batch)),

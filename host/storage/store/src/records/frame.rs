@@ -47,6 +47,8 @@ impl Frame {
     /// Adds an encoded batch; returns its offset in the segment.
     pub(super) fn push(&mut self, batch: &[u8]) -> u64 {
         let offset = self.start.len + self.bytes.len() as u64;
+        // With space for the rows that follow, the batch is not copied again.
+        self.bytes.reserve(batch.len() + batch.len() / 8);
         self.bytes.extend_from_slice(batch);
         offset
     }

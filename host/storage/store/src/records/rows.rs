@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use kernel::base::cbor::Codec as _;
 use kernel::records::order::BatchContents;
 use kernel::records::retention::Edge;
 use kernel::records::sealed_batch::SealedBatch;
@@ -13,7 +14,7 @@ use super::index::IndexKind;
 use super::view::{Key, Table};
 use crate::error::{StoreError, disk_error};
 use crate::history::row_space;
-use crate::rows::{decode, encode, hex};
+use crate::rows::{decode, hex};
 
 const META_TABLE: &str = "records meta";
 const SIGNED_TABLE: &str = "signed";
@@ -218,7 +219,7 @@ fn checksum(key: &[u8; 12], root: &[u8; 32]) -> [u8; SUM_BYTES] {
 
 /// Encodes a sealed batch.
 pub(crate) fn encode_sealed(batch: &SealedBatch) -> Result<Vec<u8>, StoreError> {
-    encode(SEALED_TABLE, batch)
+    Ok(batch.to_cbor())
 }
 
 /// Decodes a sealed batch, and checks its log index.
@@ -237,7 +238,7 @@ pub(crate) fn missing_record(at: LogIndex, position: u32) -> StoreError {
 }
 
 pub(crate) fn encode_contents(contents: &BatchContents) -> Result<Vec<u8>, StoreError> {
-    encode(CONTENTS_TABLE, contents)
+    Ok(contents.to_cbor())
 }
 
 pub(crate) fn decode_contents(batch: u64, bytes: &[u8]) -> Result<BatchContents, StoreError> {
@@ -277,7 +278,7 @@ pub(crate) fn decode_sequence(first: u64, row: &[u8]) -> Result<(LogIndex, u32),
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows::check;
+    use crate::rows::{check, encode};
     use crate::tests::draw::Draw;
     use crate::tests::records::{BatchNumbers, sealed_batch};
 

@@ -56,15 +56,13 @@ fn pack(
             let deduplicated = deduplicate_round_trips(&mut settle);
             encode(TABLE, &StoredCommand { deduplicated, command: Command::Settle(settle) })?
         }
+        (_, None) => return pack(packer, level, command, Some(&command.to_cbor())),
+        (Command::Order(order), Some(bytes)) if !is_worth_deflating(order) => {
+            return Ok([&[pack::PLAIN], UNCHANGED_HEAD, bytes].concat());
+        }
         (_, Some(bytes)) => [UNCHANGED_HEAD, bytes].concat(),
-        (_, None) => [UNCHANGED_HEAD, &command.to_cbor()].concat(),
     };
 
-    if let Command::Order(order) = command
-        && !is_worth_deflating(order)
-    {
-        return Ok(pack::plain(&stored));
-    }
     Ok(packer.pack(&stored))
 }
 

@@ -87,7 +87,7 @@ impl Packer {
 }
 
 /// Encodes bytes as a row without deflating them.
-pub(super) fn plain(bytes: &[u8]) -> Vec<u8> {
+fn plain(bytes: &[u8]) -> Vec<u8> {
     [&[PLAIN], bytes].concat()
 }
 

@@ -20,6 +20,8 @@ const TABLE: &str = "pieces";
 const PIECE_BYTES: usize = 1_011;
 /// The space of a piece: a quarter of a page, and of that page's entry in the tree.
 const PIECE_SPACE: u64 = 1_040;
+/// A read reserves memory for at most this number of pieces, because a damaged row can name any number.
+const RESERVED_PIECES: u64 = 4_096;
 
 /// Stores the pieces of a row in `table`, and returns what is left of the row.
 pub(crate) fn split(
@@ -34,7 +36,7 @@ pub(crate) fn split(
     }
     let mut table = transaction.open_table(table).map_err(disk_error)?;
     let first = table.last().map_err(disk_error)?.map_or(0, |(key, _)| key.value() + 1);
-    append(&mut table, pieces.iter().enumerate().map(|(at, piece)| Ok((first + at as u64, piece.to_vec()))))?;
+    append(&mut table, pieces.iter().enumerate().map(|(at, piece)| Ok((first + at as u64, piece.as_slice()))))?;
     Ok([&[SPLIT][..], &first.to_be_bytes(), &(pieces.len() as u32).to_be_bytes(), tail].concat())
 }
 
@@ -60,7 +62,8 @@ pub(crate) fn join(reader: &ReadTransaction, table: U64Table, stored: &[u8]) -> 
 /// Like [`join`], with an open table of pieces.
 pub(crate) fn join_from(table: &impl ReadableTable<u64, &'static [u8]>, stored: &[u8]) -> Result<Vec<u8>, StoreError> {
     let (keys, tail) = parse(stored);
-    let mut row = Vec::new();
+    let count = (keys.end - keys.start).min(RESERVED_PIECES) as usize;
+    let mut row = Vec::with_capacity(count * PIECE_BYTES + tail.len());
     if !keys.is_empty() {
         for piece in table.range(keys.clone()).map_err(disk_error)? {
             row.extend_from_slice(piece.map_err(disk_error)?.1.value());
