@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! cargo run --release --bin bench -- settle
+//! cargo run --release --bin bench -- apply
 //! cargo run --release --bin bench -- load
 //! cargo run --release --bin bench -- backtest
 //! cargo run --release --bin bench -- checks
@@ -27,6 +28,7 @@
 
 mod absent;
 mod api_clients;
+mod apply;
 mod audit;
 mod backtest;
 mod checks;
@@ -78,6 +80,8 @@ enum Command {
     All,
     /// Measure joins, rounds, snapshots and restarts with up to a million simulated members.
     Growth(growth::Options),
+    /// Measure every kind of command in the kernel, with the usual number of members and with ten times as many.
+    Apply(apply::Options),
     /// Measure the disk space of history per member and round, and the days that its default limit holds.
     History(history::Options),
     /// Measure a round of a large cluster: both policy calls, in WebAssembly and natively, and the settlement on disk.
@@ -149,6 +153,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
     Ok(match command {
         Command::All => run_all()?,
         Command::Growth(options) => growth::run(&options)?,
+        Command::Apply(options) => apply::run(&options)?,
         Command::History(options) => history::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
         Command::Start(options) => start::run(&options)?,
@@ -179,7 +184,7 @@ fn run_all() -> anyhow::Result<bool> {
     let round_ms = if std::thread::available_parallelism()?.get() < 4 { 2_000 } else { 1_000 };
     let followers = format!("followers --count 10000 --seconds 20 --round-ms {round_ms}");
     // `growth` reads the peak memory of this process, so it comes first.
-    for line in ["growth", "settle", "load", "commits", "pool", "records", &followers, "memory"] {
+    for line in ["growth", "apply", "settle", "load", "commits", "pool", "records", &followers, "memory"] {
         println!("\n== bench {line}");
         met &= run(Cli::parse_from(["bench"].into_iter().chain(line.split(' '))).command)?;
         summary += &format!("bench {line}\n{}", figures::take_targets());
