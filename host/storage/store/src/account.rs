@@ -111,8 +111,8 @@ impl RewardQuery<'_> {
     }
 
     fn rewards(self, reader: &ReadTransaction, seek: Option<Seek<LineKey>>) -> Result<RewardLines, StoreError> {
-        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
-        let days = reader.open_table(DAYS).map_err(disk_error)?;
+        let rounds = reader.open_table(ROUNDS)?;
+        let days = reader.open_table(DAYS)?;
 
         let (day_rows, round_rows, has_others) = match seek {
             None => (days.range(..), rounds.range(..), false),
@@ -128,8 +128,8 @@ impl RewardQuery<'_> {
             }
         };
 
-        let day_rows = day_rows.map_err(disk_error)?.map(Source::Day);
-        let mut sources = day_rows.chain(round_rows.map_err(disk_error)?.map(Source::Round));
+        let day_rows = day_rows?.map(Source::Day);
+        let mut sources = day_rows.chain(round_rows?.map(Source::Round));
         let lines = match direction_of(seek.as_ref()) {
             Direction::Forward => self.read(reader, seek, &mut sources),
             Direction::Backward => self.read(reader, seek, &mut sources.rev()),
@@ -143,8 +143,8 @@ impl RewardQuery<'_> {
         seek: Option<Seek<LineKey>>,
         sources: &mut dyn Iterator<Item = Source<'_>>,
     ) -> Result<RewardLines, StoreError> {
-        let columns_table = reader.open_table(COLUMNS).map_err(disk_error)?;
-        let day_points = reader.open_table(DAY_POINTS).map_err(disk_error)?;
+        let columns_table = reader.open_table(COLUMNS)?;
+        let day_points = reader.open_table(DAY_POINTS)?;
         let is_wanted = |item: &AccountLine| match seek {
             None => true,
             Some(Seek::After(after)) => LineKey::of_line(&item.line) > after,
@@ -162,9 +162,9 @@ impl RewardQuery<'_> {
 
             match source {
                 Source::Round(row) => {
-                    let (key, row) = row.map_err(disk_error)?;
+                    let (key, row) = row?;
                     let mut record = round::decode_head(key.value(), row.value())?;
-                    if let Some(columns) = columns_table.get(key.value()).map_err(disk_error)? {
+                    if let Some(columns) = columns_table.get(key.value())? {
                         round::restore_columns(&mut record, round::decode_columns(key.value(), columns.value())?);
                     }
                     entries += record.members.len();
@@ -172,7 +172,7 @@ impl RewardQuery<'_> {
                     rewards.lines.extend(self.round_line(&record));
                 }
                 Source::Day(row) => {
-                    let (key, row) = row.map_err(disk_error)?;
+                    let (key, row) = row?;
                     let day = day::decode_row(key.value(), row.value())?;
                     let mut earned = 0_i64;
                     let mut lost = 0_i64;
@@ -244,7 +244,7 @@ impl Store {
         })?;
         let Some(day) = across else { return Ok(None) };
 
-        let points = reader.open_table(DAY_POINTS).map_err(disk_error)?;
+        let points = reader.open_table(DAY_POINTS)?;
         for number in past_member::numbers(&reader, &node)?.into_iter().chain(member) {
             if day.points(&points, number)? != (0, 0) {
                 return Ok(Some((day.first.round, day.last.round)));
@@ -296,9 +296,9 @@ pub(crate) fn line_keys_between(
     from_ms: u64,
     to_ms: u64,
 ) -> Result<(LineKey, LineKey), StoreError> {
-    let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+    let rounds = reader.open_table(ROUNDS)?;
     let key_of = |round: u64| {
-        let row = rounds.get(round).map_err(disk_error)?;
+        let row = rounds.get(round)?;
         row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
     };
 
@@ -328,12 +328,12 @@ pub(crate) fn line_keys_between(
 
 /// The last day that begins at or before a log index.
 fn day_at(days: &impl ReadableTable<u64, &'static [u8]>, index: LogIndex) -> Result<Option<Day>, StoreError> {
-    let row = days.range(..=index.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)?;
+    let row = days.range(..=index.0)?.next_back().transpose()?;
     row.map(|(key, row)| day::decode_row(key.value(), row.value())).transpose()
 }
 
 fn has_rows(range: Result<RoundRange<'_>, StorageError>) -> Result<bool, StoreError> {
-    Ok(range.map_err(disk_error)?.next().is_some())
+    Ok(range?.next().is_some())
 }
 
 type RoundRange<'a> = Range<'a, u64, &'static [u8]>;
@@ -349,8 +349,7 @@ pub(crate) fn first_round(
     table: &impl ReadableTable<u64, &'static [u8]>,
     accepts: impl Fn(&RoundRecord) -> bool,
 ) -> Result<RoundId, StoreError> {
-    let (Some((first, _)), Some((last, _))) = (table.first().map_err(disk_error)?, table.last().map_err(disk_error)?)
-    else {
+    let (Some((first, _)), Some((last, _))) = (table.first()?, table.last()?) else {
         return Ok(RoundId(0));
     };
 
@@ -358,7 +357,7 @@ pub(crate) fn first_round(
     let mut high = last.value() + 1;
     while low < high {
         let middle = low + (high - low) / 2;
-        let row = table.get(middle).map_err(disk_error)?;
+        let row = table.get(middle)?;
         let record = row.map(|row| round::decode_head(middle, row.value())).transpose()?;
         if record.is_some_and(|record| accepts(&record)) {
             high = middle;

@@ -20,7 +20,7 @@ pub(crate) fn append<'k, K: Key + 'static, V: AsRef<[u8]>>(
         return insert_each(table, rows);
     }
 
-    let mut end = table.upper_bound_mut(Bound::<K::SelfType<'k>>::Unbounded).map_err(disk_error)?;
+    let mut end = table.upper_bound_mut(Bound::<K::SelfType<'k>>::Unbounded)?;
     let mut unordered = Vec::new();
     for row in rows {
         let (key, value) = row?;
@@ -30,7 +30,7 @@ pub(crate) fn append<'k, K: Key + 'static, V: AsRef<[u8]>>(
             Err(error) => return Err(disk_error(error)),
         }
     }
-    end.close().map_err(disk_error)?;
+    end.close()?;
 
     insert_each(table, unordered.into_iter().map(Ok))
 }
@@ -41,7 +41,7 @@ fn insert_each<'k, K: Key + 'static, V: AsRef<[u8]>>(
 ) -> Result<(), StoreError> {
     for row in rows {
         let (key, value) = row?;
-        table.insert(key, value.as_ref()).map_err(disk_error)?;
+        table.insert(key, value.as_ref())?;
     }
     Ok(())
 }

@@ -47,8 +47,8 @@ impl Store {
         if begins_with_creation(&reader)? {
             starts.push(LogIndex(0));
         }
-        for row in reader.open_table(KEYFRAMES).map_err(disk_error)?.iter().map_err(disk_error)? {
-            starts.push(LogIndex(row.map_err(disk_error)?.0.value()));
+        for row in reader.open_table(KEYFRAMES)?.iter()? {
+            starts.push(LogIndex(row?.0.value()));
         }
         Ok(starts)
     }
@@ -56,8 +56,8 @@ impl Store {
     /// The latest state at or before a log index from which history can be replayed, with its own log index.
     pub fn packed_state(&self, latest: LogIndex) -> Result<Option<(LogIndex, Vec<u8>)>, StoreError> {
         let reader = self.reader()?;
-        let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
-        Ok(match keyframes.range(..=latest.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)? {
+        let keyframes = reader.open_table(KEYFRAMES)?;
+        Ok(match keyframes.range(..=latest.0)?.next_back().transpose()? {
             Some((key, row)) => Some((LogIndex(key.value()), keyframe::whole_row(&reader, row.value())?)),
             None => begins_with_creation(&reader)?.then(|| (LogIndex(0), Vec::new())),
         })
@@ -72,7 +72,7 @@ impl Store {
         max_bytes: usize,
     ) -> Result<Option<PackedRound>, StoreError> {
         let reader = self.reader()?;
-        let get = |table, key: u64| reader.open_table(table).map_err(disk_error)?.get_owned(key).map_err(disk_error);
+        let get = |table, key: u64| reader.open_table(table)?.get_owned(key).map_err(disk_error);
         let reaches_back = get(ENTRIES, after.0)?.is_some()
             || get(KEYFRAMES, after.0)?.is_some()
             || after == LogIndex(0) && begins_with_creation(&reader)?;
@@ -91,12 +91,12 @@ impl Store {
         let first = after.0.saturating_add(1);
         let end = packed.settlement.as_ref().map_or(u64::MAX, |(index, _)| index.0).max(first);
         let mut bytes = 0;
-        for row in reader.open_table(ENTRIES).map_err(disk_error)?.range(first..end).map_err(disk_error)? {
+        for row in reader.open_table(ENTRIES)?.range(first..end)? {
             if bytes >= max_bytes {
                 packed.is_complete = false;
                 break;
             }
-            let (key, row) = row.map_err(disk_error)?;
+            let (key, row) = row?;
             let row = entry::whole_row(&reader, row.value())?;
             bytes += row.len();
             packed.commands.push((LogIndex(key.value()), row));
@@ -142,8 +142,8 @@ impl Store {
 
 /// Whether history still begins with the command that created the cluster.
 pub(crate) fn begins_with_creation(reader: &ReadTransaction) -> Result<bool, StoreError> {
-    let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
-    let Some((key, row)) = entries.first().map_err(disk_error)? else { return Ok(false) };
+    let entries = reader.open_table(ENTRIES)?;
+    let Some((key, row)) = entries.first()? else { return Ok(false) };
     Ok(matches!(entry::unpack(key.value(), &entry::whole_row(reader, row.value())?)?, Command::CreateCluster(_)))
 }
 
@@ -185,7 +185,7 @@ impl<T: 'static> Cursor<T> {
         decode: impl Fn(&[u8], &[u8]) -> Result<T, StoreError> + 'static,
         index_of: fn(&T) -> LogIndex,
     ) -> Result<Self, StoreError> {
-        let range = reader.open_table(table).map_err(disk_error)?.range_owned(..).map_err(disk_error)?;
+        let range = reader.open_table(table)?.range_owned(..)?;
         let rows: Rows<T> = Box::new(
             range.map(move |row| row.map_err(disk_error).and_then(|(key, row)| decode(key.value(), row.value()))),
         );

@@ -184,9 +184,7 @@ impl Store {
     /// The position of the last applied log entry, and the members of the group at that point; all empty on a new disk.
     pub fn last_applied(&self) -> Result<LastApplied, StoreError> {
         let reader = self.reader()?;
-        Ok(last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?
-            .map(|row| row.last_applied)
-            .unwrap_or_default())
+        Ok(last_applied::read(&reader.open_table(LAST_APPLIED)?)?.map(|row| row.last_applied).unwrap_or_default())
     }
 
     /// The cluster that this state belongs to. Its id is empty before the cluster is created.
@@ -199,16 +197,15 @@ impl Store {
     /// log then continues from this state.
     pub fn is_without_log(&self) -> Result<bool, StoreError> {
         let reader = self.reader()?;
-        Ok(last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?
-            .is_some_and(|row| row.without_log))
+        Ok(last_applied::read(&reader.open_table(LAST_APPLIED)?)?.is_some_and(|row| row.without_log))
     }
 }
 
 /// Begins a transaction that is durable once it is committed. The commit has two phases: after a crash, a half-written
 /// transaction is never accepted, even if stored bytes were chosen to forge a checksum.
 pub(crate) fn begin(database: &Database) -> Result<WriteTransaction, StoreError> {
-    let mut transaction = database.begin_write().map_err(disk_error)?;
-    transaction.set_durability(Durability::Immediate).map_err(disk_error)?;
+    let mut transaction = database.begin_write()?;
+    transaction.set_durability(Durability::Immediate)?;
     transaction.set_two_phase_commit(true);
     Ok(transaction)
 }

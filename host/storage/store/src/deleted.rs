@@ -6,7 +6,7 @@ use kernel::members::Profile;
 use kernel::{FeatureLevel, LogIndex, RowWrite};
 use redb::{Database, ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::replaced_key::{self, Replacement};
 use crate::rows::{decode, past_component, past_member, past_policy};
@@ -24,8 +24,8 @@ pub(crate) fn move_to_history(
     bytes: &mut HistoryBytes,
 ) -> Result<(), StoreError> {
     let stored = |table: BytesTable, key: &[u8]| -> Result<Option<Vec<u8>>, StoreError> {
-        let table = transaction.open_table(table).map_err(disk_error)?;
-        Ok(table.get(key).map_err(disk_error)?.map(|row| row.value().to_vec()))
+        let table = transaction.open_table(table)?;
+        Ok(table.get(key)?.map(|row| row.value().to_vec()))
     };
 
     // A replica that catches up may create and delete a row in one commit. Such a row is never in its table.

@@ -159,10 +159,10 @@ impl Disk {
             return Ok(None);
         }
 
-        let reader = database.begin_read().map_err(disk_error)?;
+        let reader = database.begin_read()?;
         let verify = move || {
-            for table in reader.list_tables().map_err(disk_error)? {
-                reader.open_untyped_table(table).map_err(disk_error)?.stats().map_err(disk_error)?;
+            for table in reader.list_tables()? {
+                reader.open_untyped_table(table)?.stats()?;
             }
             drop(reader);
             more()

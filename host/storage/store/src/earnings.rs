@@ -13,7 +13,7 @@ use kernel::{LineKind, MemberNumber, Meta, NodeId, RoundId};
 use redb::{ReadTransaction, ReadableTable as _};
 
 use crate::account::{line_keys_between, signed_points};
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::day::Settled;
 use crate::rows::{line, meta, past_member, replaced_key, restore};
 use crate::tables::{LINES, LINES_BY_KEY};
@@ -186,8 +186,8 @@ impl Tally<'_> {
     }
 
     fn add_lines(&mut self, earner: usize, node: NodeId) -> Result<(), StoreError> {
-        let by_key = self.reader.open_table(LINES_BY_KEY).map_err(disk_error)?;
-        let lines = self.reader.open_table(LINES).map_err(disk_error)?;
+        let by_key = self.reader.open_table(LINES_BY_KEY)?;
+        let lines = self.reader.open_table(LINES)?;
         let former = replaced_key::leading_to(self.reader, &node)?;
         let holders: Vec<NodeId> = former.iter().map(|row| row.old).chain([node]).collect();
 
@@ -196,12 +196,12 @@ impl Tally<'_> {
         for holder in &holders {
             let [first, last] =
                 [self.keys.0, self.keys.1.max(self.keys.0)].map(|key| line::holder_key(holder, &key.to_bytes()));
-            for row in by_key.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
+            for row in by_key.range(first.as_slice()..=last.as_slice())? {
                 self.cost += LINE_COST;
                 if self.is_exhausted() {
                     return Ok(());
                 }
-                keys.extend(row.map_err(disk_error)?.0.value().last_chunk::<{ line::KEY_BYTES }>().copied());
+                keys.extend(row?.0.value().last_chunk::<{ line::KEY_BYTES }>().copied());
             }
         }
 
@@ -209,7 +209,7 @@ impl Tally<'_> {
             account == Account::Wallet(node) || matches!(account, Account::Earned(key) if holders.contains(&key))
         };
         for key in keys {
-            let Some(row) = lines.get(key.as_slice()).map_err(disk_error)? else { continue };
+            let Some(row) = lines.get(key.as_slice())? else { continue };
             let line = line::decode_row(&key, row.value())?;
             let place = self.place(self.meta.ordered_ms(line.index, line.now_ms));
             let Some(income) = self.income(earner, place) else { continue };

@@ -98,7 +98,29 @@ impl StoreError {
     }
 }
 
-/// Converts an error of the storage engine.
+macro_rules! from_engine_errors {
+    ($($error:ident),+) => {
+        $(impl From<redb::$error> for StoreError {
+            fn from(error: redb::$error) -> Self {
+                disk_error(error)
+            }
+        })+
+    };
+}
+
+// An `io::Error` is left out, because it may come from a snapshot or a backup, which needs another remedy.
+from_engine_errors!(
+    Error,
+    StorageError,
+    TableError,
+    TransactionError,
+    CommitError,
+    CursorError,
+    CompactionError,
+    SetDurabilityError
+);
+
+/// Converts an error of the storage engine, or of the files beneath it.
 pub(crate) fn disk_error(error: impl Into<redb::Error>) -> StoreError {
     let error = error.into();
     if let redb::Error::Io(source) = &error

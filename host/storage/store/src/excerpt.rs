@@ -10,7 +10,7 @@ use redb::ReadableTable;
 use crate::Store;
 use crate::account::first_round;
 use crate::audit::begins_with_creation;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, encode, entry, keyframe, meta, round};
 use crate::tables::{ENTRIES, KEYFRAMES, ROUNDS};
 
@@ -105,11 +105,9 @@ impl Store {
     /// The encoded [`Excerpt`] for the selected rounds; `None` if none of them can be replayed.
     pub fn excerpt(&self, filter: &RoundFilter) -> Result<Option<Vec<u8>>, StoreError> {
         let reader = self.reader()?;
-        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
-        let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
-        let head = |number: u64| {
-            rounds.get(number).map_err(disk_error)?.map(|row| round::decode_head(number, row.value())).transpose()
-        };
+        let rounds = reader.open_table(ROUNDS)?;
+        let keyframes = reader.open_table(KEYFRAMES)?;
+        let head = |number: u64| rounds.get(number)?.map(|row| round::decode_head(number, row.value())).transpose();
 
         let Some(meta) = meta::read(&reader)? else { return Ok(None) };
         let time_of = |record: &RoundRecord| meta.ordered_ms(record.index, record.now_ms);
@@ -119,7 +117,7 @@ impl Store {
         let oldest_state = if begins_with_creation(&reader)? {
             0
         } else {
-            keyframes.first().map_err(disk_error)?.map_or(u64::MAX, |(index, _)| index.value())
+            keyframes.first()?.map_or(u64::MAX, |(index, _)| index.value())
         };
         let first = first_round(&rounds, |record| {
             record.index.0 > oldest_state && !filter.is_too_early(record.round.0, time_of(record), time_of(&last))
@@ -128,8 +126,7 @@ impl Store {
             return Ok(None);
         };
 
-        let keyframe =
-            keyframes.range(..first.index.0).map_err(disk_error)?.next_back().transpose().map_err(disk_error)?;
+        let keyframe = keyframes.range(..first.index.0)?.next_back().transpose()?;
         // Without an end, the excerpt also has the records that were sealed after the last round.
         let has_end = filter.last_round.is_some() || filter.to_ms.is_some();
         let previous = first.round.0.saturating_sub(1);
@@ -155,17 +152,17 @@ impl Store {
     /// The encoded [`ExcerptPage`] that follows the entry `after`; `None` if entries after it may have been deleted.
     pub fn excerpt_page(&self, after: LogIndex) -> Result<Option<Vec<u8>>, StoreError> {
         let reader = self.reader()?;
-        let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
-        let is_keyframe = keyframes.get(after.0).map_err(disk_error)?.is_some();
+        let keyframes = reader.open_table(KEYFRAMES)?;
+        let is_keyframe = keyframes.get(after.0)?.is_some();
         if !(is_keyframe || entry::is_stored(&reader, after)? || begins_with_creation(&reader)?) {
             return Ok(None);
         }
 
-        let entries = reader.open_table(ENTRIES).map_err(disk_error)?;
+        let entries = reader.open_table(ENTRIES)?;
         let mut rows = Vec::new();
         let mut bytes = 0;
-        for row in entries.range(after.0.saturating_add(1)..).map_err(disk_error)? {
-            let (index, row) = row.map_err(disk_error)?;
+        for row in entries.range(after.0.saturating_add(1)..)? {
+            let (index, row) = row?;
             let row = entry::whole_row(&reader, row.value())?;
             bytes += row.len();
             rows.push((index.value(), ByteVec::from(row)));

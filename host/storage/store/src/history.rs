@@ -14,7 +14,7 @@ use kernel::LogIndex;
 use redb::{Database, StorageError, WriteTransaction};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::Packer;
 use crate::rows::{change, day, dictionary, entry, keyframe, line, moved, past_component, round, subtotal};
@@ -54,7 +54,7 @@ impl Quota<'_> {
             && *self.rows > 0
             && let Some(row) = oldest_first.next()
         {
-            let (key, size) = row.map_err(disk_error)?;
+            let (key, size) = row?;
             last = Some(key);
             space += size;
             *self.rows -= 1;
@@ -115,7 +115,7 @@ pub(crate) fn put_numbered(
     key: u64,
     value: &[u8],
 ) -> Result<u64, StoreError> {
-    transaction.open_table(table).map_err(disk_error)?.insert(key, value).map_err(disk_error)?;
+    transaction.open_table(table)?.insert(key, value)?;
     Ok(row_space(8, value.len()))
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn put_named(
     key: &[u8],
     value: &[u8],
 ) -> Result<u64, StoreError> {
-    transaction.open_table(table).map_err(disk_error)?.insert(key, value).map_err(disk_error)?;
+    transaction.open_table(table)?.insert(key, value)?;
     Ok(row_space(key.len(), value.len()))
 }
 

@@ -159,7 +159,7 @@ impl Store {
     /// The format and release in the file; `None` when nothing was ever written.
     fn read_format(&self) -> Result<Option<FileFormat>, StoreError> {
         let reader = self.reader()?;
-        if reader.list_tables().map_err(disk_error)?.next().is_none() {
+        if reader.list_tables()?.next().is_none() {
             return Ok(None);
         }
         file_format::read(&reader).map(Some)

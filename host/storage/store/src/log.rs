@@ -105,12 +105,12 @@ impl LogFile {
 
     fn of_database(database: Database) -> Result<(Self, LogHead), StoreError> {
         let log = Self { database };
-        let reader = log.database.begin_read().map_err(disk_error)?;
-        if reader.list_tables().map_err(disk_error)?.next().is_none() {
+        let reader = log.database.begin_read()?;
+        if reader.list_tables()?.next().is_none() {
             log.initialise()?;
             return Ok((log, LogHead::default()));
         }
-        if !reader.list_tables().map_err(disk_error)?.any(|table| table.name() == LOG.name()) {
+        if !reader.list_tables()?.any(|table| table.name() == LOG.name()) {
             return Err(StoreError::damaged(TABLE, "-", "this file has no log"));
         }
 
@@ -122,7 +122,7 @@ impl LogFile {
     fn initialise(&self) -> Result<(), StoreError> {
         let transaction = self.begin()?;
         for table in [ABOUT, LOG, LOG_META] {
-            transaction.open_table(table).map_err(disk_error)?;
+            transaction.open_table(table)?;
         }
         set_format(&transaction, &FileFormat::new_log())?;
         transaction.commit().map_err(disk_error)
@@ -131,8 +131,8 @@ impl LogFile {
     /// Begins a transaction that is durable once it is committed. To make commits fast, they have one phase instead of
     /// two.
     fn begin(&self) -> Result<WriteTransaction, StoreError> {
-        let mut transaction = self.database.begin_write().map_err(disk_error)?;
-        transaction.set_durability(Durability::Immediate).map_err(disk_error)?;
+        let mut transaction = self.database.begin_write()?;
+        transaction.set_durability(Durability::Immediate)?;
         Ok(transaction)
     }
 
@@ -149,12 +149,12 @@ impl LogFile {
 
     /// Counts a start of this replica. Returns its number: 1 for the first start.
     pub fn count_start(&self) -> Result<u64, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
-        let before: Option<u64> = read_meta(&reader.open_table(LOG_META).map_err(disk_error)?, STARTS)?;
+        let reader = self.database.begin_read()?;
+        let before: Option<u64> = read_meta(&reader.open_table(LOG_META)?, STARTS)?;
         let starts = before.unwrap_or(0).saturating_add(1);
         let transaction = self.begin()?;
         write_meta(&mut open_meta(&transaction)?, STARTS, &starts)?;
-        transaction.commit().map_err(disk_error)?;
+        transaction.commit()?;
         Ok(starts)
     }
 
@@ -182,7 +182,7 @@ impl LogFile {
         let transaction = self.begin()?;
         {
             let mut meta = open_meta(&transaction)?;
-            let mut log = transaction.open_table(LOG).map_err(disk_error)?;
+            let mut log = transaction.open_table(LOG)?;
             for change in changes {
                 match change {
                     LogChange::Append(entries) => {
@@ -191,10 +191,10 @@ impl LogFile {
                     LogChange::Vote(vote) => write_meta(&mut meta, VOTE, vote)?,
                     LogChange::Truncate(after) => {
                         let first = after.map_or(0, |after| after.saturating_add(1));
-                        log.retain_in(first.., |_, _| false).map_err(disk_error)?;
+                        log.retain_in(first.., |_, _| false)?;
                     }
                     LogChange::Purge(place) => {
-                        log.retain_in(..=place.index, |_, _| false).map_err(disk_error)?;
+                        log.retain_in(..=place.index, |_, _| false)?;
                         write_meta(&mut meta, PURGED, place)?;
                     }
                     LogChange::Progress(progress) => write_meta(&mut meta, PROGRESS, progress)?,
@@ -211,11 +211,11 @@ impl LogFile {
 
     /// The members according to the last membership entry after an index; `None` if there is no such entry.
     pub fn members_after(&self, applied: Option<u64>) -> Result<Option<Membership>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
-        let table = reader.open_table(LOG).map_err(disk_error)?;
+        let reader = self.database.begin_read()?;
+        let table = reader.open_table(LOG)?;
         let first = applied.map_or(0, |applied| applied.saturating_add(1));
-        for row in table.range(first..).map_err(disk_error)?.rev() {
-            let (key, row) = row.map_err(disk_error)?;
+        for row in table.range(first..)?.rev() {
+            let (key, row) = row?;
             if let Payload::Membership(members) = decode_row(key.value(), row.value())?.payload {
                 return Ok(Some(members));
             }
@@ -226,16 +226,16 @@ impl LogFile {
     /// The stored entries from `first` up to but not including `end`. Stops when they have at least `max_bytes` in
     /// total, so the first entry is returned even if it is larger.
     pub fn read(&self, first: u64, end: u64, max_bytes: usize) -> Result<Vec<LogEntry>, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
-        let table = reader.open_table(LOG).map_err(disk_error)?;
+        let reader = self.database.begin_read()?;
+        let table = reader.open_table(LOG)?;
         let mut entries = Vec::new();
         let mut bytes = 0;
         if first >= end {
             return Ok(entries);
         }
 
-        for row in table.range(first..end).map_err(disk_error)? {
-            let (key, row) = row.map_err(disk_error)?;
+        for row in table.range(first..end)? {
+            let (key, row) = row?;
             let row = row.value();
             entries.push(decode_row(key.value(), row)?);
             bytes += row.len();
@@ -249,7 +249,7 @@ impl LogFile {
 
 /// Reads the values besides the entries, and verifies the checksum of every entry.
 fn read_head(reader: &ReadTransaction) -> Result<LogHead, StoreError> {
-    let meta = reader.open_table(LOG_META).map_err(disk_error)?;
+    let meta = reader.open_table(LOG_META)?;
     let purged: Option<LogPosition> = read_meta(&meta, PURGED)?;
     let mut head = LogHead {
         identity: read_meta(&meta, IDENTITY)?,
@@ -264,8 +264,8 @@ fn read_head(reader: &ReadTransaction) -> Result<LogHead, StoreError> {
     };
 
     let mut previous: Option<u64> = None;
-    for row in reader.open_table(LOG).map_err(disk_error)?.iter().map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    for row in reader.open_table(LOG)?.iter()? {
+        let (key, row) = row?;
         let key = key.value();
         if previous.is_some_and(|previous| previous.checked_add(1) != Some(key)) {
             return Err(StoreError::damaged(TABLE, key, "the entry before it is missing"));
@@ -276,7 +276,7 @@ fn read_head(reader: &ReadTransaction) -> Result<LogHead, StoreError> {
         head.sizes.push(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
     }
 
-    if let Some((key, row)) = reader.open_table(LOG).map_err(disk_error)?.last().map_err(disk_error)? {
+    if let Some((key, row)) = reader.open_table(LOG)?.last()? {
         head.last = Some(decode_row(key.value(), row.value())?.place);
     }
     let last: Option<Option<LogPosition>> = read_meta(&meta, LAST)?;
@@ -320,7 +320,7 @@ fn open_meta(transaction: &WriteTransaction) -> Result<MetaTable<'_>, StoreError
 
 fn write_meta(table: &mut MetaTable<'_>, key: u64, value: &impl Encode<()>) -> Result<(), StoreError> {
     let bytes = encode(META_TABLE, value)?;
-    table.insert(key, encode_row(key, &bytes).as_slice()).map_err(disk_error)?;
+    table.insert(key, encode_row(key, &bytes).as_slice())?;
     Ok(())
 }
 
@@ -328,11 +328,7 @@ fn read_meta<T: for<'b> Decode<'b, ()>>(
     table: &impl ReadableTable<u64, &'static [u8]>,
     key: u64,
 ) -> Result<Option<T>, StoreError> {
-    table
-        .get(key)
-        .map_err(disk_error)?
-        .map(|row| decode(META_TABLE, key, verify_checksum(key, row.value())?))
-        .transpose()
+    table.get(key)?.map(|row| decode(META_TABLE, key, verify_checksum(key, row.value())?)).transpose()
 }
 
 #[cfg(test)]

@@ -169,7 +169,7 @@ impl Store {
         if !is_durable {
             transaction.set_quick_repair(false);
             transaction.set_two_phase_commit(false);
-            transaction.set_durability(Durability::None).map_err(disk_error)?;
+            transaction.set_durability(Durability::None)?;
         }
 
         let entries: Vec<_> = results

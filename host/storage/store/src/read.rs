@@ -12,7 +12,7 @@ use redb::{AccessGuard, OwnedRange, ReadOnlyTable, ReadableDatabase as _, Readab
 
 use crate::Store;
 use crate::account::{AccountLine, RewardQuery};
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::page::{Direction, Page, Seek};
 use crate::rows::replaced_key::{self, Replacement};
 use crate::rows::{change, entry, line, moved, past_member, round};
@@ -65,20 +65,20 @@ impl Store {
     /// Settled rounds, without their columns (`members`, `presence`, `points`, `reasons` are empty).
     pub fn rounds(&self, seek: Option<Seek<RoundId>>, limit: usize) -> Result<Page<RoundRecord, RoundId>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(ROUNDS)?;
         let (range, others) = match seek {
             None => (table.range(..), None),
             Some(Seek::After(round)) => (table.range(round.next().0..), Some(table.range(..=round.0))),
             Some(Seek::Before(round)) => (table.range(..round.0), Some(table.range(round.0..))),
         };
-        let has_others = others.transpose().map_err(disk_error)?.is_some_and(|mut others| others.next().is_some());
+        let has_others = others.transpose()?.is_some_and(|mut others| others.next().is_some());
 
         let decode = |row: RoundRow<'_>| {
-            let (key, row) = row.map_err(disk_error)?;
+            let (key, row) = row?;
             round::decode_head(key.value(), row.value())
         };
         let direction = direction_of(seek.as_ref());
-        let items = direction.take(range.map_err(disk_error)?.map(decode), limit + 1);
+        let items = direction.take(range?.map(decode), limit + 1);
         let items = items.into_iter().collect::<Result<_, _>>()?;
         Ok(Page::new(items, limit, direction, has_others, |record: &RoundRecord| record.round))
     }
@@ -90,14 +90,14 @@ impl Store {
 
     /// The oldest round that is stored.
     pub fn oldest_round(&self) -> Result<Option<RoundId>, StoreError> {
-        let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
-        Ok(table.first().map_err(disk_error)?.map(|(key, _)| RoundId(key.value())))
+        let table = self.reader()?.open_table(ROUNDS)?;
+        Ok(table.first()?.map(|(key, _)| RoundId(key.value())))
     }
 
     /// The command that settled a round, with all observations and decisions; `None` if it is not stored.
     pub fn settlement(&self, round: RoundId) -> Result<Option<Settle>, StoreError> {
         let reader = self.reader()?;
-        let Some(row) = reader.open_table(ROUNDS).map_err(disk_error)?.get_owned(round.0).map_err(disk_error)? else {
+        let Some(row) = reader.open_table(ROUNDS)?.get_owned(round.0)? else {
             return Ok(None);
         };
 
@@ -122,13 +122,13 @@ impl Store {
     ) -> Result<Page<Move, MoveKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
         let reader = self.reader()?;
-        let moves = reader.open_table(MOVES).map_err(disk_error)?;
+        let moves = reader.open_table(MOVES)?;
         let Some(node) = node else {
             let rows = scan(&moves, seek.map(|seek| seek.map(MoveKey::to_bytes)), limit)?;
             return rows.page(limit, |(key, row)| moved::decode_row(key, row), MoveKey::of);
         };
 
-        let by_node = reader.open_table(MOVES_BY_NODE).map_err(disk_error)?;
+        let by_node = reader.open_table(MOVES_BY_NODE)?;
         let row_key = |node, key| MoveKey { node, ..key }.to_bytes_by_node().to_vec();
         let end = |row: &Replacement| MoveKey { round: row.round, index: LogIndex(row.index.0 + 1), node };
         let former = replaced_key::leading_to(&reader, &node)?;
@@ -138,7 +138,7 @@ impl Store {
         let mut moves_of_node = Vec::new();
         for (key, _) in std::mem::take(&mut rows.rows) {
             let Some(key) = MoveKey::from_bytes_by_node(&key).map(|key| key.to_bytes()) else { continue };
-            if let Some(row) = moves.get(key.as_slice()).map_err(disk_error)? {
+            if let Some(row) = moves.get(key.as_slice())? {
                 moves_of_node.push((key.to_vec(), row.value().to_vec()));
             }
         }
@@ -153,7 +153,7 @@ impl Store {
         seek: Option<Seek<MoveKey>>,
         limit: usize,
     ) -> Result<Page<Move, MoveKey>, StoreError> {
-        let moves = self.reader()?.open_table(MOVES).map_err(disk_error)?;
+        let moves = self.reader()?.open_table(MOVES)?;
         let seek = seek.map(|seek| seek.map(MoveKey::to_bytes));
         filtered_page(&moves, seek, limit.clamp(1, PAGE), moved::decode_row, |row| row.to == to, MoveKey::of)
     }
@@ -165,7 +165,7 @@ impl Store {
         limit: usize,
     ) -> Result<Page<ChangeLogEntry, LineKey>, StoreError> {
         let limit = limit.clamp(1, PAGE);
-        let table = self.reader()?.open_table(CHANGES).map_err(disk_error)?;
+        let table = self.reader()?.open_table(CHANGES)?;
         let rows = scan(&table, seek.map(|seek| seek.map(LineKey::to_bytes)), limit)?;
         rows.page(limit, |(key, row)| change::decode_row(key, row), LineKey::of_change)
     }
@@ -186,7 +186,7 @@ impl Store {
         let limit = limit.clamp(1, PAGE);
         let reader = self.reader()?;
 
-        let by_key = reader.open_table(LINES_BY_KEY).map_err(disk_error)?;
+        let by_key = reader.open_table(LINES_BY_KEY)?;
         let row_key = |node: NodeId, key: LineKey| [node.0.as_slice(), &key.to_bytes()].concat();
         let end = |row: &Replacement| LineKey { index: LogIndex(row.index.0 + 1), part: 0 };
         let former = replaced_key::leading_to(&reader, &node)?;
@@ -196,11 +196,11 @@ impl Store {
         let continued = |account: Account| {
             if former.iter().any(|row| account == Account::Earned(row.old)) { Account::Earned(node) } else { account }
         };
-        let lines = reader.open_table(LINES).map_err(disk_error)?;
+        let lines = reader.open_table(LINES)?;
         let mut items = Vec::<AccountLine>::new();
         for (key, _) in rows {
             let Some(key) = key.get(32..) else { continue };
-            if let Some(row) = lines.get(key).map_err(disk_error)? {
+            if let Some(row) = lines.get(key)? {
                 let line = line::decode_row(key, row.value())?;
                 items.push(LedgerLine { from: continued(line.from), to: continued(line.to), ..line }.into());
             }
@@ -228,7 +228,7 @@ impl Store {
         seek: Option<Seek<LineKey>>,
         limit: usize,
     ) -> Result<Page<LedgerLine, LineKey>, StoreError> {
-        let lines = self.reader()?.open_table(LINES).map_err(disk_error)?;
+        let lines = self.reader()?.open_table(LINES)?;
         let is_treasury_line = |line: &LedgerLine| line.from == Account::Treasury || line.to == Account::Treasury;
         let seek = seek.map(|seek| seek.map(LineKey::to_bytes));
         filtered_page(&lines, seek, limit.clamp(1, PAGE), line::decode_row, is_treasury_line, LineKey::of_line)
@@ -237,7 +237,7 @@ impl Store {
     /// The space that history takes in the file, in bytes. Queued results are left out, so that metrics do not wait
     /// for a slow disk.
     pub fn history_bytes(&self) -> Result<u64, StoreError> {
-        let bytes = crate::rows::file_format::read_history_size(&self.database.begin_read().map_err(disk_error)?)?;
+        let bytes = crate::rows::file_format::read_history_size(&self.database.begin_read()?)?;
         Ok(bytes.span + bytes.audit)
     }
 }
@@ -275,10 +275,10 @@ fn open_range<K: AsRef<[u8]>>(
     };
 
     let has_others = match others {
-        Some(others) => table.range(others).map_err(disk_error)?.next().is_some(),
+        Some(others) => table.range(others)?.next().is_some(),
         None => false,
     };
-    Ok((table.range_owned(range).map_err(disk_error)?, has_others))
+    Ok((table.range_owned(range)?, has_others))
 }
 
 /// Rows of a list, in its order. There is one row more than the limit if the list continues in the direction of
@@ -336,7 +336,7 @@ fn scan_between<K: AsRef<[u8]>>(
     let direction = direction_of(seek.as_ref());
     let (range, has_others) = open_range(table, bounds, seek.as_ref())?;
     let rows = range.map(|row| row.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())));
-    let rows = direction.take(rows, limit + 1).into_iter().collect::<Result<_, _>>().map_err(disk_error)?;
+    let rows = direction.take(rows, limit + 1).into_iter().collect::<Result<_, _>>()?;
     Ok(Rows { rows, direction, has_others })
 }
 
@@ -362,7 +362,7 @@ fn filtered_page<T, K: Copy>(
             break;
         }
 
-        let (key, row) = row.map_err(disk_error)?;
+        let (key, row) = row?;
         let row = decode(key.value(), row.value())?;
         last = Some(key_of(&row));
         if wanted(&row) {

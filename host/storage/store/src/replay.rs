@@ -5,7 +5,7 @@
 
 use kernel::{Command, LogIndex, State};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::pack::Packer;
 use crate::rows::{entry, file_format, keyframe, meta};
 use crate::{Store, history};
@@ -34,7 +34,7 @@ impl Store {
 
         history::trim(&self.database, &transaction, &mut Packer::new(), &mut bytes, self.history_max_bytes, 1)?;
         file_format::set_history(&transaction, bytes)?;
-        transaction.commit().map_err(disk_error)?;
+        transaction.commit()?;
         Ok(Some(index))
     }
 

@@ -6,7 +6,7 @@
 
 use redb::{CompactionMode, Database};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::pack::Packer;
 use crate::rows::{file_format, meta};
 use crate::{Disk, Store, commit, history};
@@ -41,11 +41,11 @@ impl Store {
             }
 
             if bytes == before {
-                transaction.abort().map_err(disk_error)?;
+                transaction.abort()?;
                 break bytes.span + bytes.audit + bytes.statements.unwrap_or(0);
             }
             file_format::set_history(&transaction, bytes)?;
-            transaction.commit().map_err(disk_error)?;
+            transaction.commit()?;
         };
 
         if is_sparse(&self.disk, history) { compact_if_sparse(&mut self.database, &self.disk) } else { Ok(0) }
@@ -65,15 +65,15 @@ pub(crate) fn is_worth_compacting(occupied: u64, used_bytes: u64) -> bool {
 /// with an estimate. Returns the number of bytes by which the file has shrunk.
 fn compact_if_sparse(database: &mut Database, disk: &Disk) -> Result<u64, StoreError> {
     // Pages count as used until the commit after the one that has freed them.
-    commit::begin(database)?.commit().map_err(disk_error)?;
+    commit::begin(database)?.commit()?;
     let transaction = commit::begin(database)?;
-    let stats = transaction.stats().map_err(disk_error)?;
-    transaction.abort().map_err(disk_error)?;
+    let stats = transaction.stats()?;
+    transaction.abort()?;
     if !is_sparse(disk, stats.allocated_pages() * stats.page_size() as u64) {
         return Ok(0);
     }
 
     let before = disk.occupied_bytes();
-    database.compact(CompactionMode::Balanced).map_err(disk_error)?;
+    database.compact(CompactionMode::Balanced)?;
     Ok(before.saturating_sub(disk.occupied_bytes()))
 }

@@ -5,7 +5,7 @@ use redb::{ReadTransaction, ReadableTable};
 
 use crate::Store;
 use crate::account::first_round;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::day::{Day, Settled};
 use crate::rows::{change, day, moved, round};
 use crate::tables::{CHANGES, DAYS, MOVES, ROUNDS};
@@ -22,8 +22,8 @@ pub struct Since {
 impl Store {
     /// The oldest settled round. `None` if no round is stored.
     pub fn rounds_since(&self) -> Result<Option<Since>, StoreError> {
-        let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
-        let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
+        let table = self.reader()?.open_table(ROUNDS)?;
+        let Some((key, row)) = table.first()? else { return Ok(None) };
         let record = round::decode_head(key.value(), row.value())?;
         Ok(Some(Since { round: Some(record.round), now_ms: record.now_ms }))
     }
@@ -35,8 +35,8 @@ impl Store {
 
     /// The oldest change of standing; `None` if none is stored.
     pub fn moves_since(&self) -> Result<Option<Since>, StoreError> {
-        let table = self.reader()?.open_table(MOVES).map_err(disk_error)?;
-        let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
+        let table = self.reader()?.open_table(MOVES)?;
+        let Some((key, row)) = table.first()? else { return Ok(None) };
         let moved = moved::decode_row(key.value(), row.value())?;
         Ok(Some(Since { round: Some(moved.round).filter(|round| round.0 != 0), now_ms: moved.now_ms }))
     }
@@ -44,10 +44,10 @@ impl Store {
     /// The oldest line of the change log; `None` if none is stored.
     pub fn changes_since(&self) -> Result<Option<Since>, StoreError> {
         let reader = self.reader()?;
-        let changes = reader.open_table(CHANGES).map_err(disk_error)?;
-        let Some((key, row)) = changes.first().map_err(disk_error)? else { return Ok(None) };
+        let changes = reader.open_table(CHANGES)?;
+        let Some((key, row)) = changes.first()? else { return Ok(None) };
         let change = change::decode_row(key.value(), row.value())?;
-        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+        let rounds = reader.open_table(ROUNDS)?;
         let round = last_round_before(&rounds, change.index)?;
         Ok(Some(Since { round, now_ms: change.now_ms }))
     }
@@ -55,11 +55,11 @@ impl Store {
 
 /// The oldest round whose points are stored, alone or in the sum of a day.
 pub(crate) fn oldest_summed(reader: &ReadTransaction) -> Result<Option<Settled>, StoreError> {
-    if let Some(day) = day::oldest(&reader.open_table(DAYS).map_err(disk_error)?)? {
+    if let Some(day) = day::oldest(&reader.open_table(DAYS)?)? {
         return Ok(Some(day.first));
     }
-    let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
-    let Some((key, row)) = rounds.first().map_err(disk_error)? else { return Ok(None) };
+    let rounds = reader.open_table(ROUNDS)?;
+    let Some((key, row)) = rounds.first()? else { return Ok(None) };
     Ok(Some(Day::of(&round::decode_head(key.value(), row.value())?).first))
 }
 
@@ -70,5 +70,5 @@ fn last_round_before(
 ) -> Result<Option<RoundId>, StoreError> {
     let next = first_round(table, |record| record.index >= index)?;
     let round = next.0.saturating_sub(1);
-    Ok(table.get(round).map_err(disk_error)?.map(|_| RoundId(round)))
+    Ok(table.get(round)?.map(|_| RoundId(round)))
 }

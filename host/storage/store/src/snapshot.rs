@@ -21,7 +21,7 @@ pub(crate) use pack::{SnapshotPacker, SnapshotView};
 use redb::{ReadableDatabase as _, TableHandle as _};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied, LogPosition};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, hot};
@@ -126,8 +126,8 @@ impl Store {
     /// only when it is read.
     pub fn snapshot(&self, location: &SpoolLocation) -> Result<(LastApplied, Spool), StoreError> {
         self.checkpoint()?;
-        let reader = self.database.begin_read().map_err(disk_error)?;
-        let row = last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?;
+        let reader = self.database.begin_read()?;
+        let row = last_applied::read(&reader.open_table(LAST_APPLIED)?)?;
         let last_applied = row.map(|row| row.last_applied).unwrap_or_default();
         Ok((last_applied.clone(), location.lazy(SnapshotView::new(reader, last_applied, self.disk.clone()))))
     }
@@ -173,8 +173,8 @@ impl Store {
         // Queued results are older than the snapshot, and must not be written after it.
         self.checkpoint()?;
         let transaction = crate::commit::begin(&self.database)?;
-        let stored = last_applied::read(&transaction.open_table(LAST_APPLIED).map_err(disk_error)?)?
-            .and_then(|row| row.last_applied.applied);
+        let stored =
+            last_applied::read(&transaction.open_table(LAST_APPLIED)?)?.and_then(|row| row.last_applied.applied);
         if head.last_applied.applied < stored {
             return Err(not_a_snapshot("it is older than the state in this store"));
         }
@@ -183,17 +183,16 @@ impl Store {
             match table {
                 Table::Numbered(table) => transaction.delete_table(table),
                 Table::Named(table) => transaction.delete_table(table),
-            }
-            .map_err(disk_error)?;
+            }?;
         }
-        transaction.delete_table(PROFILE_UPDATES).map_err(disk_error)?;
+        transaction.delete_table(PROFILE_UPDATES)?;
 
         crate::tables::create_all(&transaction)?;
         load::store_rows(&transaction, spool)?;
         file_format::raise_format(&transaction, FeatureLevel(u32::from(head.format - WITHOUT_LEVELS)))?;
         last_applied::write(&transaction, head.last_applied.clone(), false)?;
         file_format::set_history(&transaction, head.history)?;
-        transaction.commit().map_err(disk_error)?;
+        transaction.commit()?;
 
         self.store_keyframe()?;
         Ok(head.last_applied)

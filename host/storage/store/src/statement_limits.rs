@@ -8,7 +8,7 @@
 use kernel::LogIndex;
 use redb::{ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::day::{self, DAY_MS};
 use crate::rows::{line, past_member, past_owner, replaced_key, subtotal};
 use crate::tables::{DAYS, ENTRIES};
@@ -43,8 +43,8 @@ impl StatementLimits {
         }
 
         let expired_ms = now_ms.saturating_sub(self.days.saturating_mul(DAY_MS));
-        let entries = transaction.open_table(ENTRIES).map_err(disk_error)?;
-        let oldest_entry = LogIndex(entries.first().map_err(disk_error)?.map_or(u64::MAX, |(key, _)| key.value()));
+        let entries = transaction.open_table(ENTRIES)?;
+        let oldest_entry = LogIndex(entries.first()?.map_or(u64::MAX, |(key, _)| key.value()));
 
         for _ in 0..max_deletions {
             let is_due = |time_ms: u64| time_ms <= expired_ms || *space > self.max_bytes;
@@ -54,7 +54,7 @@ impl StatementLimits {
                 continue;
             }
 
-            let day = day::oldest(&transaction.open_table(DAYS).map_err(disk_error)?)?;
+            let day = day::oldest(&transaction.open_table(DAYS)?)?;
             let complete_from = day.map_or(oldest_entry, |day| day.first.index);
             let line = line::oldest(transaction)?.filter(|line| line.index < complete_from);
             let keys = past_member::drop_oldest_below(transaction, complete_from)?

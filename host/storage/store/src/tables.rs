@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use redb::{ReadTransaction, TableDefinition, TableHandle, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 
 /// A table with numbers as keys.
 pub(crate) type U64Table = TableDefinition<'static, u64, &'static [u8]>;
@@ -225,18 +225,17 @@ const NAMED: [BytesTable; 19] = [
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.
 pub(crate) fn create_all(transaction: &WriteTransaction) -> Result<(), StoreError> {
     for table in NUMBERED {
-        transaction.open_table(table).map_err(disk_error)?;
+        transaction.open_table(table)?;
     }
     for table in NAMED {
-        transaction.open_table(table).map_err(disk_error)?;
+        transaction.open_table(table)?;
     }
     Ok(())
 }
 
 /// Whether a state has all tables. Files of earlier releases may lack some.
 pub(crate) fn all_exist(reader: &ReadTransaction) -> Result<bool, StoreError> {
-    let existing: BTreeSet<String> =
-        reader.list_tables().map_err(disk_error)?.map(|table| table.name().to_owned()).collect();
+    let existing: BTreeSet<String> = reader.list_tables()?.map(|table| table.name().to_owned()).collect();
     let mut names = NUMBERED.iter().map(TableHandle::name).chain(NAMED.iter().map(TableHandle::name));
     Ok(names.all(|name| existing.contains(name)))
 }

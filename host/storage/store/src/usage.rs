@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use redb::{ReadableTableMetadata as _, TableHandle as _};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 
 /// The size of a table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,9 +21,9 @@ impl Store {
     pub fn table_usage(&self) -> Result<BTreeMap<String, TableUsage>, StoreError> {
         let reader = self.reader()?;
         let mut tables = BTreeMap::new();
-        for table in reader.list_tables().map_err(disk_error)? {
+        for table in reader.list_tables()? {
             let name = table.name().to_owned();
-            let stats = reader.open_untyped_table(table).map_err(disk_error)?.stats().map_err(disk_error)?;
+            let stats = reader.open_untyped_table(table)?.stats()?;
             let row_bytes = stats.stored_bytes();
             let page_bytes = row_bytes + stats.metadata_bytes() + stats.fragmented_bytes();
             tables.insert(name, TableUsage { row_bytes, page_bytes });

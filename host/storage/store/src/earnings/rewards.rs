@@ -11,7 +11,7 @@ use redb::{ReadOnlyTable, ReadableTable as _};
 
 use super::{Caveat, Tally};
 use crate::account::first_round;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::day::{self, Day, Settled};
 use crate::rows::{each_u64_row, round, subtotal, sums};
 use crate::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS, SUBTOTAL_POINTS, SUBTOTALS};
@@ -82,9 +82,9 @@ fn totals(tally: &Tally<'_>) -> Result<Vec<Total>, StoreError> {
     let first = tally.keys.0.index.0;
     let last = tally.keys.1.index.0;
     let mut totals = Vec::new();
-    let subtotals = tally.reader.open_table(SUBTOTALS).map_err(disk_error)?;
-    for row in subtotals.range(first..).map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    let subtotals = tally.reader.open_table(SUBTOTALS)?;
+    for row in subtotals.range(first..)? {
+        let (key, row) = row?;
         let subtotal = subtotal::decode_row(key.value(), row.value())?;
         totals.push(Total { day: subtotal.day, since: Some(subtotal.since), is_subtotal: true });
         if key.value() > last {
@@ -130,7 +130,7 @@ struct Rewards<'a, 'b> {
 impl<'a, 'b> Rewards<'a, 'b> {
     fn new(tally: &'a mut Tally<'b>, members: &BTreeSet<(MemberNumber, usize)>) -> Result<Self, StoreError> {
         let reader = tally.reader;
-        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
+        let rounds = reader.open_table(ROUNDS)?;
         let first_at = |place: usize| {
             let is_there =
                 |record: &RoundRecord| tally.place(tally.meta.ordered_ms(record.index, record.now_ms)) >= place;
@@ -145,9 +145,9 @@ impl<'a, 'b> Rewards<'a, 'b> {
             earners,
             wanted,
             rounds,
-            columns: reader.open_table(COLUMNS).map_err(disk_error)?,
-            day_points: reader.open_table(DAY_POINTS).map_err(disk_error)?,
-            subtotal_points: reader.open_table(SUBTOTAL_POINTS).map_err(disk_error)?,
+            columns: reader.open_table(COLUMNS)?,
+            day_points: reader.open_table(DAY_POINTS)?,
+            subtotal_points: reader.open_table(SUBTOTAL_POINTS)?,
             joined: None,
             last_read: None,
         })

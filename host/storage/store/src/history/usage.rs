@@ -20,10 +20,10 @@ const SAMPLED_BYTES: u64 = 4 << 20;
 impl Store {
     /// The extent of history, and how fast it grows. Queued results are left out, so that this causes no write.
     pub fn history_usage(&self) -> Result<HistoryUsage, StoreError> {
-        let reader = self.database.begin_read().map_err(disk_error)?;
+        let reader = self.database.begin_read()?;
         let meta = meta::read(&reader)?.unwrap_or_default();
-        let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
-        let first = rounds.first().map_err(disk_error)?;
+        let rounds = reader.open_table(ROUNDS)?;
+        let first = rounds.first()?;
         let oldest = first.map(|(key, row)| round::decode_head(key.value(), row.value())).transpose()?;
 
         Ok(HistoryUsage {
@@ -48,18 +48,18 @@ fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreErro
 
     let mut sizes = Vec::<u64>::new();
     let mut next_settlement = None;
-    for row in rounds.iter().map_err(disk_error)?.rev().take(SAMPLED_ROUNDS + 1) {
-        let (key, head) = row.map_err(disk_error)?;
+    for row in rounds.iter()?.rev().take(SAMPLED_ROUNDS + 1) {
+        let (key, head) = row?;
         let index = round::decode_head(key.value(), head.value())?.index.0;
         // Commands may still follow the newest round.
         let Some(end) = next_settlement.replace(index) else { continue };
 
         let fill = history.fill_at(LogIndex(index));
         let mut size = fill.row_space(head.value().len());
-        size += columns.get(key.value()).map_err(disk_error)?.map_or(0, |row| fill.row_space(row.value().len()));
+        size += columns.get(key.value())?.map_or(0, |row| fill.row_space(row.value().len()));
         let mut largest = None;
-        for row in entries.range(index..end).map_err(disk_error)? {
-            let (key, row) = row.map_err(disk_error)?;
+        for row in entries.range(index..end)? {
+            let (key, row) = row?;
             let space = pieces::space(row.value(), fill);
             size += space;
             if key.value() > index && space <= 2 * CHUNK_BYTES as u64 {

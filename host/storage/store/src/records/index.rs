@@ -18,7 +18,7 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use super::rows;
 use super::view::{ALL, Key, Table, View};
 use crate::Direction;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::tables::{self, IndexTable};
 
 /// Number of records whose entries are collected before they are written. While they are written, half as many more are
@@ -93,8 +93,8 @@ impl IndexKind {
 
     /// Batches with a number up to this one may have been pruned and stored again.
     fn refilled_up_to(self, reader: &ReadTransaction) -> Result<u64, StoreError> {
-        let meta = reader.open_table(tables::RECORDS_META).map_err(disk_error)?;
-        let Some(row) = meta.get(rows::REFILLED_UP_TO.number).map_err(disk_error)? else { return Ok(0) };
+        let meta = reader.open_table(tables::RECORDS_META)?;
+        let Some(row) = meta.get(rows::REFILLED_UP_TO.number)? else { return Ok(0) };
         let (seal, sequence): (u64, u64) = rows::REFILLED_UP_TO.decode(row.value())?;
         Ok(if self == Self::Digests { seal } else { sequence })
     }
@@ -190,7 +190,7 @@ fn unwritten(
     if is_refilled {
         let mut unwritten = Vec::new();
         for entry in entries {
-            if table.get(entry).map_err(disk_error)?.is_none() {
+            if table.get(entry)?.is_none() {
                 unwritten.push(entry);
             }
         }
@@ -204,7 +204,7 @@ fn unwritten(
     while count < most
         && let Some(entry) = entries.get(count.midpoint(most))
     {
-        match table.get(entry).map_err(disk_error)? {
+        match table.get(entry)? {
             Some(_) => count = count.midpoint(most) + 1,
             None => most = count.midpoint(most),
         }
@@ -221,13 +221,13 @@ impl Index {
     /// Loads the entries that are not yet in the index's table. `buffer_records`: see [`BUFFER_RECORDS`].
     pub(crate) fn open(kind: IndexKind, buffer_records: usize, reader: &ReadTransaction) -> Result<Self, StoreError> {
         let mut buffers = IndexBuffers::default();
-        let written = reader.open_table(kind.table()).map_err(disk_error)?;
+        let written = reader.open_table(kind.table())?;
         let refilled_up_to = kind.refilled_up_to(reader)?;
 
         // The number of records in the collected batches, including those whose entries are written.
         let mut records = 0;
-        for row in reader.open_table(kind.unindexed().1).map_err(disk_error)?.iter().map_err(disk_error)? {
-            let (at, row) = row.map_err(disk_error)?;
+        for row in reader.open_table(kind.unindexed().1)?.iter()? {
+            let (at, row) = row?;
             let at = at.value();
             let (prefixes, rest) = row.value().as_chunks::<8>();
             if !rest.is_empty() {
@@ -304,22 +304,22 @@ impl Index {
         drop(buffers);
 
         let mut changes = IndexChanges { written: to_write.last().copied(), finished, checked_up_to };
-        let mut table = transaction.open_table(self.kind.table()).map_err(disk_error)?;
+        let mut table = transaction.open_table(self.kind.table())?;
         for entry in to_write.into_iter().filter(|(_, at, _)| *at > pruned) {
-            table.insert(entry, ()).map_err(disk_error)?;
+            table.insert(entry, ())?;
         }
 
-        let mut unindexed = transaction.open_table(self.kind.unindexed().1).map_err(disk_error)?;
+        let mut unindexed = transaction.open_table(self.kind.unindexed().1)?;
         for at in &changes.finished {
-            unindexed.remove(at).map_err(disk_error)?;
+            unindexed.remove(at)?;
         }
 
         if pruned > 0 && records > 0 {
             let from = checked_up_to.filter(|from| *from < LAST).unwrap_or_default();
-            let mut rows = table.range(from..).map_err(disk_error)?.skip(records * CHECKS_PER_RECORD);
-            let to = rows.next().transpose().map_err(disk_error)?.map_or(LAST, |(key, _)| key.value());
+            let mut rows = table.range(from..)?.skip(records * CHECKS_PER_RECORD);
+            let to = rows.next().transpose()?.map_or(LAST, |(key, _)| key.value());
             drop(rows);
-            table.retain_in(from..=to, |(_, at, _), ()| at > pruned).map_err(disk_error)?;
+            table.retain_in(from..=to, |(_, at, _), ()| at > pruned)?;
             changes.checked_up_to = Some(to);
         }
         Ok(changes)

@@ -12,7 +12,7 @@ use super::rows::SealedLocation;
 use super::view::Table;
 use crate::Disk;
 use crate::commit::begin;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::shrink::DELETIONS_PER_STEP;
 use crate::tables::{PENDING_CONTENTS, SEALED, U64Table};
 
@@ -22,8 +22,8 @@ const COMPACTION_DIVISOR: u64 = 8;
 type CopyRow = fn(&mut RecordsTransaction<'_>, u64, &[u8]) -> Result<(), StoreError>;
 
 pub(super) fn finish(mut open: OpenFiles, disk: &Disk) -> Result<OpenFiles, StoreError> {
-    let reader = open.database.begin_read().map_err(disk_error)?;
-    let is_unfinished = reader.list_tables().map_err(disk_error)?.any(|table| table.name() == SEALED.name());
+    let reader = open.database.begin_read()?;
+    let is_unfinished = reader.list_tables()?.any(|table| table.name() == SEALED.name());
     drop(reader);
     if !is_unfinished {
         return Ok(open);
@@ -48,9 +48,9 @@ pub(super) fn finish(mut open: OpenFiles, disk: &Disk) -> Result<OpenFiles, Stor
 
     let transaction = begin(&open.database)?;
     for table in [SEALED, PENDING_CONTENTS] {
-        transaction.delete_table(table).map_err(disk_error)?;
+        transaction.delete_table(table)?;
     }
-    transaction.commit().map_err(disk_error)?;
+    transaction.commit()?;
     open.compact_index()
 }
 
@@ -59,9 +59,9 @@ fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<O
     let mut keys = Vec::new();
     let mut bytes = 0;
     open.change(|change| {
-        let rows = open.database.begin_read().map_err(disk_error)?.open_table(table).map_err(disk_error)?;
-        for row in rows.iter().map_err(disk_error)?.take(DELETIONS_PER_STEP) {
-            let (key, row) = row.map_err(disk_error)?;
+        let rows = open.database.begin_read()?.open_table(table)?;
+        for row in rows.iter()?.take(DELETIONS_PER_STEP) {
+            let (key, row) = row?;
             copy(change, key.value(), row.value())?;
             keys.push(key.value());
             bytes += row.value().len() as u64;
@@ -76,12 +76,12 @@ fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<O
     }
 
     let transaction = begin(&open.database)?;
-    let mut rows = transaction.open_table(table).map_err(disk_error)?;
+    let mut rows = transaction.open_table(table)?;
     for key in keys {
-        rows.remove(key).map_err(disk_error)?;
+        rows.remove(key)?;
     }
     drop(rows);
-    transaction.commit().map_err(disk_error)?;
+    transaction.commit()?;
     Ok(Some(bytes))
 }
 

@@ -91,7 +91,7 @@ impl OpenFiles {
                 return Ok(());
             };
 
-            let reader = database.begin_read().map_err(disk_error)?;
+            let reader = database.begin_read()?;
             for kind in IndexKind::ALL.into_iter().filter(|kind| format.has_search() || *kind == IndexKind::Digests) {
                 Index::open(kind, Tuning::NODE.buffer_records, &reader)?;
             }
@@ -111,7 +111,7 @@ impl OpenFiles {
 
     /// Checks the segments, and completes the index from their tail.
     fn recover(database: Database, segments: Segments, tuning: Tuning) -> Result<Self, StoreError> {
-        let reader = database.begin_read().map_err(disk_error)?;
+        let reader = database.begin_read()?;
         let indexes = PerIndex::create(|kind| Index::open(kind, tuning.buffer_records, &reader))?;
         drop(reader);
 
@@ -208,7 +208,7 @@ impl OpenFiles {
         let transaction = self.segments.disk.begin(&self.database)?;
         view.store(&transaction)?;
         let progress = PerIndex::create(|kind| self.index(kind).advance(&transaction, kind.pruned_up_to(&view)?))?;
-        transaction.commit().map_err(disk_error)?;
+        transaction.commit()?;
 
         // Readers must find the written entries in their view before those leave the memory.
         self.publish(View::load(&self.database)?);
@@ -224,7 +224,7 @@ impl OpenFiles {
         self.checkpoint(&mut *self.writer()?, false)?;
         let Self { view, mut database, indexes, segments, writer, tuning } = self;
         drop(view);
-        database.compact(CompactionMode::Balanced).map_err(disk_error)?;
+        database.compact(CompactionMode::Balanced)?;
         Ok(Self { view: RwLock::new(Arc::new(View::load(&database)?)), database, indexes, segments, writer, tuning })
     }
 }
@@ -239,17 +239,17 @@ fn collect_entries(indexes: &PerIndex<Index>, rows: &[RowChange]) {
 
 /// The format and the genesis of a file; `None` if nothing was ever written.
 fn describe(database: &Database) -> Result<Option<(FileFormat, Genesis)>, StoreError> {
-    let reader = database.begin_read().map_err(disk_error)?;
-    if reader.list_tables().map_err(disk_error)?.next().is_none() {
+    let reader = database.begin_read()?;
+    if reader.list_tables()?.next().is_none() {
         return Ok(None);
     }
-    if !reader.list_tables().map_err(disk_error)?.any(|table| table.name() == RECORDS_META.name()) {
+    if !reader.list_tables()?.any(|table| table.name() == RECORDS_META.name()) {
         return Err(StoreError::damaged("records meta", "-", "this file has no records"));
     }
 
     let format = file_format::read(&reader)?;
     format.check_records()?;
-    Ok(Some((format, rows::genesis(&reader.open_table(RECORDS_META).map_err(disk_error)?)?)))
+    Ok(Some((format, rows::genesis(&reader.open_table(RECORDS_META)?)?)))
 }
 
 /// What a file has before it gets the newest format.
@@ -271,7 +271,7 @@ fn initialise(database: &Database, segments: &Segments, content: Content) -> Res
     file_format::set_format(&transaction, &FileFormat::new_records())?;
 
     let insert = |table: U64Table, key: u64, row: &[u8]| {
-        transaction.open_table(table).map_err(disk_error)?.insert(key, row).map(drop).map_err(disk_error)
+        transaction.open_table(table)?.insert(key, row).map(drop).map_err(disk_error)
     };
     if let Some(first) = first {
         insert(SEGMENTS, first.number, &encode("segments", &first.end)?)?;

@@ -104,10 +104,10 @@ impl Records {
         let transaction = begin(&open.database)?;
         for kind in IndexKind::ALL {
             let pruned = kind.pruned_up_to(&open.view())?;
-            let mut entries = transaction.open_table(kind.table()).map_err(disk_error)?;
-            entries.retain(|(_, batch, _), ()| batch > pruned).map_err(disk_error)?;
+            let mut entries = transaction.open_table(kind.table())?;
+            entries.retain(|(_, batch, _), ()| batch > pruned)?;
         }
-        transaction.commit().map_err(disk_error)?;
+        transaction.commit()?;
 
         *files = Some(Arc::new(open.compact_index()?));
         Ok(())

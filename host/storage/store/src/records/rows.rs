@@ -12,7 +12,7 @@ use redb::ReadableTable;
 
 use super::index::IndexKind;
 use super::view::{Key, Table};
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::row_space;
 use crate::rows::{decode, hex};
 
@@ -190,7 +190,7 @@ pub(crate) fn missing(key: Key) -> StoreError {
 }
 
 pub(crate) fn genesis(meta: &impl ReadableTable<u64, &'static [u8]>) -> Result<Genesis, StoreError> {
-    let row = meta.get(GENESIS.number).map_err(disk_error)?;
+    let row = meta.get(GENESIS.number)?;
     let row = row.as_ref().and_then(|row| row.value().try_into().ok());
     row.map(Genesis).ok_or_else(|| StoreError::damaged(META_TABLE, GENESIS.number, "it is not a genesis"))
 }

@@ -126,22 +126,22 @@ impl View {
     /// Creates the missing tables, so that readers never miss one.
     pub(super) fn create_tables(transaction: &WriteTransaction) -> Result<(), StoreError> {
         for (table, _) in NUMBERED {
-            transaction.open_table(table).map_err(disk_error)?;
+            transaction.open_table(table)?;
         }
-        transaction.open_table(tables::SIGNED).map_err(disk_error)?;
+        transaction.open_table(tables::SIGNED)?;
         for kind in IndexKind::ALL {
-            transaction.open_table(kind.table()).map_err(disk_error)?;
+            transaction.open_table(kind.table())?;
         }
         Ok(())
     }
 
     /// The view of the last commit. The database cannot be compacted while a view exists.
     pub(super) fn load(database: &Database) -> Result<Self, StoreError> {
-        let reader = database.begin_read().map_err(disk_error)?;
+        let reader = database.begin_read()?;
         let numbered = NUMBERED.iter().map(|(table, _)| reader.open_table(*table).map_err(disk_error));
         let checkpoint = Checkpoint {
             numbered: numbered.collect::<Result<_, _>>()?,
-            signed: reader.open_table(tables::SIGNED).map_err(disk_error)?,
+            signed: reader.open_table(tables::SIGNED)?,
             indexes: PerIndex::create(|kind| reader.open_table(kind.table()).map_err(disk_error))?,
         };
         Ok(Self { checkpoint: Arc::new(checkpoint), changed: BTreeMap::new() })
@@ -151,7 +151,7 @@ impl View {
     pub(super) fn store(&self, transaction: &WriteTransaction) -> Result<(), StoreError> {
         let numbered = NUMBERED.iter().map(|(table, _)| transaction.open_table(*table).map_err(disk_error));
         let mut numbered = numbered.collect::<Result<Vec<_>, _>>()?;
-        let mut signed = transaction.open_table(tables::SIGNED).map_err(disk_error)?;
+        let mut signed = transaction.open_table(tables::SIGNED)?;
 
         for (key, row) in &self.changed {
             let written = match (numbered.get_mut(key.table as usize), row.as_deref()) {
@@ -160,7 +160,7 @@ impl View {
                 (None, Some(row)) => signed.insert(key.signed_bytes().as_slice(), row).map(drop),
                 (None, None) => signed.remove(key.signed_bytes().as_slice()).map(drop),
             };
-            written.map_err(disk_error)?;
+            written?;
         }
         Ok(())
     }
@@ -178,7 +178,7 @@ impl View {
             Some(table) => table.get(key.number),
             None => self.checkpoint.signed.get(key.signed_bytes().as_slice()),
         };
-        Ok(row.map_err(disk_error)?.map(|row| row.value().into()))
+        Ok(row?.map(|row| row.value().into()))
     }
 
     pub(super) fn contains(&self, key: Key) -> Result<bool, StoreError> {
@@ -236,17 +236,17 @@ impl View {
     ) -> Result<Box<dyn DoubleEndedIterator<Item = KeyedRow> + '_>, StoreError> {
         let table = first.table;
         if let Some(stored) = self.checkpoint.numbered.get(table as usize) {
-            return Ok(Box::new(stored.range(first.number..=last.number).map_err(disk_error)?.map(move |row| {
-                let (key, row) = row.map_err(disk_error)?;
+            return Ok(Box::new(stored.range(first.number..=last.number)?.map(move |row| {
+                let (key, row) = row?;
                 Ok((table.key(key.value()), Row::from(row.value())))
             })));
         }
 
         let first = first.signed_bytes();
         let last = last.signed_bytes();
-        let stored = self.checkpoint.signed.range(first.as_slice()..=last.as_slice()).map_err(disk_error)?;
+        let stored = self.checkpoint.signed.range(first.as_slice()..=last.as_slice())?;
         Ok(Box::new(stored.map(move |row| {
-            let (key, row) = row.map_err(disk_error)?;
+            let (key, row) = row?;
             let wrong = || StoreError::damaged(table.name(), hex(key.value()), "its key has the wrong length");
             let (number, attempt) = rows::decode_pair(key.value()).ok_or_else(wrong)?;
             Ok((Key { table, number, attempt }, Row::from(row.value())))
@@ -265,8 +265,8 @@ impl View {
 
     /// The written entries of digests in a range. They change only at a checkpoint.
     pub(super) fn digests(&self, range: RangeInclusive<IndexEntry>) -> Result<Vec<IndexEntry>, StoreError> {
-        let rows = self.checkpoint.indexes.get(IndexKind::Digests).range(range).map_err(disk_error)?;
-        rows.map(|row| Ok(row.map_err(disk_error)?.0.value())).collect()
+        let rows = self.checkpoint.indexes.get(IndexKind::Digests).range(range)?;
+        rows.map(|row| Ok(row?.0.value())).collect()
     }
 
     /// The first written entry of an index in a range, from one of its ends.
@@ -276,8 +276,8 @@ impl View {
         range: RangeInclusive<IndexEntry>,
         direction: Direction,
     ) -> Result<Option<IndexEntry>, StoreError> {
-        let rows = self.checkpoint.indexes.get(kind).range(range).map_err(disk_error)?;
-        direction.order(rows).next().map(|row| Ok(row.map_err(disk_error)?.0.value())).transpose()
+        let rows = self.checkpoint.indexes.get(kind).range(range)?;
+        direction.order(rows).next().map(|row| Ok(row?.0.value())).transpose()
     }
 
     pub(super) fn tally(&self) -> Result<Tally, StoreError> {

@@ -4,7 +4,7 @@ use kernel::operator::idempotency::AnsweredRequest;
 use kernel::{LogIndex, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::ANSWERED;
 
@@ -22,10 +22,10 @@ pub(crate) fn write(
     index: LogIndex,
     row: Option<&AnsweredRequest>,
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(ANSWERED).map_err(disk_error)?;
+    let mut table = transaction.open_table(ANSWERED)?;
     match row {
-        Some(row) => table.insert(index.0, encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(index.0).map_err(disk_error)?,
+        Some(row) => table.insert(index.0, encode(TABLE, row)?.as_slice())?,
+        None => table.remove(index.0)?,
     };
     Ok(())
 }

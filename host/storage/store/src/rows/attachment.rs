@@ -6,7 +6,7 @@ use kernel::machine::attachment::Attachment;
 use kernel::{LogIndex, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::ATTACHMENTS;
 
@@ -24,10 +24,10 @@ pub(crate) fn write(
     index: LogIndex,
     row: Option<&Attachment>,
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(ATTACHMENTS).map_err(disk_error)?;
+    let mut table = transaction.open_table(ATTACHMENTS)?;
     match row {
-        Some(row) => table.insert(index.0, encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(index.0).map_err(disk_error)?,
+        Some(row) => table.insert(index.0, encode(TABLE, row)?.as_slice())?,
+        None => table.remove(index.0)?,
     };
     Ok(())
 }

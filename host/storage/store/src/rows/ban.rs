@@ -20,32 +20,32 @@ fn key(node: &NodeId, number: u64) -> Vec<u8> {
 
 /// Stores a ban, and deletes the member's oldest one if it has too many.
 pub(crate) fn write(transaction: &WriteTransaction, ban: &BanRecord) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(BANS).map_err(disk_error)?;
+    let mut table = transaction.open_table(BANS)?;
     let node = &ban.moved.node;
-    let last = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?.next_back();
-    let last = last.transpose().map_err(disk_error)?.and_then(|(key, _)| key.value().last_chunk().copied());
+    let last = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice())?.next_back();
+    let last = last.transpose()?.and_then(|(key, _)| key.value().last_chunk().copied());
     let number = last.map_or(0, |last| u64::from_be_bytes(last).saturating_add(1));
 
-    table.insert(key(node, number).as_slice(), encode(TABLE, ban)?.as_slice()).map_err(disk_error)?;
+    table.insert(key(node, number).as_slice(), encode(TABLE, ban)?.as_slice())?;
     if let Some(oldest) = number.checked_sub(MAX_BANS) {
-        table.remove(key(node, oldest).as_slice()).map_err(disk_error)?;
+        table.remove(key(node, oldest).as_slice())?;
     }
     Ok(())
 }
 
 /// Deletes all bans of a member.
 pub(crate) fn drop_all(transaction: &WriteTransaction, node: &NodeId) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(BANS).map_err(disk_error)?;
+    let mut table = transaction.open_table(BANS)?;
     table.retain_in(node.0.as_slice()..=key(node, u64::MAX).as_slice(), |_, _| false).map_err(disk_error)
 }
 
 /// Gives all bans of a member to its new key.
 pub(crate) fn move_all(transaction: &WriteTransaction, old: &NodeId, new: &NodeId) -> Result<(), StoreError> {
-    let bans = read_all(&transaction.open_table(BANS).map_err(disk_error)?, old)?;
+    let bans = read_all(&transaction.open_table(BANS)?, old)?;
     drop_all(transaction, old)?;
-    let mut table = transaction.open_table(BANS).map_err(disk_error)?;
+    let mut table = transaction.open_table(BANS)?;
     for (number, ban) in (0..).zip(&bans) {
-        table.insert(key(new, number).as_slice(), encode(TABLE, ban)?.as_slice()).map_err(disk_error)?;
+        table.insert(key(new, number).as_slice(), encode(TABLE, ban)?.as_slice())?;
     }
     Ok(())
 }
@@ -54,22 +54,22 @@ fn read_all(
     table: &impl ReadableTable<&'static [u8], &'static [u8]>,
     node: &NodeId,
 ) -> Result<Vec<BanRecord>, StoreError> {
-    let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
-    rows.map(|row| decode(TABLE, node, row.map_err(disk_error)?.1.value())).collect()
+    let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice())?;
+    rows.map(|row| decode(TABLE, node, row?.1.value())).collect()
 }
 
 impl Store {
     /// The bans of a member since feature level 3, oldest first. Each names the key that the member had then.
     pub fn bans_of(&self, node: &NodeId) -> Result<Vec<BanRecord>, StoreError> {
-        read_all(&self.reader()?.open_table(BANS).map_err(disk_error)?, node)
+        read_all(&self.reader()?.open_table(BANS)?, node)
     }
 
     /// The ban that a policy gave a member in a round. `node` is the member's current key.
     pub fn ban_in(&self, node: &NodeId, round: RoundId) -> Result<Option<BanRecord>, StoreError> {
-        let table = self.reader()?.open_table(BANS).map_err(disk_error)?;
-        let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
+        let table = self.reader()?.open_table(BANS)?;
+        let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice())?;
         for row in rows.rev() {
-            let ban: BanRecord = decode(TABLE, node, row.map_err(disk_error)?.1.value())?;
+            let ban: BanRecord = decode(TABLE, node, row?.1.value())?;
             if ban.moved.round < round {
                 break;
             }

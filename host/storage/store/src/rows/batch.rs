@@ -6,7 +6,7 @@ use kernel::RowWrite;
 use kernel::records::order::Batch;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::BATCHES;
 
@@ -29,10 +29,10 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn write(transaction: &WriteTransaction, number: u64, row: Option<&Batch>) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(BATCHES).map_err(disk_error)?;
+    let mut table = transaction.open_table(BATCHES)?;
     match row {
-        Some(row) => table.insert(number, encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(number).map_err(disk_error)?,
+        Some(row) => table.insert(number, encode(TABLE, row)?.as_slice())?,
+        None => table.remove(number)?,
     };
     Ok(())
 }

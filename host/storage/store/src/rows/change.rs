@@ -5,7 +5,7 @@ use kernel::{ChangeLogEntry, LogIndex};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::append::append;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{Quota, row_space};
 use crate::read::LineKey;
 use crate::rows::{decode, encode, hex};
@@ -18,7 +18,7 @@ pub(crate) fn write_all<'a>(
     transaction: &WriteTransaction,
     rows: impl Iterator<Item = &'a ChangeLogEntry>,
 ) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(CHANGES).map_err(disk_error)?;
+    let mut table = transaction.open_table(CHANGES)?;
     let mut space = 0;
     let keyed: Vec<_> = rows.map(|row| (LineKey { index: row.index, part: row.part }.to_bytes(), row)).collect();
     let rows = keyed.iter().map(|(key, row)| {
@@ -40,13 +40,13 @@ pub(crate) fn drop_oldest(
     before: LogIndex,
     quota: Quota<'_>,
 ) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(CHANGES).map_err(disk_error)?;
+    let mut table = transaction.open_table(CHANGES)?;
     let end = LineKey { index: before, part: 0 }.to_bytes();
-    let rows = table.range(..end.as_slice()).map_err(disk_error)?;
+    let rows = table.range(..end.as_slice())?;
     let sizes =
         rows.map(|row| row.map(|(key, value)| (key.value().to_vec(), row_space(end.len(), value.value().len()))));
     let Some((last, space)) = quota.take(sizes)? else { return Ok(0) };
-    table.retain_in(..=last.as_slice(), |_, _| false).map_err(disk_error)?;
+    table.retain_in(..=last.as_slice(), |_, _| false)?;
     Ok(space)
 }
 

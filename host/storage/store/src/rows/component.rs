@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{each_bytes_row, hex, key32};
 use crate::tables::COMPONENTS;
 
@@ -23,10 +23,10 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn write(transaction: &WriteTransaction, key: &Digest, bytes: Option<&Arc<[u8]>>) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(COMPONENTS).map_err(disk_error)?;
+    let mut table = transaction.open_table(COMPONENTS)?;
     match bytes {
-        Some(bytes) => table.insert(key.0.as_slice(), bytes.as_ref()).map_err(disk_error)?,
-        None => table.remove(key.0.as_slice()).map_err(disk_error)?,
+        Some(bytes) => table.insert(key.0.as_slice(), bytes.as_ref())?,
+        None => table.remove(key.0.as_slice())?,
     };
     Ok(())
 }

@@ -6,7 +6,7 @@ use kernel::RowWrite;
 use kernel::records::order::BatchContents;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::CONTENTS;
 
@@ -24,10 +24,10 @@ pub(crate) fn write(
     number: u64,
     row: Option<&BatchContents>,
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(CONTENTS).map_err(disk_error)?;
+    let mut table = transaction.open_table(CONTENTS)?;
     match row {
-        Some(row) => table.insert(number, encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(number).map_err(disk_error)?,
+        Some(row) => table.insert(number, encode(TABLE, row)?.as_slice())?,
+        None => table.remove(number)?,
     };
     Ok(())
 }

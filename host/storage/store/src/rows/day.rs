@@ -6,7 +6,7 @@ use kernel::{Digest, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_numbered, row_space};
 use crate::rows::pack::Packer;
 use crate::rows::sums::{self, Sums};
@@ -105,18 +105,18 @@ impl DeletedRounds {
 
 /// The day of the round that was deleted last.
 pub(crate) fn newest(transaction: &WriteTransaction) -> Result<Option<Day>, StoreError> {
-    let days = transaction.open_table(DAYS).map_err(disk_error)?;
-    days.last().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
+    let days = transaction.open_table(DAYS)?;
+    days.last()?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
 }
 
 pub(crate) fn oldest(days: &impl ReadableTable<u64, &'static [u8]>) -> Result<Option<Day>, StoreError> {
-    days.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
+    days.first()?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
 }
 
 /// Deletes the day that begins at a log index; returns the space that it took.
 pub(crate) fn delete(transaction: &WriteTransaction, first: LogIndex) -> Result<u64, StoreError> {
-    let mut days = transaction.open_table(DAYS).map_err(disk_error)?;
-    let Some(row) = days.remove(first.0).map_err(disk_error)? else { return Ok(0) };
+    let mut days = transaction.open_table(DAYS)?;
+    let Some(row) = days.remove(first.0)? else { return Ok(0) };
     Ok(row_space(8, row.value().len()) + sums::delete(transaction, DAY_POINTS, first)?)
 }
 

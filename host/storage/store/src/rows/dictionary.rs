@@ -6,7 +6,7 @@
 use kernel::{LogIndex, RoundId};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::Fill;
 use crate::rows::columnar;
 use crate::rows::pack::{self, Packer, WITH_DICTIONARY};
@@ -37,13 +37,13 @@ pub(super) fn deflate(
         return Ok(row);
     }
 
-    let mut table = transaction.open_table(DICTIONARIES).map_err(disk_error)?;
-    let latest = table.last().map_err(disk_error)?.map(|(key, bytes)| (key.value(), bytes.value().to_vec()));
+    let mut table = transaction.open_table(DICTIONARIES)?;
+    let latest = table.last()?.map(|(key, bytes)| (key.value(), bytes.value().to_vec()));
     let (key, dictionary) = match latest {
         Some(latest) if !round.0.is_multiple_of(RENEWAL_ROUNDS) => latest,
         _ => {
             let start = plain.get(..DICTIONARY_BYTES).unwrap_or(&plain);
-            table.insert(index.0, start).map_err(disk_error)?;
+            table.insert(index.0, start)?;
             *space += Fill::Full.row_space(start.len());
             (index.0, start.to_vec())
         }
@@ -62,22 +62,21 @@ pub(super) fn inflate(reader: &ReadTransaction, row: Vec<u8>) -> Result<Vec<u8>,
         rest.split_first_chunk().ok_or_else(|| StoreError::damaged(TABLE, "-", "an entry is too short"))?;
     let key = u64::from_be_bytes(*key);
 
-    let table = reader.open_table(DICTIONARIES).map_err(disk_error)?;
-    let dictionary =
-        table.get(key).map_err(disk_error)?.ok_or_else(|| StoreError::damaged(TABLE, key, "it is missing"))?;
+    let table = reader.open_table(DICTIONARIES)?;
+    let dictionary = table.get(key)?.ok_or_else(|| StoreError::damaged(TABLE, key, "it is missing"))?;
     pack::inflate_after(dictionary.value(), deflated, LARGE_ROW_BYTES)
         .ok_or_else(|| StoreError::damaged(TABLE, key, "an entry that uses it is invalid"))
 }
 
 /// Deletes the dictionaries whose entries are all deleted; returns the space that they took.
 pub(crate) fn drop_unused(transaction: &WriteTransaction) -> Result<u64, StoreError> {
-    let entries = transaction.open_table(ENTRIES).map_err(disk_error)?;
-    let mut table = transaction.open_table(DICTIONARIES).map_err(disk_error)?;
+    let entries = transaction.open_table(ENTRIES)?;
+    let mut table = transaction.open_table(DICTIONARIES)?;
 
-    let first_used = match entries.first().map_err(disk_error)? {
+    let first_used = match entries.first()? {
         Some((oldest, _)) => {
-            let used = table.range(..=oldest.value()).map_err(disk_error)?.next_back();
-            used.transpose().map_err(disk_error)?.map_or(0, |(key, _)| key.value())
+            let used = table.range(..=oldest.value())?.next_back();
+            used.transpose()?.map_or(0, |(key, _)| key.value())
         }
         None => u64::MAX,
     };
@@ -87,6 +86,6 @@ pub(crate) fn drop_unused(transaction: &WriteTransaction) -> Result<u64, StoreEr
         freed += Fill::Full.row_space(dictionary.len());
         false
     };
-    table.retain_in(..first_used, count).map_err(disk_error)?;
+    table.retain_in(..first_used, count)?;
     Ok(freed)
 }

@@ -16,7 +16,7 @@ use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::append::append;
 use crate::commit::AppliedCommand;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::Quota;
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::{self, Packer};
@@ -134,7 +134,7 @@ pub(crate) fn write_all(
     history: &HistoryBytes,
     entries: &[AppliedCommand<'_>],
 ) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
+    let mut table = transaction.open_table(ENTRIES)?;
     let mut space = 0;
     let rows = entries.iter().map(|AppliedCommand { index, command, bytes }| {
         let mut row = pack(packer, level, command, *bytes)?;
@@ -154,14 +154,14 @@ pub(crate) fn write_all(
 
 /// The command of an entry; `None` if it is not stored.
 pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<Command>, StoreError> {
-    let table = reader.open_table(ENTRIES).map_err(disk_error)?;
-    table.get(index.0).map_err(disk_error)?.map(|row| unpack(index.0, &whole_row(reader, row.value())?)).transpose()
+    let table = reader.open_table(ENTRIES)?;
+    table.get(index.0)?.map(|row| unpack(index.0, &whole_row(reader, row.value())?)).transpose()
 }
 
 /// Whether an entry is still stored.
 pub(crate) fn is_stored(reader: &ReadTransaction, index: LogIndex) -> Result<bool, StoreError> {
-    let table = reader.open_table(ENTRIES).map_err(disk_error)?;
-    Ok(table.get(index.0).map_err(disk_error)?.is_some())
+    let table = reader.open_table(ENTRIES)?;
+    Ok(table.get(index.0)?.is_some())
 }
 
 /// Passes the entries after `after` up to `last` to `take`, oldest first, until `take` returns `false`. Returns `false`
@@ -172,13 +172,13 @@ pub(crate) fn each(
     last: LogIndex,
     mut take: impl FnMut(LogIndex, Command) -> bool,
 ) -> Result<bool, StoreError> {
-    let table = reader.open_table(ENTRIES).map_err(disk_error)?;
+    let table = reader.open_table(ENTRIES)?;
     if after >= last {
         return Ok(true);
     }
 
-    for row in table.range(after.0.saturating_add(1)..=last.0).map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    for row in table.range(after.0.saturating_add(1)..=last.0)? {
+        let (key, row) = row?;
         if !take(LogIndex(key.value()), unpack(key.value(), &whole_row(reader, row.value())?)?) {
             return Ok(false);
         }
@@ -193,9 +193,9 @@ pub(crate) fn drop_oldest(
     up_to: LogIndex,
     quota: Quota<'_>,
 ) -> Result<Option<(RangeInclusive<LogIndex>, u64)>, StoreError> {
-    let mut table = transaction.open_table(ENTRIES).map_err(disk_error)?;
-    let first = table.first().map_err(disk_error)?.map_or(0, |(key, _)| key.value());
-    let rows = table.range(..=up_to.0.max(first)).map_err(disk_error)?;
+    let mut table = transaction.open_table(ENTRIES)?;
+    let first = table.first()?.map_or(0, |(key, _)| key.value());
+    let rows = table.range(..=up_to.0.max(first))?;
     let sizes = rows.map(|row| {
         row.map(|(key, value)| (key.value(), pieces::space(value.value(), history.fill_at(LogIndex(key.value())))))
     });
@@ -207,7 +207,7 @@ pub(crate) fn drop_oldest(
         pieces_end = pieces::keys(row).end.max(pieces_end);
         false
     };
-    table.retain_in(..=last, note_pieces).map_err(disk_error)?;
+    table.retain_in(..=last, note_pieces)?;
     pieces::delete(transaction, ENTRY_PIECES, 0..pieces_end)?;
     Ok(Some((LogIndex(first)..=LogIndex(last), space)))
 }

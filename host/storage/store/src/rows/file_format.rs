@@ -4,7 +4,7 @@ use kernel::{FeatureLevel, LogIndex};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::Fill;
 use crate::rows::{decode, encode};
 use crate::tables::ABOUT;
@@ -126,7 +126,7 @@ impl FileFormat {
 
 pub(crate) fn read(reader: &ReadTransaction) -> Result<FileFormat, StoreError> {
     let table = reader.open_table(ABOUT).map_err(|error| StoreError::damaged(TABLE, FORMAT_KEY, error))?;
-    let row = table.get(FORMAT_KEY).map_err(disk_error)?.ok_or_else(|| missing(FORMAT_KEY))?;
+    let row = table.get(FORMAT_KEY)?.ok_or_else(|| missing(FORMAT_KEY))?;
     // Read only the fields that every format has, so that unknown fields of a newer format cause no error here.
     minicbor::decode(row.value()).map_err(|error| StoreError::damaged(TABLE, FORMAT_KEY, error))
 }
@@ -139,8 +139,8 @@ pub(crate) fn write(transaction: &WriteTransaction, format: &FileFormat) -> Resu
 
 /// Sets the format of the file.
 pub(crate) fn set_format(transaction: &WriteTransaction, format: &FileFormat) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(ABOUT).map_err(disk_error)?;
-    table.insert(FORMAT_KEY, encode(TABLE, format)?.as_slice()).map_err(disk_error)?;
+    let mut table = transaction.open_table(ABOUT)?;
+    table.insert(FORMAT_KEY, encode(TABLE, format)?.as_slice())?;
     Ok(())
 }
 
@@ -148,8 +148,8 @@ pub(crate) fn set_format(transaction: &WriteTransaction, format: &FileFormat) ->
 pub(crate) fn raise_format(transaction: &WriteTransaction, level: FeatureLevel) -> Result<(), StoreError> {
     let needed = WITHOUT_LEVELS.saturating_add(u16::try_from(level.0).unwrap_or(u16::MAX));
     let format = {
-        let table = transaction.open_table(ABOUT).map_err(disk_error)?;
-        let row = table.get(FORMAT_KEY).map_err(disk_error)?.ok_or_else(|| missing(FORMAT_KEY))?;
+        let table = transaction.open_table(ABOUT)?;
+        let row = table.get(FORMAT_KEY)?.ok_or_else(|| missing(FORMAT_KEY))?;
         minicbor::decode::<FileFormat>(row.value())
             .map_err(|error| StoreError::damaged(TABLE, FORMAT_KEY, error))?
             .format
@@ -159,22 +159,22 @@ pub(crate) fn raise_format(transaction: &WriteTransaction, level: FeatureLevel) 
 
 /// The size of history, read in a read transaction.
 pub(crate) fn read_history_size(reader: &ReadTransaction) -> Result<HistoryBytes, StoreError> {
-    let table = reader.open_table(ABOUT).map_err(disk_error)?;
-    let row = table.get(HISTORY_KEY).map_err(disk_error)?.ok_or_else(|| missing(HISTORY_KEY))?;
+    let table = reader.open_table(ABOUT)?;
+    let row = table.get(HISTORY_KEY)?.ok_or_else(|| missing(HISTORY_KEY))?;
     decode(TABLE, HISTORY_KEY, row.value())
 }
 
 /// The size of history, read in a write transaction.
 pub(crate) fn history_size(transaction: &WriteTransaction) -> Result<HistoryBytes, StoreError> {
-    let table = transaction.open_table(ABOUT).map_err(disk_error)?;
-    let row = table.get(HISTORY_KEY).map_err(disk_error)?.ok_or_else(|| missing(HISTORY_KEY))?;
+    let table = transaction.open_table(ABOUT)?;
+    let row = table.get(HISTORY_KEY)?.ok_or_else(|| missing(HISTORY_KEY))?;
     decode(TABLE, HISTORY_KEY, row.value())
 }
 
 /// Sets the size of history.
 pub(crate) fn set_history(transaction: &WriteTransaction, bytes: HistoryBytes) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(ABOUT).map_err(disk_error)?;
-    table.insert(HISTORY_KEY, encode(TABLE, &bytes)?.as_slice()).map_err(disk_error)?;
+    let mut table = transaction.open_table(ABOUT)?;
+    table.insert(HISTORY_KEY, encode(TABLE, &bytes)?.as_slice())?;
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use kernel::members::Hot;
 use kernel::{Feature, FeatureLevel, MemberNumber, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode, hot_columns};
 use crate::tables::HOT;
 
@@ -32,12 +32,12 @@ pub(crate) fn write(
     block: u32,
     rows: &[(MemberNumber, Hot)],
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(HOT).map_err(disk_error)?;
+    let mut table = transaction.open_table(HOT)?;
     if rows.is_empty() {
-        table.remove(u64::from(block)).map_err(disk_error)?;
+        table.remove(u64::from(block))?;
     } else {
         let bytes = if level.has(Feature::HotColumns) { hot_columns::encode(rows) } else { encode(TABLE, &rows)? };
-        table.insert(u64::from(block), bytes.as_slice()).map_err(disk_error)?;
+        table.insert(u64::from(block), bytes.as_slice())?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::Fill;
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all, meta, pieces};
@@ -142,13 +142,13 @@ fn load(key: u64, rows: &Rows) -> Result<State, StoreError> {
     let unknown = || StoreError::damaged(TABLE, key, "it has an unknown table");
     // Write the rows into tables in memory, so that the code that loads a store can read them.
     let database = Disk::memory().open(FileKind::State, CACHE_BYTES, Ok)?;
-    let transaction = database.begin_write().map_err(disk_error)?;
+    let transaction = database.begin_write()?;
     create_all(&transaction)?;
 
     let mut components = Vec::new();
     for (position, key, value) in &rows.u64_rows {
         let table = *U64_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;
-        transaction.open_table(table).map_err(disk_error)?.insert(key, value.as_slice()).map_err(disk_error)?;
+        transaction.open_table(table)?.insert(key, value.as_slice())?;
     }
     for (position, key, value) in &rows.bytes_rows {
         if usize::from(*position) == COMPONENTS_POSITION {
@@ -156,16 +156,12 @@ fn load(key: u64, rows: &Rows) -> Result<State, StoreError> {
             continue;
         }
         let table = *BYTES_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;
-        transaction
-            .open_table(table)
-            .map_err(disk_error)?
-            .insert(key.as_slice(), value.as_slice())
-            .map_err(disk_error)?;
+        transaction.open_table(table)?.insert(key.as_slice(), value.as_slice())?;
     }
-    transaction.commit().map_err(disk_error)?;
+    transaction.commit()?;
 
     let mut state = State::default();
-    load_all(&database.begin_read().map_err(disk_error)?, &mut |row| state.load(row))?;
+    load_all(&database.begin_read()?, &mut |row| state.load(row))?;
     for component in components {
         state.load(RowWrite::Component(component, Some([].into())));
     }
@@ -184,7 +180,7 @@ pub(crate) fn write(transaction: &WriteTransaction, index: LogIndex, state: Pack
     };
 
     let row = pieces::split(transaction, KEYFRAME_PIECES, meta::level(transaction)?, row)?;
-    transaction.open_table(KEYFRAMES).map_err(disk_error)?.insert(index.0, row.as_slice()).map_err(disk_error)?;
+    transaction.open_table(KEYFRAMES)?.insert(index.0, row.as_slice())?;
     Ok(pieces::space(&row, Fill::Partial) + block_space)
 }
 
@@ -200,11 +196,11 @@ pub(crate) fn whole_row(reader: &ReadTransaction, stored: &[u8]) -> Result<Vec<u
 /// The space that a further keyframe will probably add: the least of the last three, because the first keyframe and one
 /// during an upload add far more.
 pub(crate) fn typical_space(reader: &ReadTransaction) -> Result<u64, StoreError> {
-    let table = reader.open_table(KEYFRAMES).map_err(disk_error)?;
+    let table = reader.open_table(KEYFRAMES)?;
     let mut spaces = Vec::new();
 
-    for row in table.iter().map_err(disk_error)?.rev().take(3) {
-        let (_, stored) = row.map_err(disk_error)?;
+    for row in table.iter()?.rev().take(3) {
+        let (_, stored) = row?;
         let list = BlockList::of_row(&pieces::join(reader, KEYFRAME_PIECES, stored.value())?)?;
         spaces.push(pieces::space(stored.value(), Fill::Partial) + list.as_ref().map_or(0, |list| list.added_space));
         // Whole keyframes have similar sizes, and take long to read.
@@ -217,15 +213,15 @@ pub(crate) fn typical_space(reader: &ReadTransaction) -> Result<u64, StoreError>
 
 /// Whether a keyframe for this log index is stored.
 pub(crate) fn is_stored(transaction: &WriteTransaction, index: LogIndex) -> Result<bool, StoreError> {
-    let table = transaction.open_table(KEYFRAMES).map_err(disk_error)?;
-    Ok(table.get(index.0).map_err(disk_error)?.is_some())
+    let table = transaction.open_table(KEYFRAMES)?;
+    Ok(table.get(index.0)?.is_some())
 }
 
 /// The state in the latest keyframe at or before a log index.
 pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<State>, StoreError> {
-    let table = reader.open_table(KEYFRAMES).map_err(disk_error)?;
-    let Some(row) = table.range(..=index.0).map_err(disk_error)?.next_back() else { return Ok(None) };
-    let (key, row) = row.map_err(disk_error)?;
+    let table = reader.open_table(KEYFRAMES)?;
+    let Some(row) = table.range(..=index.0)?.next_back() else { return Ok(None) };
+    let (key, row) = row?;
 
     let row = pieces::join(reader, KEYFRAME_PIECES, row.value())?;
     match BlockList::of_row(&row)? {
@@ -237,13 +233,13 @@ pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<S
 /// Deletes the keyframes before a log index, because the entry with this index is deleted, and a replay from them would
 /// need it. Returns the space that they took.
 pub(crate) fn drop_below(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(KEYFRAMES).map_err(disk_error)?;
+    let mut table = transaction.open_table(KEYFRAMES)?;
     let mut freed = 0;
     loop {
-        let oldest = table.first().map_err(disk_error)?.map(|(key, _)| key.value());
+        let oldest = table.first()?.map(|(key, _)| key.value());
         let Some(key) = oldest.filter(|key| *key < index.0) else { return Ok(freed) };
-        if let Some(row) = table.remove(key).map_err(disk_error)? {
-            let joined = pieces::join_from(&transaction.open_table(KEYFRAME_PIECES).map_err(disk_error)?, row.value())?;
+        if let Some(row) = table.remove(key)? {
+            let joined = pieces::join_from(&transaction.open_table(KEYFRAME_PIECES)?, row.value())?;
             if let Some(list) = BlockList::of_row(&joined)? {
                 freed += list.release(transaction)?;
             }

@@ -6,7 +6,7 @@ use kernel::{Meta, NodeId};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, encode};
 use crate::tables::LAST_APPLIED;
 
@@ -126,13 +126,13 @@ pub(crate) fn write(
     without_log: bool,
 ) -> Result<(), StoreError> {
     let bytes = encode(TABLE, &Row { last_applied, without_log })?;
-    transaction.open_table(LAST_APPLIED).map_err(disk_error)?.insert(KEY, bytes.as_slice()).map_err(disk_error)?;
+    transaction.open_table(LAST_APPLIED)?.insert(KEY, bytes.as_slice())?;
     Ok(())
 }
 
 /// The stored row; `None` if nothing was applied yet.
 pub(crate) fn read(table: &impl ReadableTable<u64, &'static [u8]>) -> Result<Option<Row>, StoreError> {
-    table.get(KEY).map_err(disk_error)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
+    table.get(KEY)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use kernel::{LedgerLine, LogIndex, NodeId};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::append::append;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::row_space;
 use crate::read::LineKey;
 use crate::rows::{decode, encode, hex};
@@ -56,18 +56,18 @@ pub(crate) fn write_all(transaction: &WriteTransaction, lines: &[&LedgerLine]) -
     }
 
     let keys: Vec<_> = lines.iter().map(|line| LineKey::of_line(line).to_bytes()).collect();
-    let mut lines_by_key = transaction.open_table(LINES_BY_KEY).map_err(disk_error)?;
+    let mut lines_by_key = transaction.open_table(LINES_BY_KEY)?;
     let mut taken = 0;
     let rows = keys.iter().zip(lines).map(|(key, line)| {
         for holder in holders(line) {
-            lines_by_key.insert(holder_key(&holder, key).as_slice(), [].as_slice()).map_err(disk_error)?;
+            lines_by_key.insert(holder_key(&holder, key).as_slice(), [].as_slice())?;
         }
         let row = encode(TABLE, *line)?;
         taken += space(line, &row);
         Ok((key.as_slice(), row))
     });
 
-    append(&mut transaction.open_table(LINES).map_err(disk_error)?, rows)?;
+    append(&mut transaction.open_table(LINES)?, rows)?;
     Ok(taken)
 }
 
@@ -84,29 +84,29 @@ fn space(line: &LedgerLine, row: &[u8]) -> u64 {
 pub(crate) fn space_at(transaction: &WriteTransaction, indexes: &RangeInclusive<LogIndex>) -> Result<u64, StoreError> {
     let [first, last] =
         [(*indexes.start(), 0), (*indexes.end(), u32::MAX)].map(|(index, part)| LineKey { index, part }.to_bytes());
-    let lines = transaction.open_table(LINES).map_err(disk_error)?;
+    let lines = transaction.open_table(LINES)?;
     let mut sum = 0;
-    for row in lines.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    for row in lines.range(first.as_slice()..=last.as_slice())? {
+        let (key, row) = row?;
         sum += space(&decode_row(key.value(), row.value())?, row.value());
     }
     Ok(sum)
 }
 
 pub(crate) fn oldest(transaction: &WriteTransaction) -> Result<Option<LedgerLine>, StoreError> {
-    let lines = transaction.open_table(LINES).map_err(disk_error)?;
-    let first = lines.first().map_err(disk_error)?;
+    let lines = transaction.open_table(LINES)?;
+    let first = lines.first()?;
     first.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
 }
 
 /// Deletes the oldest line; returns the space that it took.
 pub(crate) fn drop_oldest(transaction: &WriteTransaction) -> Result<u64, StoreError> {
-    let mut lines = transaction.open_table(LINES).map_err(disk_error)?;
-    let Some((key, row)) = lines.pop_first().map_err(disk_error)? else { return Ok(0) };
+    let mut lines = transaction.open_table(LINES)?;
+    let Some((key, row)) = lines.pop_first()? else { return Ok(0) };
     let line = decode_row(key.value(), row.value())?;
-    let mut lines_by_key = transaction.open_table(LINES_BY_KEY).map_err(disk_error)?;
+    let mut lines_by_key = transaction.open_table(LINES_BY_KEY)?;
     for holder in holders(&line) {
-        lines_by_key.remove(holder_key(&holder, key.value()).as_slice()).map_err(disk_error)?;
+        lines_by_key.remove(holder_key(&holder, key.value()).as_slice())?;
     }
     Ok(space(&line, row.value()))
 }

@@ -4,7 +4,7 @@ use kernel::RowWrite;
 use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{each_u64_row, slot};
 use crate::tables::MEMORY;
 
@@ -36,10 +36,10 @@ pub(crate) fn write(
     block: u32,
     bytes: Option<&[u8]>,
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(MEMORY).map_err(disk_error)?;
+    let mut table = transaction.open_table(MEMORY)?;
     match bytes {
-        Some(bytes) => table.insert(key(slot, saved, block), bytes).map_err(disk_error)?,
-        None => table.remove(key(slot, saved, block)).map_err(disk_error)?,
+        Some(bytes) => table.insert(key(slot, saved, block), bytes)?,
+        None => table.remove(key(slot, saved, block))?,
     };
     Ok(())
 }

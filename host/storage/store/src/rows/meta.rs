@@ -3,7 +3,7 @@
 use kernel::{FeatureLevel, LogIndex, Meta, RowWrite};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode, file_format};
 use crate::tables::META;
 
@@ -22,14 +22,14 @@ pub(crate) fn write(transaction: &WriteTransaction, meta: &Meta) -> Result<(), S
         file_format::raise_format(transaction, meta.level)?;
     }
     let bytes = encode(TABLE, meta)?;
-    transaction.open_table(META).map_err(disk_error)?.insert(KEY, bytes.as_slice()).map_err(disk_error)?;
+    transaction.open_table(META)?.insert(KEY, bytes.as_slice())?;
     Ok(())
 }
 
 /// The row, read in a write transaction; `None` on a new disk.
 pub(crate) fn stored(transaction: &WriteTransaction) -> Result<Option<Meta>, StoreError> {
-    let table = transaction.open_table(META).map_err(disk_error)?;
-    table.get(KEY).map_err(disk_error)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
+    let table = transaction.open_table(META)?;
+    table.get(KEY)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
 }
 
 /// The last applied log index; 0 on a new disk.
@@ -44,8 +44,8 @@ pub(crate) fn level(transaction: &WriteTransaction) -> Result<FeatureLevel, Stor
 
 /// The row; `None` on a new disk.
 pub(crate) fn read(reader: &ReadTransaction) -> Result<Option<Meta>, StoreError> {
-    let table = reader.open_table(META).map_err(disk_error)?;
-    table.get(KEY).map_err(disk_error)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
+    let table = reader.open_table(META)?;
+    table.get(KEY)?.map(|row| decode(TABLE, KEY, row.value())).transpose()
 }
 
 /// The last applied log index, read in a read transaction.

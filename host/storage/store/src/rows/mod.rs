@@ -60,7 +60,7 @@ pub(crate) use kernel::base::format::hex;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, TableHandle as _};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::tables::{BytesTable, PROFILE_UPDATES, PROFILES, U64Table};
 
 /// Passes every row of the state to `take`, in the order in which they can be loaded.
@@ -114,8 +114,8 @@ pub(crate) fn each_u64_row(
     table: U64Table,
     mut take_row: impl FnMut(u64, &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    for entry in reader.open_table(table).map_err(disk_error)?.iter().map_err(disk_error)? {
-        let (key, value) = entry.map_err(disk_error)?;
+    for entry in reader.open_table(table)?.iter()? {
+        let (key, value) = entry?;
         take_row(key.value(), value.value())?;
     }
     Ok(())
@@ -129,8 +129,8 @@ pub(crate) fn each_bytes_row(
     mut take_row: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let updates = updated_rows(reader, table)?;
-    for entry in reader.open_table(table).map_err(disk_error)?.iter().map_err(disk_error)? {
-        let (key, value) = entry.map_err(disk_error)?;
+    for entry in reader.open_table(table)?.iter()? {
+        let (key, value) = entry?;
         take_row(key.value(), updates.get(key.value()).map_or(value.value(), Vec::as_slice))?;
     }
     Ok(())
@@ -144,7 +144,7 @@ pub(crate) fn updated_rows(
     if table.name() != PROFILES.name() {
         return Ok(BTreeMap::new());
     }
-    profile_updates::latest(&reader.open_table(PROFILE_UPDATES).map_err(disk_error)?)
+    profile_updates::latest(&reader.open_table(PROFILE_UPDATES)?)
 }
 
 #[cfg(test)]

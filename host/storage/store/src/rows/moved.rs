@@ -4,7 +4,7 @@
 use kernel::{LogIndex, Move, NodeId, RoundId};
 use redb::{ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_named, row_space};
 use crate::read::MoveKey;
 use crate::rows::{decode, encode, hex};
@@ -66,17 +66,17 @@ pub(crate) fn decode_row(key: &[u8], row: &[u8]) -> Result<Move, StoreError> {
 
 /// The log index of the oldest move.
 pub(crate) fn oldest(transaction: &WriteTransaction) -> Result<Option<LogIndex>, StoreError> {
-    let table = transaction.open_table(MOVES).map_err(disk_error)?;
-    let first = table.first().map_err(disk_error)?;
+    let table = transaction.open_table(MOVES)?;
+    let first = table.first()?;
     first.map(|(key, _)| parse(key.value()).map(|key| key.index)).transpose()
 }
 
 /// Deletes the oldest move; returns the space that it took.
 pub(crate) fn drop_oldest(transaction: &WriteTransaction) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(MOVES).map_err(disk_error)?;
-    let Some((key, row)) = table.pop_first().map_err(disk_error)? else { return Ok(0) };
+    let mut table = transaction.open_table(MOVES)?;
+    let Some((key, row)) = table.pop_first()? else { return Ok(0) };
     let of_node = parse(key.value())?.to_bytes_by_node();
-    transaction.open_table(MOVES_BY_NODE).map_err(disk_error)?.remove(of_node.as_slice()).map_err(disk_error)?;
+    transaction.open_table(MOVES_BY_NODE)?.remove(of_node.as_slice())?;
     Ok(row_space(KEY_BYTES, row.value().len()) + row_space(KEY_BYTES, 0))
 }
 

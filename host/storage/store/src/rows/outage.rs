@@ -9,7 +9,7 @@ use kernel::members::outages::OutageRow;
 use kernel::{LogIndex, MemberNumber, RowWrite};
 use redb::{ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::max_deletions;
 use crate::rows::{decode, encode, hex, presence};
 use crate::tables::OUTAGES;
@@ -42,25 +42,25 @@ pub(crate) fn write_all(transaction: &WriteTransaction, writes: &[RowWrite]) -> 
 }
 
 fn write_within(transaction: &WriteTransaction, writes: &[RowWrite], max_rows: u64) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(OUTAGES).map_err(disk_error)?;
+    let mut table = transaction.open_table(OUTAGES)?;
     let mut added = 0;
     for write in writes {
         if let RowWrite::Outage(row) = write {
-            table.insert(OutageKey::of(row).bytes().as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?;
+            table.insert(OutageKey::of(row).bytes().as_slice(), encode(TABLE, row)?.as_slice())?;
             added += 1;
         }
     }
 
     let days_ms = presence::stored_time(transaction)?;
     for _ in 0..max_deletions(added) {
-        let oldest = table.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value()));
+        let oldest = table.first()?.map(|(key, row)| decode_row(key.value(), row.value()));
         let Some(oldest) = oldest.transpose()? else { break };
         // A date in the future, from a wrong clock, must not keep all later rows.
         let is_expired = days_ms.as_ref().is_some_and(|days| !days.contains(&oldest.stored_ms));
-        if !is_expired && table.len().map_err(disk_error)? <= max_rows {
+        if !is_expired && table.len()? <= max_rows {
             break;
         }
-        table.pop_first().map_err(disk_error)?;
+        table.pop_first()?;
     }
     Ok(())
 }
@@ -76,7 +76,7 @@ impl Store {
         seek: Seek<OutageKey>,
         visit: &mut dyn FnMut(OutageRow) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        let table = self.reader()?.open_table(OUTAGES).map_err(disk_error)?;
+        let table = self.reader()?.open_table(OUTAGES)?;
         let key = seek.key().bytes();
         let position = Bound::Excluded(key.as_slice());
         let direction = seek.direction();
@@ -85,9 +85,9 @@ impl Store {
             Direction::Backward => (Bound::Unbounded, position),
         };
 
-        let mut rows = table.range(range).map_err(disk_error)?;
+        let mut rows = table.range(range)?;
         while let Some(row) = if direction == Direction::Forward { rows.next() } else { rows.next_back() } {
-            let (key, row) = row.map_err(disk_error)?;
+            let (key, row) = row?;
             if visit(decode_row(key.value(), row.value())?).is_break() {
                 break;
             }
@@ -101,11 +101,11 @@ impl Store {
         newest: OutageKey,
         visit: &mut dyn FnMut(OutageRow) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        let table = self.reader()?.open_table(OUTAGES).map_err(disk_error)?;
+        let table = self.reader()?.open_table(OUTAGES)?;
         let mut next = Some(newest.index);
         while let Some(index) = next {
             let key = OutageKey { index, ..newest }.bytes();
-            let Some(row) = table.get(key.as_slice()).map_err(disk_error)? else { break };
+            let Some(row) = table.get(key.as_slice())? else { break };
             let row = decode_row(&key, row.value())?;
             next = row.previous.filter(|previous| *previous < index);
             if visit(row).is_break() {

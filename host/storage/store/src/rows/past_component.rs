@@ -11,7 +11,7 @@ use redb::{Database, ReadTransaction, ReadableDatabase as _, ReadableTable, Writ
 
 use crate::Store;
 use crate::commit::AppliedCommand;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{Fill, put_named, row_space};
 use crate::rows::pack::{self, Packer};
 use crate::rows::{entry, hex, pieces};
@@ -71,7 +71,7 @@ impl Key {
 }
 
 fn all_keys(table: &impl ReadableTable<&'static [u8], &'static [u8]>) -> Result<Vec<Key>, StoreError> {
-    table.iter().map_err(disk_error)?.map(|row| Key::parse(row.map_err(disk_error)?.0.value())).collect()
+    table.iter()?.map(|row| Key::parse(row?.0.value())).collect()
 }
 
 /// Notes where the uploads of large components begin; returns the space that this takes.
@@ -128,14 +128,14 @@ pub(crate) fn write(
         return put_named(transaction, PAST_COMPONENTS, &key(Kind::Plain), bytes);
     }
 
-    let mut known = all_keys(&transaction.open_table(PAST_COMPONENTS).map_err(disk_error)?)?;
+    let mut known = all_keys(&transaction.open_table(PAST_COMPONENTS)?)?;
     known.retain(|known| known.digest == digest);
     // One commit can drop a component twice, and the pieces of a replaced row would stay for ever.
     if known.iter().any(|known| known.index == index && known.kind != Kind::UploadStart) {
         return Ok(0);
     }
 
-    let committed = database.begin_read().map_err(disk_error)?;
+    let committed = database.begin_read()?;
     for start in known.iter().rev().filter(|known| known.kind == Kind::UploadStart) {
         if read_upload(&committed, start.index, digest)?.is_some() {
             return put_named(transaction, PAST_COMPONENTS, &key(Kind::InUpload(start.index)), &[]);
@@ -163,7 +163,7 @@ pub(crate) fn drop_up_to(
     index: LogIndex,
     space: &mut u64,
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(PAST_COMPONENTS).map_err(disk_error)?;
+    let mut table = transaction.open_table(PAST_COMPONENTS)?;
     let end = index.0.saturating_add(1).to_be_bytes();
 
     let mut dropped = Vec::new();
@@ -174,7 +174,7 @@ pub(crate) fn drop_up_to(
         dropped.push(if is_packed { pieces::keys(row) } else { 0..0 });
         false
     };
-    table.retain_in(..end.as_slice(), delete).map_err(disk_error)?;
+    table.retain_in(..end.as_slice(), delete)?;
 
     let remaining = if dropped.is_empty() { Vec::new() } else { all_keys(&table)? };
     drop(table);
@@ -185,13 +185,9 @@ pub(crate) fn drop_up_to(
             && start <= index
         {
             // Until this transaction is committed, a reader still has the deleted commands.
-            let bytes = expect_upload(&database.begin_read().map_err(disk_error)?, start, key.digest)?;
+            let bytes = expect_upload(&database.begin_read()?, start, key.digest)?;
             let old_key = key.to_bytes();
-            transaction
-                .open_table(PAST_COMPONENTS)
-                .map_err(disk_error)?
-                .remove(old_key.as_slice())
-                .map_err(disk_error)?;
+            transaction.open_table(PAST_COMPONENTS)?.remove(old_key.as_slice())?;
             *space = space.saturating_sub(row_space(old_key.len(), 0));
             *space += write_packed(transaction, key.index, key.digest, &bytes)?;
         }
@@ -212,13 +208,11 @@ impl Store {
             }
         };
 
-        if let Some(row) =
-            reader.open_table(COMPONENTS).map_err(disk_error)?.get(digest.0.as_slice()).map_err(disk_error)?
-        {
+        if let Some(row) = reader.open_table(COMPONENTS)?.get(digest.0.as_slice())? {
             return checked(row.value());
         }
-        for row in reader.open_table(PAST_COMPONENTS).map_err(disk_error)?.iter().map_err(disk_error)? {
-            let (key, row) = row.map_err(disk_error)?;
+        for row in reader.open_table(PAST_COMPONENTS)?.iter()? {
+            let (key, row) = row?;
             let key = Key::parse(key.value())?;
             match key.kind {
                 _ if key.digest != digest => {}

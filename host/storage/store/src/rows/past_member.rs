@@ -8,7 +8,7 @@ use kernel::{LogIndex, MemberNumber, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_named, row_space};
 use crate::rows::{hex, key32, replaced_key};
 use crate::tables::PAST_MEMBERS;
@@ -47,15 +47,15 @@ pub(crate) fn write(
 
 /// Deletes the oldest member that was removed before a log index; returns the space that it took, or 0 if none was.
 pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let mut table = transaction.open_table(PAST_MEMBERS)?;
     let end = [&[BY_INDEX], index.0.to_be_bytes().as_slice()].concat();
-    let oldest = table.first().map_err(disk_error)?.map(|(key, node)| (key.value().to_vec(), node.value().to_vec()));
+    let oldest = table.first()?.map(|(key, node)| (key.value().to_vec(), node.value().to_vec()));
     let Some((key, node)) = oldest.filter(|(key, _)| *key < end) else { return Ok(0) };
 
     let node = NodeId(key32(TABLE, &node)?);
     let mut freed = 0;
     for (key, value) in lookup_rows(&node, number_of(&key)?).into_iter().chain([(key, node.0.as_slice())]) {
-        table.remove(key.as_slice()).map_err(disk_error)?;
+        table.remove(key.as_slice())?;
         freed += row_space(key.len(), value.len());
     }
     Ok(freed)
@@ -63,13 +63,13 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
 
 /// The numbers that a key, or one that it has replaced, had before it was removed.
 pub(crate) fn numbers(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<MemberNumber>, StoreError> {
-    let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let table = reader.open_table(PAST_MEMBERS)?;
     let mut numbers = Vec::new();
     for node in replaced_key::leading_to(reader, node)?.iter().map(|row| &row.old).chain([node]) {
         let [(first, _), _] = lookup_rows(node, MemberNumber(0));
         let [(last, _), _] = lookup_rows(node, MemberNumber(u32::MAX));
-        for row in table.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
-            numbers.push(number_of(row.map_err(disk_error)?.0.value())?);
+        for row in table.range(first.as_slice()..=last.as_slice())? {
+            numbers.push(number_of(row?.0.value())?);
         }
     }
     Ok(numbers)
@@ -83,10 +83,10 @@ impl Store {
 
     /// The keys of removed members; `None` for a number that is not stored.
     pub fn past_members(&self, numbers: &[MemberNumber]) -> Result<Vec<Option<NodeId>>, StoreError> {
-        let table = self.reader()?.open_table(PAST_MEMBERS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(PAST_MEMBERS)?;
         let node = |number: &MemberNumber| {
             let key = [&[BY_NUMBER], number.0.to_be_bytes().as_slice()].concat();
-            let row = table.get(key.as_slice()).map_err(disk_error)?;
+            let row = table.get(key.as_slice())?;
             row.map(|row| key32(TABLE, row.value()).map(NodeId)).transpose()
         };
         numbers.iter().map(node).collect()

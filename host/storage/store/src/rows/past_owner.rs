@@ -8,7 +8,7 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
 use crate::commit::AppliedCommand;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_named, row_space};
 use crate::rows::{decode, encode, hex, meta};
 use crate::tables::PAST_MEMBERS;
@@ -61,15 +61,15 @@ pub(crate) fn write_start_if_among<'a>(
 
 /// Deletes the oldest past owner before a log index; returns the space that it took, or 0 if there is none.
 pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let mut table = transaction.open_table(PAST_MEMBERS)?;
     let end = [&[BY_INDEX], index.0.to_be_bytes().as_slice()].concat();
-    let oldest = table.range([BY_INDEX].as_slice()..end.as_slice()).map_err(disk_error)?.next();
-    let oldest = oldest.transpose().map_err(disk_error)?.map(|(key, row)| (key.value().to_vec(), row.value().to_vec()));
+    let oldest = table.range([BY_INDEX].as_slice()..end.as_slice())?.next();
+    let oldest = oldest.transpose()?.map(|(key, row)| (key.value().to_vec(), row.value().to_vec()));
     let Some((key, value)) = oldest else { return Ok(0) };
 
     let mut freed = 0;
     for key in keys(&decode(TABLE, hex(&key), &value)?) {
-        table.remove(key.as_slice()).map_err(disk_error)?;
+        table.remove(key.as_slice())?;
         freed += row_space(key.len(), value.len());
     }
     Ok(freed)
@@ -77,10 +77,10 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
 
 fn read(reader: &ReadTransaction, order: u8, key: &NodeId) -> Result<Vec<PastOwner>, StoreError> {
     let [first, last] = [0, u8::MAX].map(|byte| [&[order], key.0.as_slice(), &[byte; 12]].concat());
-    let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let table = reader.open_table(PAST_MEMBERS)?;
     let mut rows = Vec::new();
-    for row in table.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    for row in table.range(first.as_slice()..=last.as_slice())? {
+        let (key, row) = row?;
         rows.push(decode(TABLE, hex(key.value()), row.value())?);
     }
     Ok(rows)
@@ -103,8 +103,8 @@ impl Store {
         if meta::read(&reader)?.is_some_and(|meta| forgets_owners(meta.level)) {
             return Ok(u64::MAX);
         }
-        let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
-        let row = table.get(KNOWN_SINCE).map_err(disk_error)?;
+        let table = reader.open_table(PAST_MEMBERS)?;
+        let row = table.get(KNOWN_SINCE)?;
         row.map_or(Ok(0), |row| decode(TABLE, hex(KNOWN_SINCE), row.value()))
     }
 }

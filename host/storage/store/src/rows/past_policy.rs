@@ -5,7 +5,7 @@ use kernel::{Digest, LogIndex};
 use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, encode};
 use crate::tables::{PAST_POLICIES, POLICIES};
 
@@ -20,20 +20,20 @@ pub(crate) fn write_policy(
     digest: &Digest,
     row: &PolicyRow,
 ) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(PAST_POLICIES).map_err(disk_error)?;
-    table.insert(digest.0.as_slice(), encode(TABLE, &(index, row))?.as_slice()).map_err(disk_error)?;
-    if table.len().map_err(disk_error)? <= MAX_POLICIES {
+    let mut table = transaction.open_table(PAST_POLICIES)?;
+    table.insert(digest.0.as_slice(), encode(TABLE, &(index, row))?.as_slice())?;
+    if table.len()? <= MAX_POLICIES {
         return Ok(());
     }
 
     let mut dropped = Vec::new();
-    for row in table.iter().map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    for row in table.iter()? {
+        let (key, row) = row?;
         let (index, _): (LogIndex, PolicyRow) = decode(TABLE, "(oldest)", row.value())?;
         dropped.push((index, key.value().to_vec()));
     }
     if let Some((_, oldest)) = dropped.iter().min() {
-        table.remove(oldest.as_slice()).map_err(disk_error)?;
+        table.remove(oldest.as_slice())?;
     }
     Ok(())
 }
@@ -43,11 +43,11 @@ impl Store {
     pub fn past_policy(&self, digest: Digest) -> Result<Option<PolicyRow>, StoreError> {
         let reader = self.reader()?;
         let key = digest.0.as_slice();
-        if let Some(row) = reader.open_table(POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)? {
+        if let Some(row) = reader.open_table(POLICIES)?.get(key)? {
             return decode(TABLE, digest, row.value()).map(Some);
         }
 
-        let row = reader.open_table(PAST_POLICIES).map_err(disk_error)?.get_owned(key).map_err(disk_error)?;
+        let row = reader.open_table(PAST_POLICIES)?.get_owned(key)?;
         row.map(|row| decode(TABLE, digest, row.value()).map(|(_, row): (LogIndex, PolicyRow)| row)).transpose()
     }
 }

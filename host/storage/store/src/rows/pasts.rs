@@ -7,7 +7,7 @@ use kernel::RowWrite;
 use kernel::members::reliability::PastBlock;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::PASTS;
 
@@ -22,10 +22,10 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn write(transaction: &WriteTransaction, block: u32, rows: Option<&PastBlock>) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(PASTS).map_err(disk_error)?;
+    let mut table = transaction.open_table(PASTS)?;
     match rows {
-        Some(rows) => table.insert(u64::from(block), encode(TABLE, rows)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(u64::from(block)).map_err(disk_error)?,
+        Some(rows) => table.insert(u64::from(block), encode(TABLE, rows)?.as_slice())?,
+        None => table.remove(u64::from(block))?,
     };
     Ok(())
 }

@@ -10,7 +10,7 @@ use kernel::{Digest, NodeId, RowWrite};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::put_numbered;
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_u64_row, encode};
@@ -129,10 +129,10 @@ impl Store {
             return Ok(rows);
         }
 
-        let table = self.reader()?.open_table(PAYOUT_ROWS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(PAYOUT_ROWS)?;
         let keys = block_key(payout, positions.start)..=block_key(payout, positions.end - 1);
-        for block in table.range(keys).map_err(disk_error)? {
-            let (key, block) = block.map_err(disk_error)?;
+        for block in table.range(keys)? {
+            let (key, block) = block?;
             let bytes = pack::unpack(ROWS_TABLE, key.value(), block.value())?;
             rows.extend(decode::<Vec<PayoutRow>>(ROWS_TABLE, key.value(), &bytes)?);
         }

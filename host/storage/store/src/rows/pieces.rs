@@ -34,8 +34,8 @@ pub(crate) fn split(
     if !level.has(Feature::RowPieces) || pieces.is_empty() {
         return Ok(row);
     }
-    let mut table = transaction.open_table(table).map_err(disk_error)?;
-    let first = table.last().map_err(disk_error)?.map_or(0, |(key, _)| key.value() + 1);
+    let mut table = transaction.open_table(table)?;
+    let first = table.last()?.map_or(0, |(key, _)| key.value() + 1);
     append(&mut table, pieces.iter().enumerate().map(|(at, piece)| Ok((first + at as u64, piece.as_slice()))))?;
     Ok([&[SPLIT][..], &first.to_be_bytes(), &(pieces.len() as u32).to_be_bytes(), tail].concat())
 }
@@ -56,7 +56,7 @@ pub(crate) fn join(reader: &ReadTransaction, table: U64Table, stored: &[u8]) -> 
     if keys(stored).is_empty() {
         return Ok(stored.to_vec());
     }
-    join_from(&reader.open_table(table).map_err(disk_error)?, stored)
+    join_from(&reader.open_table(table)?, stored)
 }
 
 /// Like [`join`], with an open table of pieces.
@@ -65,8 +65,8 @@ pub(crate) fn join_from(table: &impl ReadableTable<u64, &'static [u8]>, stored: 
     let count = (keys.end - keys.start).min(RESERVED_PIECES) as usize;
     let mut row = Vec::with_capacity(count * PIECE_BYTES + tail.len());
     if !keys.is_empty() {
-        for piece in table.range(keys.clone()).map_err(disk_error)? {
-            row.extend_from_slice(piece.map_err(disk_error)?.1.value());
+        for piece in table.range(keys.clone())? {
+            row.extend_from_slice(piece?.1.value());
         }
     }
     if row.len() as u64 != (keys.end - keys.start) * PIECE_BYTES as u64 {
@@ -92,5 +92,5 @@ pub(crate) fn delete(transaction: &WriteTransaction, table: U64Table, keys: Rang
     if keys.is_empty() {
         return Ok(());
     }
-    transaction.open_table(table).map_err(disk_error)?.retain_in(keys, |_, _| false).map_err(disk_error)
+    transaction.open_table(table)?.retain_in(keys, |_, _| false).map_err(disk_error)
 }

@@ -4,7 +4,7 @@ use kernel::policies::PolicyRow;
 use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_bytes_row, encode, hex, key32};
 use crate::tables::POLICIES;
 
@@ -19,10 +19,10 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn write(transaction: &WriteTransaction, key: &Digest, row: Option<&PolicyRow>) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(POLICIES).map_err(disk_error)?;
+    let mut table = transaction.open_table(POLICIES)?;
     match row {
-        Some(row) => table.insert(key.0.as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(key.0.as_slice()).map_err(disk_error)?,
+        Some(row) => table.insert(key.0.as_slice(), encode(TABLE, row)?.as_slice())?,
+        None => table.remove(key.0.as_slice())?,
     };
     Ok(())
 }

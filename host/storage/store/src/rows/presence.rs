@@ -16,7 +16,7 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::columnar::{self, Column};
 use crate::rows::day::DAY_MS;
 use crate::rows::pack::Packer;
@@ -147,7 +147,7 @@ impl Block {
     }
 
     fn read(table: &impl ReadableTable<u64, &'static [u8]>, key: u64) -> Result<Self, StoreError> {
-        let Some(row) = table.get(key).map_err(disk_error)? else { return Ok(Self::default()) };
+        let Some(row) = table.get(key)? else { return Ok(Self::default()) };
         columnar::unpack(TABLE, key, row.value(), Self::columns)
     }
 
@@ -234,13 +234,13 @@ fn add_to_day(
     day: u64,
     records: &[&RoundRecord],
 ) -> Result<(), StoreError> {
-    let mut days = transaction.open_table(PRESENCE).map_err(disk_error)?;
-    let mut members = transaction.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
-    let stored = days.get(day).map_err(disk_error)?.map(|row| decode(TABLE, day, row.value())).transpose()?;
+    let mut days = transaction.open_table(PRESENCE)?;
+    let mut members = transaction.open_table(MEMBER_PRESENCE)?;
+    let stored = days.get(day)?.map(|row| decode(TABLE, day, row.value())).transpose()?;
     let mut network = stored.unwrap_or(PresenceDay { day, ..PresenceDay::default() });
 
     let mut blocks = BTreeMap::<u64, Block>::new();
-    let has_earlier_days = days.first().map_err(disk_error)?.is_some_and(|(first, _)| first.value() < day);
+    let has_earlier_days = days.first()?.is_some_and(|(first, _)| first.value() < day);
     for record in records {
         network.add(record, has_earlier_days);
         for rows in conditions(record).chunk_by(|(a, ..), (b, ..)| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
@@ -255,30 +255,30 @@ fn add_to_day(
         }
     }
 
-    days.insert(day, encode(TABLE, &network)?.as_slice()).map_err(disk_error)?;
+    days.insert(day, encode(TABLE, &network)?.as_slice())?;
     for (key, block) in blocks {
         let len = block.up.len();
-        members.insert(key, columnar::pack(packer, block, len, Block::columns)?.as_slice()).map_err(disk_error)?;
+        members.insert(key, columnar::pack(packer, block, len, Block::columns)?.as_slice())?;
     }
 
     // Later days exist only if the cluster's time was set back, and their dates were wrong.
-    days.retain_in(day + 1.., |_, _| false).map_err(disk_error)?;
-    members.retain_in(block_key(day + 1, MemberNumber(0)).., |_, _| false).map_err(disk_error)?;
+    days.retain_in(day + 1.., |_, _| false)?;
+    members.retain_in(block_key(day + 1, MemberNumber(0)).., |_, _| false)?;
     // Days are deleted by their number and not by their age, so that a wrong clock does not delete all of them.
-    if days.len().map_err(disk_error)? > PRESENCE_DAYS {
-        let oldest = days.pop_first().map_err(disk_error)?.map_or(0, |(key, _)| key.value());
-        members.retain_in(..block_key(oldest + 1, MemberNumber(0)), |_, _| false).map_err(disk_error)?;
+    if days.len()? > PRESENCE_DAYS {
+        let oldest = days.pop_first()?.map_or(0, |(key, _)| key.value());
+        members.retain_in(..block_key(oldest + 1, MemberNumber(0)), |_, _| false)?;
     }
     Ok(())
 }
 
 /// The time of the stored days and of the next one, ms since 1970; `None` until all [`PRESENCE_DAYS`] are in use.
 pub(crate) fn stored_time(transaction: &WriteTransaction) -> Result<Option<Range<u64>>, StoreError> {
-    let days = transaction.open_table(PRESENCE).map_err(disk_error)?;
-    if days.len().map_err(disk_error)? < PRESENCE_DAYS {
+    let days = transaction.open_table(PRESENCE)?;
+    if days.len()? < PRESENCE_DAYS {
         return Ok(None);
     }
-    let ends = days.first().map_err(disk_error)?.zip(days.last().map_err(disk_error)?);
+    let ends = days.first()?.zip(days.last()?);
     Ok(ends.map(|((first, _), (last, _))| first.value() * DAY_MS..(last.value() + 2).saturating_mul(DAY_MS)))
 }
 
@@ -296,7 +296,7 @@ impl Store {
     ) -> Result<Vec<PresenceDay>, StoreError> {
         let reader = self.reader()?;
         let mut days = read_days(&reader)?;
-        let blocks = reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
+        let blocks = reader.open_table(MEMBER_PRESENCE)?;
         for day in &mut days {
             day.sums = Block::read(&blocks, block_key(day.day, member))?.sums(member, day, expected);
         }
@@ -310,7 +310,7 @@ impl Store {
         first_day: u64,
     ) -> Result<BTreeMap<MemberNumber, ConditionCounts>, StoreError> {
         let reader = self.reader()?;
-        let blocks = reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
+        let blocks = reader.open_table(MEMBER_PRESENCE)?;
 
         let mut totals: Vec<_> = members.keys().map(|member| (*member, ConditionCounts::default())).collect();
         for day in read_days(&reader)?.iter().filter(|day| day.day >= first_day) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{Feature, FeatureLevel, NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::pack::Packer;
 use crate::rows::{decode, each_bytes_row, encode, hex, key32, profile_updates};
 use crate::tables::PROFILES;
@@ -45,11 +45,11 @@ pub(crate) fn write_all(
     }
 
     profile_updates::merge(transaction)?;
-    let mut table = transaction.open_table(PROFILES).map_err(disk_error)?;
+    let mut table = transaction.open_table(PROFILES)?;
     for (key, row) in rows {
         match row {
-            Some(row) => table.insert(key.0.as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-            None => table.remove(key.0.as_slice()).map_err(disk_error)?,
+            Some(row) => table.insert(key.0.as_slice(), encode(TABLE, row)?.as_slice())?,
+            None => table.remove(key.0.as_slice())?,
         };
     }
     Ok(())

@@ -34,11 +34,10 @@ pub(crate) fn append(
     packer: &mut Packer,
     rows: &[(&NodeId, &Profile)],
 ) -> Result<(), StoreError> {
-    let mut profiles = transaction.open_table(PROFILES).map_err(disk_error)?;
-    let mut journal = transaction.open_table(PROFILE_UPDATES).map_err(disk_error)?;
-    let before = journal.last().map_err(disk_error)?.map_or(0, |(count, _)| count.value());
-    let is_full =
-        before + rows.len() as u64 > (profiles.len().map_err(disk_error)? * CHANGES_PER_MEMBER).min(MAX_CHANGES);
+    let mut profiles = transaction.open_table(PROFILES)?;
+    let mut journal = transaction.open_table(PROFILE_UPDATES)?;
+    let before = journal.last()?.map_or(0, |(count, _)| count.value());
+    let is_full = before + rows.len() as u64 > (profiles.len()? * CHANGES_PER_MEMBER).min(MAX_CHANGES);
     if is_full {
         move_all(&mut journal, &mut profiles)?;
     }
@@ -47,24 +46,24 @@ pub(crate) fn append(
     for (node, row) in rows {
         let key = node.0.as_slice();
         let bytes = encode(TABLE, row)?;
-        if !is_full && profiles.get(key).map_err(disk_error)?.is_some() {
+        if !is_full && profiles.get(key)?.is_some() {
             updates.push((key.to_vec().into(), bytes.into()));
         } else {
-            profiles.insert(key, bytes.as_slice()).map_err(disk_error)?;
+            profiles.insert(key, bytes.as_slice())?;
         }
     }
 
     if !updates.is_empty() {
         let row = packer.pack(&encode(TABLE, &updates)?);
-        journal.insert(before + updates.len() as u64, row.as_slice()).map_err(disk_error)?;
+        journal.insert(before + updates.len() as u64, row.as_slice())?;
     }
     Ok(())
 }
 
 /// Empties the journal into the table of profiles. Call it before that table is written directly.
 pub(crate) fn merge(transaction: &WriteTransaction) -> Result<(), StoreError> {
-    let mut journal = transaction.open_table(PROFILE_UPDATES).map_err(disk_error)?;
-    move_all(&mut journal, &mut transaction.open_table(PROFILES).map_err(disk_error)?)
+    let mut journal = transaction.open_table(PROFILE_UPDATES)?;
+    move_all(&mut journal, &mut transaction.open_table(PROFILES)?)
 }
 
 fn move_all(
@@ -72,7 +71,7 @@ fn move_all(
     profiles: &mut redb::Table<'_, &'static [u8], &'static [u8]>,
 ) -> Result<(), StoreError> {
     for (key, row) in latest(journal)? {
-        profiles.insert(key.as_slice(), row.as_slice()).map_err(disk_error)?;
+        profiles.insert(key.as_slice(), row.as_slice())?;
     }
     journal.retain(|_, _| false).map_err(disk_error)
 }
@@ -82,8 +81,8 @@ pub(super) fn latest(
     journal: &impl ReadableTable<u64, &'static [u8]>,
 ) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreError> {
     let mut latest = BTreeMap::new();
-    for entry in journal.iter().map_err(disk_error)? {
-        let (count, row) = entry.map_err(disk_error)?;
+    for entry in journal.iter()? {
+        let (count, row) = entry?;
         let updates: Updates = decode(TABLE, count.value(), &pack::unpack(TABLE, count.value(), row.value())?)?;
         latest.extend(updates.into_iter().map(|(key, row)| (key.into(), row.into())));
     }

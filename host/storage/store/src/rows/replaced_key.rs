@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_named, row_space};
 use crate::rows::{decode, encode, hex};
 use crate::tables::PAST_MEMBERS;
@@ -92,16 +92,16 @@ pub(crate) fn write(
 
 /// Deletes the oldest replacement before a log index; returns the space that it took, or 0 if there is none.
 pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex) -> Result<u64, StoreError> {
-    let mut table = transaction.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let mut table = transaction.open_table(PAST_MEMBERS)?;
     let end = key_by_index(index, MemberNumber(0));
-    let oldest = table.range([BY_INDEX].as_slice()..end.as_slice()).map_err(disk_error)?.next();
-    let oldest = oldest.transpose().map_err(disk_error)?.map(|(key, row)| (key.value().to_vec(), row.value().to_vec()));
+    let oldest = table.range([BY_INDEX].as_slice()..end.as_slice())?.next();
+    let oldest = oldest.transpose()?.map(|(key, row)| (key.value().to_vec(), row.value().to_vec()));
     let Some((key, value)) = oldest else { return Ok(0) };
 
     let row = decode::<Replacement>(TABLE, hex(&key), &value)?;
     let mut freed = 0;
     for key in [key, row.key_by_new()] {
-        table.remove(key.as_slice()).map_err(disk_error)?;
+        table.remove(key.as_slice())?;
         freed += row_space(key.len(), value.len());
     }
     Ok(freed)
@@ -109,7 +109,7 @@ pub(crate) fn drop_oldest_below(transaction: &WriteTransaction, index: LogIndex)
 
 /// The replacements that have led to a key, the latest first.
 pub(crate) fn leading_to(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<Replacement>, StoreError> {
-    let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;
+    let table = reader.open_table(PAST_MEMBERS)?;
     let mut found = Vec::new();
     let mut next = 0;
     let mut new = *node;
@@ -118,9 +118,9 @@ pub(crate) fn leading_to(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<
     loop {
         // A key has several predecessors if its member was removed, and it then replaced the key of another.
         let [first, end] = [LogIndex(0), before].map(|index| key_by_new(&new, index));
-        let rows = table.range(first.as_slice()..end.as_slice()).map_err(disk_error)?;
+        let rows = table.range(first.as_slice()..end.as_slice())?;
         for row in rows.rev().take(MAX_FORMER_KEYS - found.len()) {
-            let (key, row) = row.map_err(disk_error)?;
+            let (key, row) = row?;
             found.push(decode::<Replacement>(TABLE, hex(key.value()), row.value())?);
         }
 
@@ -135,11 +135,11 @@ impl Store {
     /// The keys that members had when the log entry `index` began, for those whose key was replaced by it or later. A
     /// settlement is sorted by these keys.
     pub fn former_keys_at(&self, index: LogIndex) -> Result<BTreeMap<MemberNumber, NodeId>, StoreError> {
-        let table = self.reader()?.open_table(PAST_MEMBERS).map_err(disk_error)?;
+        let table = self.reader()?.open_table(PAST_MEMBERS)?;
         let first = key_by_index(index, MemberNumber(0));
         let mut keys = BTreeMap::new();
-        for row in table.range(first.as_slice()..[BY_NEW_KEY].as_slice()).map_err(disk_error)? {
-            let (key, row) = row.map_err(disk_error)?;
+        for row in table.range(first.as_slice()..[BY_NEW_KEY].as_slice())? {
+            let (key, row) = row?;
             let row: Replacement = decode(TABLE, hex(key.value()), row.value())?;
             keys.entry(super::past_member::number_of(key.value())?).or_insert(row.old);
         }

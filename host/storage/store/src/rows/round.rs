@@ -8,7 +8,7 @@ use kernel::{Feature, FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::columnar::{self, Column};
 use crate::rows::file_format::HistoryBytes;
 use crate::rows::pack::Packer;
@@ -109,7 +109,7 @@ pub(crate) fn write(
 
     let mut space = 0;
     for (table, row) in [(ROUNDS, encode(TABLE, &head(record))?), (COLUMNS, columns)] {
-        transaction.open_table(table).map_err(disk_error)?.insert(key, row.as_slice()).map_err(disk_error)?;
+        transaction.open_table(table)?.insert(key, row.as_slice())?;
         space += history.fill_at(record.index).row_space(row.len());
     }
     Ok(space)
@@ -125,14 +125,14 @@ pub(crate) fn decode_columns(key: u64, row: &[u8]) -> Result<Columns, StoreError
 
 /// A round with its columns; `None` if it is not stored.
 pub(crate) fn read(reader: &ReadTransaction, round: RoundId) -> Result<Option<RoundRecord>, StoreError> {
-    let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
-    read_from(&rounds, &reader.open_table(COLUMNS).map_err(disk_error)?, round)
+    let rounds = reader.open_table(ROUNDS)?;
+    read_from(&rounds, &reader.open_table(COLUMNS)?, round)
 }
 
 /// The log index at which the oldest round was settled.
 pub(crate) fn oldest_index(transaction: &WriteTransaction) -> Result<Option<LogIndex>, StoreError> {
-    let rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
-    rounds.first().map_err(disk_error)?.map(|(key, row)| Ok(decode_head(key.value(), row.value())?.index)).transpose()
+    let rounds = transaction.open_table(ROUNDS)?;
+    rounds.first()?.map(|(key, row)| Ok(decode_head(key.value(), row.value())?.index)).transpose()
 }
 
 /// The oldest round with its columns, if it was settled up to a log index.
@@ -140,9 +140,9 @@ pub(crate) fn read_oldest_up_to(
     transaction: &WriteTransaction,
     index: LogIndex,
 ) -> Result<Option<RoundRecord>, StoreError> {
-    let rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
+    let rounds = transaction.open_table(ROUNDS)?;
     let Some((round, _)) = oldest_up_to(&rounds, index)? else { return Ok(None) };
-    read_from(&rounds, &transaction.open_table(COLUMNS).map_err(disk_error)?, RoundId(round))
+    read_from(&rounds, &transaction.open_table(COLUMNS)?, RoundId(round))
 }
 
 pub(crate) fn read_from<T: ReadableTable<u64, &'static [u8]>>(
@@ -150,9 +150,9 @@ pub(crate) fn read_from<T: ReadableTable<u64, &'static [u8]>>(
     columns_table: &T,
     round: RoundId,
 ) -> Result<Option<RoundRecord>, StoreError> {
-    let Some(row) = rounds.get(round.0).map_err(disk_error)? else { return Ok(None) };
+    let Some(row) = rounds.get(round.0)? else { return Ok(None) };
     let mut record = decode_head(round.0, row.value())?;
-    let row = columns_table.get(round.0).map_err(disk_error)?;
+    let row = columns_table.get(round.0)?;
     let row = row.ok_or_else(|| StoreError::damaged(TABLE, round, "its columns are missing"))?;
     restore_columns(&mut record, decode_columns(round.0, row.value())?);
     Ok(Some(record))
@@ -164,13 +164,13 @@ pub(crate) fn drop_up_to(
     history: &HistoryBytes,
     index: LogIndex,
 ) -> Result<u64, StoreError> {
-    let mut rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
-    let mut columns_table = transaction.open_table(COLUMNS).map_err(disk_error)?;
+    let mut rounds = transaction.open_table(ROUNDS)?;
+    let mut columns_table = transaction.open_table(COLUMNS)?;
     let mut freed = 0;
     loop {
         let Some((key, settled_at)) = oldest_up_to(&rounds, index)? else { return Ok(freed) };
         for table in [&mut rounds, &mut columns_table] {
-            if let Some(row) = table.remove(key).map_err(disk_error)? {
+            if let Some(row) = table.remove(key)? {
                 freed += history.fill_at(settled_at).row_space(row.value().len());
             }
         }
@@ -181,7 +181,7 @@ fn oldest_up_to(
     rounds: &impl ReadableTable<u64, &'static [u8]>,
     index: LogIndex,
 ) -> Result<Option<(u64, LogIndex)>, StoreError> {
-    let Some((key, row)) = rounds.first().map_err(disk_error)? else { return Ok(None) };
+    let Some((key, row)) = rounds.first()? else { return Ok(None) };
     let settled_at = decode_head(key.value(), row.value())?.index;
     Ok((settled_at <= index).then(|| (key.value(), settled_at)))
 }

@@ -5,7 +5,7 @@ use kernel::policies::SlotRow;
 use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::SLOTS;
 
@@ -36,7 +36,7 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 
 pub(crate) fn write(transaction: &WriteTransaction, slot: Slot, row: &SlotRow) -> Result<(), StoreError> {
     let bytes = encode(TABLE, row)?;
-    transaction.open_table(SLOTS).map_err(disk_error)?.insert(number(slot), bytes.as_slice()).map_err(disk_error)?;
+    transaction.open_table(SLOTS)?.insert(number(slot), bytes.as_slice())?;
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use kernel::{Feature, LogIndex, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_numbered, row_space};
 use crate::rows::day::{self, Day, Settled};
 use crate::rows::pack::Packer;
@@ -59,14 +59,14 @@ pub(crate) fn catch_up(
         return Ok(());
     }
 
-    let rounds = transaction.open_table(ROUNDS).map_err(disk_error)?;
-    let columns = transaction.open_table(COLUMNS).map_err(disk_error)?;
+    let rounds = transaction.open_table(ROUNDS)?;
+    let columns = transaction.open_table(COLUMNS)?;
     let mut running = Running::resume(transaction)?;
 
     let next = running.day.map_or(0, |day| day.last.round.next().0);
     let mut cost = 0;
-    for row in rounds.range(next..).map_err(disk_error)? {
-        let round = RoundId(row.map_err(disk_error)?.0.value());
+    for row in rounds.range(next..)? {
+        let round = RoundId(row?.0.value());
         if let Some(record) = fresh.get(&round) {
             running.add(transaction, packer, record, space)?;
         } else if cost < CATCH_UP_COST
@@ -95,8 +95,8 @@ struct Running {
 
 impl Running {
     fn resume(transaction: &WriteTransaction) -> Result<Self, StoreError> {
-        let subtotals = transaction.open_table(SUBTOTALS).map_err(disk_error)?;
-        let newest = subtotals.last().map_err(disk_error)?;
+        let subtotals = transaction.open_table(SUBTOTALS)?;
+        let newest = subtotals.last()?;
         let newest = newest.map(|(key, row)| decode_row(key.value(), row.value())).transpose()?;
         let deleted = day::newest(transaction)?;
         let rounds_deleted = deleted.map(|day| day.last.round);
@@ -151,20 +151,20 @@ impl Running {
 
 /// The space of the subtotal that ends at a log index; 0 if none does.
 pub(crate) fn space_at(transaction: &WriteTransaction, last: LogIndex) -> Result<u64, StoreError> {
-    let subtotals = transaction.open_table(SUBTOTALS).map_err(disk_error)?;
-    let Some(row) = subtotals.get(last.0).map_err(disk_error)? else { return Ok(0) };
+    let subtotals = transaction.open_table(SUBTOTALS)?;
+    let Some(row) = subtotals.get(last.0)? else { return Ok(0) };
     Ok(row_space(8, row.value().len()) + sums::space(transaction, SUBTOTAL_POINTS, last)?)
 }
 
 pub(crate) fn oldest(transaction: &WriteTransaction) -> Result<Option<Subtotal>, StoreError> {
-    let subtotals = transaction.open_table(SUBTOTALS).map_err(disk_error)?;
-    subtotals.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
+    let subtotals = transaction.open_table(SUBTOTALS)?;
+    subtotals.first()?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
 }
 
 /// Deletes the subtotal that ends at a log index; returns the space that it took.
 pub(crate) fn delete(transaction: &WriteTransaction, last: LogIndex) -> Result<u64, StoreError> {
-    let mut subtotals = transaction.open_table(SUBTOTALS).map_err(disk_error)?;
-    let Some(row) = subtotals.remove(last.0).map_err(disk_error)? else { return Ok(0) };
+    let mut subtotals = transaction.open_table(SUBTOTALS)?;
+    let Some(row) = subtotals.remove(last.0)? else { return Ok(0) };
     Ok(row_space(8, row.value().len()) + sums::delete(transaction, SUBTOTAL_POINTS, last)?)
 }
 

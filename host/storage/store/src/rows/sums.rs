@@ -7,7 +7,7 @@ use kernel::{Feature, FeatureLevel, LogIndex, MemberNumber, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{put_named, row_space};
 use crate::rows::columnar::{self, Column};
 use crate::rows::pack::Packer;
@@ -113,7 +113,7 @@ pub(crate) fn of_members(
     for members in members.chunk_by(|a, b| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
         let Some(first) = members.first() else { continue };
         let key = block_key(index, first.0 / BLOCK_MEMBERS);
-        let row = table.get(key.as_slice()).map_err(disk_error)?;
+        let row = table.get(key.as_slice())?;
         let block = row.map(|row| decode_block(&key, row.value())).transpose()?.unwrap_or_default();
         points.extend(members.iter().map(|member| block.points(*member)));
     }
@@ -140,9 +140,9 @@ pub(crate) fn delete(transaction: &WriteTransaction, table: BytesTable, index: L
         Ok(())
     })?;
 
-    let mut table = transaction.open_table(table).map_err(disk_error)?;
+    let mut table = transaction.open_table(table)?;
     for key in keys {
-        table.remove(key.as_slice()).map_err(disk_error)?;
+        table.remove(key.as_slice())?;
     }
     Ok(freed)
 }
@@ -153,10 +153,10 @@ fn each_block(
     index: LogIndex,
     mut take_row: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
-    let table = transaction.open_table(table).map_err(disk_error)?;
+    let table = transaction.open_table(table)?;
     let [first, last] = [0, u32::MAX].map(|block| block_key(index, block));
-    for row in table.range(first.as_slice()..=last.as_slice()).map_err(disk_error)? {
-        let (key, row) = row.map_err(disk_error)?;
+    for row in table.range(first.as_slice()..=last.as_slice())? {
+        let (key, row) = row?;
         take_row(key.value(), row.value())?;
     }
     Ok(())

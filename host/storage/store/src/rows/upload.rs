@@ -4,7 +4,7 @@
 use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{each_bytes_row, hex, key32};
 use crate::tables::UPLOADS;
 
@@ -44,10 +44,10 @@ pub(crate) fn write(
         key.extend(offset.to_be_bytes());
     }
 
-    let mut table = transaction.open_table(UPLOADS).map_err(disk_error)?;
+    let mut table = transaction.open_table(UPLOADS)?;
     match upload {
-        Some((size, bytes)) => table.insert(key.as_slice(), encode(*size, bytes).as_slice()).map_err(disk_error)?,
-        None => table.remove(key.as_slice()).map_err(disk_error)?,
+        Some((size, bytes)) => table.insert(key.as_slice(), encode(*size, bytes).as_slice())?,
+        None => table.remove(key.as_slice())?,
     };
     Ok(())
 }

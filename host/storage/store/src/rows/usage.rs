@@ -4,7 +4,7 @@ use kernel::records::usage::{Usage, UsageKey};
 use kernel::{NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_bytes_row, encode, hex};
 use crate::tables::USAGE;
 
@@ -28,11 +28,11 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn write(transaction: &WriteTransaction, key: &UsageKey, row: Option<&Usage>) -> Result<(), StoreError> {
-    let mut table = transaction.open_table(USAGE).map_err(disk_error)?;
+    let mut table = transaction.open_table(USAGE)?;
     let key = key_bytes(key);
     match row {
-        Some(row) => table.insert(key.as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
-        None => table.remove(key.as_slice()).map_err(disk_error)?,
+        Some(row) => table.insert(key.as_slice(), encode(TABLE, row)?.as_slice())?,
+        None => table.remove(key.as_slice())?,
     };
     Ok(())
 }

@@ -4,7 +4,7 @@ use kernel::RowWrite;
 use kernel::records::validators::Validators;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::VALIDATORS;
 
@@ -20,7 +20,7 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 
 pub(crate) fn write(transaction: &WriteTransaction, row: &Validators) -> Result<(), StoreError> {
     let bytes = encode(TABLE, row)?;
-    transaction.open_table(VALIDATORS).map_err(disk_error)?.insert(KEY, bytes.as_slice()).map_err(disk_error)?;
+    transaction.open_table(VALIDATORS)?.insert(KEY, bytes.as_slice())?;
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use redb::WriteTransaction;
 use super::{TABLES, Table, for_each_row, not_a_snapshot, unknown_table};
 use crate::Spool;
 use crate::append::append;
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 
 /// The memory at which a batch is stored, in bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -43,11 +43,11 @@ impl Batch {
         let rows = self.keys.iter().map(Vec::as_slice).zip(self.values);
         match *TABLES.get(self.table).ok_or_else(unknown_table)? {
             Table::Numbered(table) => {
-                let mut table = transaction.open_table(table).map_err(disk_error)?;
+                let mut table = transaction.open_table(table)?;
                 append(&mut table, rows.map(|(key, value)| Ok((parse_key(key)?, value))))
             }
             Table::Named(table) => {
-                let mut table = transaction.open_table(table).map_err(disk_error)?;
+                let mut table = transaction.open_table(table)?;
                 append(&mut table, rows.map(Ok))
             }
         }

@@ -9,7 +9,7 @@ use kernel::base::hasher::Hasher;
 use redb::{OwnedRange, ReadTransaction};
 
 use super::{END, Head, MAGIC, TABLE, TABLES, Table, WITHOUT_LEVELS};
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::rows::{encode, file_format, meta, updated_rows};
 use crate::spool::PIECE_BYTES;
 use crate::{Disk, LastApplied};
@@ -123,11 +123,11 @@ impl SnapshotPacker {
                     self.next = Part::Digest;
                 }
             },
-            Part::NumberedRows(number, rows) => match rows.next().transpose().map_err(disk_error)? {
+            Part::NumberedRows(number, rows) => match rows.next().transpose()? {
                 Some((key, value)) => put_row(&mut self.buffer, *number, &key.value().to_be_bytes(), value.value()),
                 None => self.next = Part::Table(*number + 1),
             },
-            Part::NamedRows(number, rows, updates) => match rows.next().transpose().map_err(disk_error)? {
+            Part::NamedRows(number, rows, updates) => match rows.next().transpose()? {
                 Some((key, value)) => {
                     let latest = updates.get(key.value()).map_or(value.value(), Vec::as_slice);
                     put_row(&mut self.buffer, *number, key.value(), latest);
@@ -143,11 +143,11 @@ impl SnapshotPacker {
 fn open_rows(reader: &ReadTransaction, number: u8, table: Table) -> Result<Part, StoreError> {
     match table {
         Table::Numbered(table) => {
-            let rows = reader.open_table(table).map_err(disk_error)?.range_owned(..).map_err(disk_error)?;
+            let rows = reader.open_table(table)?.range_owned(..)?;
             Ok(Part::NumberedRows(number, rows))
         }
         Table::Named(table) => {
-            let rows = reader.open_table(table).map_err(disk_error)?.range_owned(..).map_err(disk_error)?;
+            let rows = reader.open_table(table)?.range_owned(..)?;
             Ok(Part::NamedRows(number, rows, updated_rows(reader, table)?))
         }
     }

@@ -16,7 +16,6 @@ use super::player::Player;
 use super::records::{GENESIS, batches_of, contents};
 use super::{PLENTY, commit};
 use crate::disk::last_commit::FLAGS_OFFSET;
-use crate::error::disk_error;
 use crate::records::Tuning;
 use crate::{
     Backup, Disk, FileKind, Identity, KEEP_SIGNED_ROOTS, LogChange, LogEntry, LogFile, LogPosition, Payload,
@@ -117,9 +116,9 @@ fn read_all(database: &Database) -> Result<Rows, StoreError> {
         Ok(rows)
     }
 
-    let reader = database.begin_read().map_err(disk_error)?;
+    let reader = database.begin_read()?;
     let mut all = Rows::new();
-    for table in reader.list_tables().map_err(disk_error)? {
+    for table in reader.list_tables()? {
         let name = table.name();
         let rows = match reader.open_table(TableDefinition::<u64, &[u8]>::new(name)) {
             Ok(table) => read(&table),
@@ -127,10 +126,10 @@ fn read_all(database: &Database) -> Result<Rows, StoreError> {
             Err(_) => match reader.open_table(TableDefinition::<(u64, u64, u32), ()>::new(name)) {
                 Ok(index) => read(&index),
                 Err(redb::TableError::Storage(error)) => Err(error),
-                Err(_) => read(&reader.open_table(TableDefinition::<&[u8], &[u8]>::new(name)).map_err(disk_error)?),
+                Err(_) => read(&reader.open_table(TableDefinition::<&[u8], &[u8]>::new(name))?),
             },
         };
-        all.insert(name.to_owned(), rows.map_err(disk_error)?);
+        all.insert(name.to_owned(), rows?);
     }
     Ok(all)
 }

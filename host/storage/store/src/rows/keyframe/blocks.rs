@@ -8,7 +8,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
-use crate::error::{StoreError, disk_error};
+use crate::error::StoreError;
 use crate::history::{Fill, row_space};
 use crate::rows::pack::BLOCK_LIST;
 use crate::rows::{decode, encode, pieces};
@@ -61,7 +61,7 @@ impl BlockList {
 
     /// Adds a reference to each block, and stores the new ones.
     pub(super) fn store(transaction: &WriteTransaction, blocks: Vec<Vec<u8>>) -> Result<Self, StoreError> {
-        let mut table = transaction.open_table(KEYFRAME_BLOCKS).map_err(disk_error)?;
+        let mut table = transaction.open_table(KEYFRAME_BLOCKS)?;
         let mut list = Self::default();
 
         for bytes in blocks {
@@ -76,7 +76,7 @@ impl BlockList {
                 }
             };
 
-            table.insert(digest.0.as_slice(), encode(TABLE, &block)?.as_slice()).map_err(disk_error)?;
+            table.insert(digest.0.as_slice(), encode(TABLE, &block)?.as_slice())?;
             list.digests.push(digest);
         }
         Ok(list)
@@ -84,16 +84,16 @@ impl BlockList {
 
     /// Undoes [`BlockList::store`]. Returns the space of the blocks that no other keyframe has.
     pub(super) fn release(&self, transaction: &WriteTransaction) -> Result<u64, StoreError> {
-        let mut table = transaction.open_table(KEYFRAME_BLOCKS).map_err(disk_error)?;
+        let mut table = transaction.open_table(KEYFRAME_BLOCKS)?;
         let mut freed = 0;
 
         for digest in &self.digests {
             let mut block = find(&table, digest)?.ok_or_else(|| missing(digest))?;
             if block.references > 1 {
                 block.references -= 1;
-                table.insert(digest.0.as_slice(), encode(TABLE, &block)?.as_slice()).map_err(disk_error)?;
+                table.insert(digest.0.as_slice(), encode(TABLE, &block)?.as_slice())?;
             } else {
-                table.remove(digest.0.as_slice()).map_err(disk_error)?;
+                table.remove(digest.0.as_slice())?;
                 pieces::delete(transaction, KEYFRAME_PIECES, pieces::keys(&block.row))?;
                 freed += block.space();
             }
@@ -104,7 +104,7 @@ impl BlockList {
 
 /// A block as it was passed to [`BlockList::store`].
 pub(super) fn read(reader: &ReadTransaction, digest: &Digest) -> Result<Vec<u8>, StoreError> {
-    let table = reader.open_table(KEYFRAME_BLOCKS).map_err(disk_error)?;
+    let table = reader.open_table(KEYFRAME_BLOCKS)?;
     let block = find(&table, digest)?.ok_or_else(|| missing(digest))?;
     pieces::join(reader, KEYFRAME_PIECES, &block.row)
 }
@@ -113,7 +113,7 @@ fn find(
     table: &impl ReadableTable<&'static [u8], &'static [u8]>,
     digest: &Digest,
 ) -> Result<Option<StoredBlock>, StoreError> {
-    let row = table.get(digest.0.as_slice()).map_err(disk_error)?;
+    let row = table.get(digest.0.as_slice())?;
     row.map(|row| decode(TABLE, digest, row.value())).transpose()
 }
 
