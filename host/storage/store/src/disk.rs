@@ -4,12 +4,20 @@
 //! does so for every later read, and [`last_commit`] detects a lost commit. With saved [`checksums`], later starts read
 //! only what they need. The records also have a [`folder`] of segments, which verify themselves.
 
+pub(crate) mod append;
 mod checksums;
+pub(crate) mod damage;
+pub(crate) mod encoding;
+pub(crate) mod file_format;
 pub(crate) mod folder;
 pub(crate) mod last_commit;
 mod locked;
+#[cfg(any(test, feature = "lossy"))]
+pub mod lossy;
 mod memory;
 mod overlay;
+pub(crate) mod space;
+pub(crate) mod tables;
 mod verified;
 
 use std::fs::{File, OpenOptions, TryLockError};
@@ -25,10 +33,10 @@ use locked::LockedFile;
 use memory::Memory;
 use overlay::Overlay;
 use parking_lot::Mutex;
-use redb::{Database, ReadableDatabase as _, ReadableTableMetadata as _, StorageBackend, WriteTransaction};
+use redb::{Database, Durability, ReadableDatabase as _, ReadableTableMetadata as _, StorageBackend, WriteTransaction};
 use verified::{FileStatus, Verified};
 
-use crate::damage::{Damage, FileKind};
+use crate::disk::damage::{Damage, FileKind};
 use crate::error::{StoreError, disk_error};
 
 /// Length of the magic bytes by which the engine recognises its files.
@@ -61,7 +69,7 @@ enum Medium {
     ReadOnly(PathBuf),
     Memory(Arc<Memory>),
     #[cfg(any(test, feature = "lossy"))]
-    Lossy(Arc<crate::lossy::LossyDisk>),
+    Lossy(Arc<lossy::LossyDisk>),
 }
 
 impl fmt::Display for Disk {
@@ -111,7 +119,7 @@ impl Disk {
 
     /// A disk for tests, which can lose power.
     #[cfg(any(test, feature = "lossy"))]
-    pub fn lossy(lossy: &Arc<crate::lossy::LossyDisk>) -> Self {
+    pub fn lossy(lossy: &Arc<lossy::LossyDisk>) -> Self {
         Self::new(Medium::Lossy(lossy.clone()))
     }
 
@@ -143,7 +151,7 @@ impl Disk {
     /// Begins a durable transaction. In a large file it also stores which pages are free, because the engine would
     /// otherwise read all pages after a crash.
     pub(crate) fn begin(&self, database: &Database) -> Result<WriteTransaction, StoreError> {
-        let mut transaction = crate::commit::begin(database)?;
+        let mut transaction = begin(database)?;
         transaction.set_quick_repair(self.saved_checksums.is_some());
         Ok(transaction)
     }
@@ -323,4 +331,13 @@ fn open_error(status: &FileStatus, error: redb::Error) -> StoreError {
         return status.report("its header is not that of a pingward store".into()).into();
     }
     disk_error(error)
+}
+
+/// Begins a transaction that is durable once it is committed. The commit has two phases: after a crash, a half-written
+/// transaction is never accepted, even if stored bytes were chosen to forge a checksum.
+pub(crate) fn begin(database: &Database) -> Result<WriteTransaction, StoreError> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_durability(Durability::Immediate)?;
+    transaction.set_two_phase_commit(true);
+    Ok(transaction)
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use kernel::{Genesis, LogIndex};
 
-use crate::damage::{Damage, FileKind};
+use crate::disk::damage::{Damage, FileKind};
 
 /// Why an operation of the store failed. Each variant has its own remedy.
 #[derive(Debug, thiserror::Error)]

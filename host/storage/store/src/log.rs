@@ -7,20 +7,25 @@
 //!
 //! Invariants: the log has no gaps, and the changes of one [`LogFile::write`] are stored together or not at all.
 
+pub(crate) mod encoded_command;
+pub(crate) mod log_entry;
+pub(crate) mod progress;
+
 use kernel::{ClusterId, Digest, NodeId};
 use minicbor::{Decode, Encode};
 use redb::{
     Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableHandle as _, WriteTransaction,
 };
 
-use crate::append::append;
+use crate::disk::append::append;
+use crate::disk::encoding::{decode, encode};
+use crate::disk::file_format;
+use crate::disk::file_format::{FileFormat, set_format};
+use crate::disk::tables::{ABOUT, LOG, LOG_META};
 use crate::error::{StoreError, disk_error};
-use crate::rows::file_format::{FileFormat, set_format};
-use crate::rows::last_applied::{LogPosition, Membership, Vote};
-use crate::rows::log_entry::{LogEntry, Payload};
-use crate::rows::progress::{Exclusion, Progress};
-use crate::rows::{decode, encode, file_format};
-use crate::tables::{ABOUT, LOG, LOG_META};
+use crate::log::log_entry::{LogEntry, Payload};
+use crate::log::progress::{Exclusion, Progress};
+use crate::state::rows::last_applied::{LogPosition, Membership, Vote};
 use crate::{Disk, FileKind};
 
 /// Page cache in bytes. It is small, because the caller caches the entries that are read often.

@@ -14,7 +14,7 @@ use redb::{BackendError, StorageBackend};
 
 use super::checksums::Checksums;
 use super::last_commit::LastCommit;
-use crate::damage::{Damage, FileKind};
+use crate::disk::damage::{Damage, FileKind};
 
 /// What the store and the layer below its engine both know about an open file.
 #[derive(Debug)]

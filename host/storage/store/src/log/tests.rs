@@ -1,7 +1,7 @@
 //! Tests that the file of a log keeps its changes, and that damage is detected.
 
 use super::*;
-use crate::rows::check;
+use crate::disk::encoding::check;
 use crate::tests::draw::Draw;
 
 fn entry(term: u64, index: u64) -> LogEntry {

@@ -9,8 +9,8 @@ use super::frame::{Frame, RowChange};
 use super::rows::{self, Head, Location, SealedLocation, Tally};
 use super::segments::{ActiveSegment, Segments};
 use super::view::{Key, Table, View};
+use crate::disk::encoding::encode;
 use crate::error::StoreError;
-use crate::rows::encode;
 
 /// Nothing is visible to readers or written to the disk until the change is complete.
 pub(crate) struct RecordsTransaction<'s> {

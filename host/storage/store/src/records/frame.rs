@@ -17,8 +17,8 @@ use minicbor::{Decode, Encode};
 
 use super::rows::End;
 use super::view::Key;
+use crate::disk::encoding::{decode, encode};
 use crate::error::StoreError;
-use crate::rows::{decode, encode};
 
 const TABLE: &str = "frames";
 const DIGEST_BYTES: usize = 16;

@@ -18,8 +18,8 @@ use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use super::rows;
 use super::view::{ALL, Key, Table, View};
 use crate::Direction;
+use crate::disk::tables::{self, IndexTable};
 use crate::error::StoreError;
-use crate::tables::{self, IndexTable};
 
 /// Number of records whose entries are collected before they are written. While they are written, half as many more are
 /// collected. All of them take about 5 MB for each index. In a table of up to ten million rows, each page gets several of them.

@@ -11,10 +11,10 @@ use super::open_files::OpenFiles;
 use super::rows::SealedLocation;
 use super::view::Table;
 use crate::Disk;
-use crate::commit::begin;
+use crate::disk::begin;
+use crate::disk::space::DELETIONS_PER_STEP;
+use crate::disk::tables::{PENDING_CONTENTS, SEALED, U64Table};
 use crate::error::StoreError;
-use crate::shrink::DELETIONS_PER_STEP;
-use crate::tables::{PENDING_CONTENTS, SEALED, U64Table};
 
 /// The file is compacted whenever its size divided by this has moved. That share is the extra disk space.
 const COMPACTION_DIVISOR: u64 = 8;

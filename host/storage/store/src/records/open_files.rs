@@ -19,11 +19,11 @@ use super::rows::{self, Tally};
 use super::segments::{ActiveSegment, Segments};
 use super::view::{Table, View};
 use super::{Tuning, migration, reindex};
-use crate::commit::begin;
+use crate::disk::begin;
+use crate::disk::encoding::{decode, each_u64_row, encode};
+use crate::disk::file_format::{self, FileFormat};
+use crate::disk::tables::{RECORDS_META, SEGMENTS, U64Table};
 use crate::error::{StoreError, disk_error};
-use crate::rows::file_format::{self, FileFormat};
-use crate::rows::{decode, each_u64_row, encode};
-use crate::tables::{RECORDS_META, SEGMENTS, U64Table};
 use crate::{Disk, FileKind};
 
 /// Page cache of the index, in bytes.

@@ -15,9 +15,9 @@ use super::index::IndexKind;
 use super::rows::{self, End, Head, LastPruned, Location, SealedLocation, Tally};
 use super::view::{ALL, Table, View};
 use crate::Direction;
-use crate::commit::begin;
+use crate::disk::begin;
+use crate::disk::space::{DELETIONS_PER_STEP, is_worth_compacting};
 use crate::error::{StoreError, disk_error};
-use crate::shrink::{DELETIONS_PER_STEP, is_worth_compacting};
 
 /// Maximum number of batches that one call deletes.
 const BATCHES: usize = 64;

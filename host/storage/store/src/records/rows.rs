@@ -12,9 +12,9 @@ use redb::ReadableTable;
 
 use super::index::IndexKind;
 use super::view::{Key, Table};
+use crate::disk::encoding::{decode, hex};
+use crate::disk::space::row_space;
 use crate::error::StoreError;
-use crate::history::row_space;
-use crate::rows::{decode, hex};
 
 const META_TABLE: &str = "records meta";
 const SIGNED_TABLE: &str = "signed";
@@ -278,7 +278,7 @@ pub(crate) fn decode_sequence(first: u64, row: &[u8]) -> Result<(LogIndex, u32),
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows::{check, encode};
+    use crate::disk::encoding::{check, encode};
     use crate::tests::draw::Draw;
     use crate::tests::records::{BatchNumbers, sealed_batch};
 

@@ -11,9 +11,10 @@ use redb::{Database, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _, W
 
 use super::index::{IndexEntry, IndexKind, PerIndex};
 use super::rows::{self, End, Head, Tally};
+use crate::Direction;
+use crate::disk::encoding::{decode, hex};
+use crate::disk::tables;
 use crate::error::{StoreError, disk_error};
-use crate::rows::{decode, hex};
-use crate::{Direction, tables};
 
 /// A table whose rows change with each batch. The numbers are stored in frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -9,7 +9,7 @@ use test_support::seeds;
 use super::draw::Draw;
 use super::player::{Player, Step};
 use super::{PLENTY, commit};
-use crate::lossy::{Failure, LossyDisk, Power};
+use crate::disk::lossy::{Failure, LossyDisk, Power};
 use crate::{Disk, Store, StoreError};
 
 /// Batches of commands, and the states before the first and after each batch.

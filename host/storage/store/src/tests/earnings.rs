@@ -15,9 +15,9 @@ use super::draw::Draw;
 use super::player::{Player, Step};
 use super::statements::{SMALL, stored};
 use super::{PLENTY, commit};
-use crate::rows::day::DAY_MS;
-use crate::rows::file_format::read_history_size;
-use crate::tables::{ROUNDS, SUBTOTALS};
+use crate::disk::file_format::read_history_size;
+use crate::disk::tables::{ROUNDS, SUBTOTALS};
+use crate::state::rows::day::DAY_MS;
 use crate::{Caveat, Disk, Earner, Earnings, Income, SpoolLocation, StatementLimits, Store, signed_points};
 
 const MINUTE_MS: u64 = 60_000;

@@ -1,13 +1,14 @@
 //! Damaged commands and keyframes, as a validator or an audit may get them from a super. The single rows are fuzzed by
-//! [`crate::rows::check::round_trip`].
+//! [`crate::disk::encoding::check::round_trip`].
 
 use kernel::LogIndex;
 
 use super::payouts::{close, set_address};
 use super::player::Player;
 use super::{PLENTY, commit};
-use crate::rows::pack::{self, Packer};
-use crate::rows::{decode, encode, keyframe};
+use crate::disk::encoding::{decode, encode};
+use crate::state::rows::keyframe;
+use crate::state::rows::pack::{self, Packer};
 use crate::{Disk, Store};
 
 #[test]

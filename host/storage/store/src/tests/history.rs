@@ -4,8 +4,9 @@ use kernel::{FeatureLevel, LogIndex, RoundId, RowWrite, testing};
 
 use super::player::{Player, Step};
 use super::{PLENTY, commit};
-use crate::rows::{each_u64_row, file_format};
-use crate::tables::{COLUMNS, ENTRIES, KEYFRAMES};
+use crate::disk::encoding::each_u64_row;
+use crate::disk::file_format;
+use crate::disk::tables::{COLUMNS, ENTRIES, KEYFRAMES};
 use crate::{Disk, ExcerptPage, SpoolLocation, Store, unpack_command};
 
 #[test]

@@ -10,8 +10,8 @@ use test_support::seeds;
 use super::draw::Draw;
 use super::player::{Player, Step};
 use super::{PLENTY, commit};
-use crate::lossy::{Failure, LossyDisk, Power};
-use crate::rows::file_format::{self, FileFormat};
+use crate::disk::file_format::{self, FileFormat};
+use crate::disk::lossy::{Failure, LossyDisk, Power};
 use crate::{Backup, Disk, LastApplied, LogPosition, Membership, Replica, Spool, SpoolLocation, Store, StoreError};
 
 fn last_applied(term: u64, index: u64) -> LastApplied {
@@ -92,8 +92,8 @@ fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
     {
         let store = Store::open(&disk, PLENTY).unwrap();
         commit(&store, &steps).unwrap();
-        let transaction = crate::commit::begin(&store.database).unwrap();
-        assert!(transaction.delete_table(crate::tables::LAST_APPLIED).unwrap());
+        let transaction = crate::disk::begin(&store.database).unwrap();
+        assert!(transaction.delete_table(crate::disk::tables::LAST_APPLIED).unwrap());
         file_format::set_format(&transaction, &FileFormat { format: 1, release: "0.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
@@ -113,7 +113,7 @@ fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
     let empty = Disk::memory();
     {
         let store = Store::open(&empty, PLENTY).unwrap();
-        let transaction = crate::commit::begin(&store.database).unwrap();
+        let transaction = crate::disk::begin(&store.database).unwrap();
         file_format::set_format(&transaction, &FileFormat { format: 1, release: "0.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
@@ -210,12 +210,12 @@ fn an_empty_snapshot_installs_an_empty_state() {
 
 #[test]
 fn a_streamed_snapshot_needs_no_disk_space_and_is_installed_into_full_pages() {
-    use crate::tables::{ENTRY_PIECES, PAST_COMPONENTS};
+    use crate::disk::tables::{ENTRY_PIECES, PAST_COMPONENTS};
 
     let (from, mut player) = store_with_history(2, 3);
-    let transaction = crate::commit::begin(&from.database).unwrap();
-    crate::rows::pieces::split(&transaction, ENTRY_PIECES, FeatureLevel::NEWEST, vec![7; 3 << 20]).unwrap();
-    crate::history::put_named(&transaction, PAST_COMPONENTS, &[0xff; 40], &vec![8; 600_000]).unwrap();
+    let transaction = crate::disk::begin(&from.database).unwrap();
+    crate::state::rows::pieces::split(&transaction, ENTRY_PIECES, FeatureLevel::NEWEST, vec![7; 3 << 20]).unwrap();
+    crate::state::history::put_named(&transaction, PAST_COMPONENTS, &[0xff; 40], &vec![8; 600_000]).unwrap();
     transaction.commit().unwrap();
     let state = player.state.clone();
     let before = from.table_usage().unwrap();

@@ -4,7 +4,7 @@ use kernel::LogIndex;
 
 use super::player::Player;
 use super::{PLENTY, commit};
-use crate::rows::file_format::{self, FileFormat};
+use crate::disk::file_format::{self, FileFormat};
 use crate::{Disk, Store, StoreError};
 
 fn directory() -> tempfile::TempDir {
@@ -63,7 +63,7 @@ fn the_error_for_a_newer_format_names_its_release() {
     {
         let store = Store::open(&disk, PLENTY).unwrap();
         commit(&store, &steps).unwrap();
-        let transaction = crate::commit::begin(&store.database).unwrap();
+        let transaction = crate::disk::begin(&store.database).unwrap();
         file_format::write(&transaction, &FileFormat { format: 99, release: "9.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }

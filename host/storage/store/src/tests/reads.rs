@@ -110,7 +110,7 @@ pub(super) const BEFORE_ALL_MOVES: MoveKey = MoveKey { round: RoundId(0), index:
 fn rounds_are_read_in_pages_and_one_by_one() {
     let (store, model, player) = store_and_model();
     assert!(model.rounds.len() > 200);
-    let heads: Vec<RoundRecord> = model.rounds.iter().map(crate::rows::round::head).collect();
+    let heads: Vec<RoundRecord> = model.rounds.iter().map(crate::state::rows::round::head).collect();
     assert_eq!(read_all_pages(RoundId(0), |seek| store.rounds(seek, 7).unwrap()), heads);
 
     let newest = store.rounds(None, 5).unwrap();

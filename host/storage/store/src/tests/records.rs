@@ -20,12 +20,12 @@ use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use redb::{ReadableDatabase as _, ReadableTable as _};
 
 use super::draw::Draw;
-use crate::lossy::{Failure, LossyDisk, Power};
+use crate::disk::file_format::{self, FileFormat};
+use crate::disk::lossy::{Failure, LossyDisk, Power};
+use crate::disk::tables::{DIGESTS, UNINDEXED};
 use crate::records::rows::{self, SealedLocation};
 use crate::records::view::{Key, Table};
 use crate::records::{RecordsTransaction, Tuning};
-use crate::rows::file_format::{self, FileFormat};
-use crate::tables::{DIGESTS, UNINDEXED};
 use crate::{
     Direction, Disk, KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, Seek, SignPermission, Store,
     StoreError,
@@ -209,7 +209,7 @@ fn the_error_for_a_newer_format_names_its_release() {
     let disk = Disk::memory();
     {
         let records = open(&disk);
-        let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
+        let transaction = crate::disk::begin(&records.files().unwrap().database).unwrap();
         file_format::set_format(&transaction, &FileFormat { format: 4, release: "9.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
@@ -482,7 +482,7 @@ fn digests_are_written_gradually_and_deleted_after_pruning() {
     // Add the row of another digest with the same first bytes.
     let digest = sealed[50].records[0].digest();
     let same_prefix = (crate::records::digest_prefix(&digest), 90, 0);
-    let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
+    let transaction = crate::disk::begin(&records.files().unwrap().database).unwrap();
     transaction.open_table(DIGESTS).unwrap().insert(same_prefix, ()).unwrap();
     transaction.commit().unwrap();
     // Readers see the row after the next checkpoint.
@@ -612,7 +612,7 @@ fn a_damaged_row_is_an_error() {
     let number = all_batches[0].number();
     let first = all_batches[0].first_sequence();
     let digest = all_batches[0].records[0].digest();
-    let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
+    let transaction = crate::disk::begin(&records.files().unwrap().database).unwrap();
     let other = all_batches[1].records[0].digest();
     let wrong = (crate::records::digest_prefix(&other), all_batches[1].log_index.0 + 1, 0);
     transaction.open_table(DIGESTS).unwrap().insert(wrong, ()).unwrap();
@@ -641,9 +641,9 @@ fn a_damaged_row_is_an_error() {
     damaged(records.persist_pending(9, 0, root(1), &contents(&all_batches[0])).err());
     damaged(records.seal(&all_batches, KEEP_SIGNED_ROOTS).err());
 
-    let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
+    let transaction = crate::disk::begin(&records.files().unwrap().database).unwrap();
     transaction
-        .open_table(crate::tables::RECORDS_META)
+        .open_table(crate::disk::tables::RECORDS_META)
         .unwrap()
         .insert(rows::TALLY.number, [0xff_u8].as_slice())
         .unwrap();

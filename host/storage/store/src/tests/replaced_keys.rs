@@ -10,7 +10,7 @@ use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_MOVES, read_all_pages};
 use super::statements::{SMALL, account, earned, stored};
 use super::{PLENTY, commit};
-use crate::rows::day::DAY_MS;
+use crate::state::rows::day::DAY_MS;
 use crate::{Disk, Earner, LastApplied, LineKey, LogPosition, Seek, SpoolLocation, StatementLimits, Store};
 
 /// A member that was paid, banned and had a claim under each of three keys.
@@ -155,6 +155,6 @@ fn a_replacement_is_deleted_with_the_history_around_it() {
     let store = stored(&story.steps, SMALL, StatementLimits { days: 0, ..StatementLimits::default() });
     (0..400).for_each(|_| commit(&store, &[story.player.settle()]).unwrap());
     assert_eq!(store.former_keys_at(LogIndex(0)).unwrap(), BTreeMap::new());
-    let size = crate::rows::file_format::read_history_size(&store.reader().unwrap()).unwrap();
+    let size = crate::disk::file_format::read_history_size(&store.reader().unwrap()).unwrap();
     assert_eq!(size.statements, Some(0));
 }

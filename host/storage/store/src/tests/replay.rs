@@ -99,14 +99,14 @@ fn a_complete_history_is_replayed_although_it_lacks_keyframes() {
 
 #[test]
 fn opening_a_file_creates_its_missing_tables() {
-    use crate::tables::{BATCHES, CONTENTS, KEYFRAMES, VALIDATORS};
+    use crate::disk::tables::{BATCHES, CONTENTS, KEYFRAMES, VALIDATORS};
     for missing in [&[KEYFRAMES][..], &[VALIDATORS, BATCHES, CONTENTS], &[KEYFRAMES, VALIDATORS, BATCHES, CONTENTS]] {
         let disk = Disk::memory();
         let (player, steps) = Player::with_members(3, 2);
         {
             let store = Store::open(&disk, PLENTY).unwrap();
             commit(&store, &steps).unwrap();
-            let transaction = crate::commit::begin(&store.database).unwrap();
+            let transaction = crate::disk::begin(&store.database).unwrap();
             for table in missing {
                 assert!(transaction.delete_table(*table).unwrap());
             }

@@ -10,7 +10,7 @@ use super::draw::Draw;
 use super::player::Player;
 use super::records::{GENESIS, batches_of};
 use super::{PLENTY, commit};
-use crate::lossy::{Failure, LossyDisk, Power};
+use crate::disk::lossy::{Failure, LossyDisk, Power};
 use crate::records::Tuning;
 use crate::{Disk, KEEP_SIGNED_ROOTS, Records, Store};
 

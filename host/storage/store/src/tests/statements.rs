@@ -9,7 +9,7 @@ use test_support::seeds;
 use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_LINES, read_all_pages};
 use super::{PLENTY, commit};
-use crate::rows::day::DAY_MS;
+use crate::state::rows::day::DAY_MS;
 use crate::{AccountLine, Disk, Earner, LineKey, Seek, StatementLimits, Store};
 
 /// A limit for history that holds a few rounds.
@@ -125,7 +125,7 @@ fn old_days_are_deleted_by_age_and_by_size() {
 
     let bytes = |store: &Store| {
         let reader = redb::ReadableDatabase::begin_read(&store.database).unwrap();
-        crate::rows::file_format::read_history_size(&reader).unwrap().statements.unwrap()
+        crate::disk::file_format::read_history_size(&reader).unwrap().statements.unwrap()
     };
     // Subtotals are deleted first, and take most of the space.
     let max_bytes = bytes(all) / 8;
@@ -197,7 +197,7 @@ fn a_dropped_component_takes_its_compressed_size_and_leaves_nothing_behind() {
     let digest = kernel::Digest::of(&component);
 
     let pieces = |store: &Store| {
-        let table = store.reader().unwrap().open_table(crate::tables::KEYFRAME_PIECES).unwrap();
+        let table = store.reader().unwrap().open_table(crate::disk::tables::KEYFRAME_PIECES).unwrap();
         redb::ReadableTableMetadata::len(&table).unwrap()
     };
     let before = pieces(&store);
@@ -211,7 +211,8 @@ fn a_dropped_component_takes_its_compressed_size_and_leaves_nothing_behind() {
     assert!((300..component.len() as u64 / 2_000).contains(&added), "{added} pieces");
 
     let transaction = store.database.begin_write().unwrap();
-    crate::rows::past_component::drop_up_to(&store.database, &transaction, player.state.meta.applied, &mut 0).unwrap();
+    crate::state::rows::past_component::drop_up_to(&store.database, &transaction, player.state.meta.applied, &mut 0)
+        .unwrap();
     transaction.commit().unwrap();
     assert_eq!((store.past_component(digest).unwrap(), pieces(&store)), (None, before));
 }
@@ -239,8 +240,8 @@ fn history_has_a_large_component_once_before_and_after_its_upload_is_deleted() {
 
     // The first piece of the upload is deleted.
     let first_piece = kernel::LogIndex(steps.last().unwrap().entry.index.0 + 1);
-    while crate::rows::entry::is_stored(&store.reader().unwrap(), first_piece).unwrap() {
-        let span = crate::rows::file_format::read_history_size(&store.reader().unwrap()).unwrap().span;
+    while crate::state::rows::entry::is_stored(&store.reader().unwrap(), first_piece).unwrap() {
+        let span = crate::disk::file_format::read_history_size(&store.reader().unwrap()).unwrap().span;
         store.history_max_bytes = (span - 1_000) / 3 * 4;
         store.shrink().unwrap();
     }

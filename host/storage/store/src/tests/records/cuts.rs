@@ -9,7 +9,7 @@ use kernel::{Digest, LogIndex};
 use test_support::seeds;
 
 use super::{GENESIS, SMALL, contents, random_batches, root};
-use crate::lossy::{Failure, LossyDisk, Power};
+use crate::disk::lossy::{Failure, LossyDisk, Power};
 use crate::records::Tuning;
 use crate::tests::draw::Draw;
 use crate::{Disk, KEEP_SIGNED_ROOTS, PendingBatch, Records, SealResult, SignPermission, StoreError};

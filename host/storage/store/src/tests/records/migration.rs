@@ -10,13 +10,14 @@ use test_support::seeds;
 
 use super::search::assert_searchable;
 use super::{GENESIS, batches_of, contents, open, root};
-use crate::lossy::{Failure, LossyDisk, Power};
+use crate::disk::encoding::encode;
+use crate::disk::file_format::{self, FileFormat};
+use crate::disk::lossy::{Failure, LossyDisk, Power};
+use crate::disk::tables;
 use crate::records::rows::{self, Head, Tally};
 use crate::records::{OpenFiles, Tuning, digest_prefix};
-use crate::rows::encode;
-use crate::rows::file_format::{self, FileFormat};
 use crate::tests::draw::Draw;
-use crate::{Disk, FileKind, KEEP_SIGNED_ROOTS, Records, SignPermission, StoreError, tables};
+use crate::{Disk, FileKind, KEEP_SIGNED_ROOTS, Records, SignPermission, StoreError};
 
 const TUNING: Tuning = Tuning { segment_bytes: 30_000, ..Tuning::NODE };
 const ABSTAIN_TO: u64 = 7;
@@ -24,7 +25,7 @@ const ABSTAIN_TO: u64 = 7;
 /// Writes a file in which all batches are signed, and all but the last one are sealed.
 fn write_format_1(disk: &Disk, batches: &[SealedBatch]) {
     let database = disk.open(FileKind::Records, 1 << 20, Ok).unwrap();
-    let transaction = crate::commit::begin(&database).unwrap();
+    let transaction = crate::disk::begin(&database).unwrap();
     let put = |table: tables::U64Table, key: u64, row: &[u8]| {
         transaction.open_table(table).unwrap().insert(key, row).unwrap();
     };

@@ -10,7 +10,7 @@ use kernel::records::sealed_batch::SealedBatch;
 use test_support::seeds;
 
 use super::{GENESIS, SMALL, batches_of, contents, open, root};
-use crate::lossy::{LossyDisk, Power};
+use crate::disk::lossy::{LossyDisk, Power};
 use crate::tests::draw::Draw;
 use crate::{Disk, FileKind, KEEP_SIGNED_ROOTS, Records, SignPermission, StoreError, inspect, segments_folder};
 

@@ -1,0 +1,370 @@
+//! The points that a member earned or lost in each round, merged with the other lines of its accounts.
+//!
+//! The points of a round are not stored as ledger lines, but in the round's columns, with one entry per member. A
+//! member's lines are therefore found by reading rounds. The work for one page is limited by the entries that are read,
+//! not by the lines that are found. Of rounds that are deleted, only the [sums per day](day) remain.
+
+use kernel::points::ledger::Account;
+use kernel::{LedgerLine, LineKind, LogIndex, MemberNumber, NodeId, Points, RoundId, RoundRecord};
+use redb::{Range, ReadTransaction, ReadableTable, StorageError};
+
+use crate::Store;
+use crate::disk::encoding::each_u64_row;
+use crate::disk::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS};
+use crate::error::{StoreError, disk_error};
+use crate::page::{Direction, Page, Seek};
+use crate::state::read::{LineKey, RoundRow, direction_of};
+use crate::state::rows::day::{self, Day, Settled};
+use crate::state::rows::{meta, past_member, round};
+
+/// Maximum number of column entries read for one page: about fifty rounds of a large cluster.
+const ENTRIES: usize = 500_000;
+/// Maximum number of rounds and days read for one page.
+const ROUNDS_READ: usize = 1_000;
+/// The `part` of the line with the points that a member earned in a day.
+const EARNED_PART: u32 = u32::MAX - 2;
+/// The `part` of the line with the points that it lost in a day.
+const LOST_PART: u32 = u32::MAX - 1;
+/// This bit in the `part` of a position says that no sum covered the rounds on both sides of it. The parts of rewards
+/// always have the bit, and those of stored lines never do.
+const UNSUMMED: u32 = 1 << 31;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AccountLine {
+    /// The line. The line with a round's points follows all other lines of the same log entry.
+    pub line: LedgerLine,
+    /// Reason code for the points; 0 = none. Its text is in the description of the reward policy that the line names.
+    pub code: u16,
+    /// Set if the line is a sum over the rounds from this one to that of the line.
+    pub first_round: Option<RoundId>,
+}
+
+impl From<LedgerLine> for AccountLine {
+    fn from(line: LedgerLine) -> Self {
+        Self { line, code: 0, first_round: None }
+    }
+}
+
+/// By how much a line changes the sum of the accounts that `is_own` accepts.
+pub fn signed_points(line: &LedgerLine, is_own: impl Fn(Account) -> bool) -> i64 {
+    match (is_own(line.from), is_own(line.to)) {
+        (false, true) => line.points.0,
+        (true, false) => line.points.0.saturating_neg(),
+        (true, true) | (false, false) => 0,
+    }
+}
+
+/// A row with points of all members.
+enum Source<'a> {
+    Day(RoundRow<'a>),
+    Round(RoundRow<'a>),
+}
+
+/// The member whose rewards are read, and the maximum number of lines of a page.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RewardQuery<'a> {
+    pub(crate) node: NodeId,
+    /// A key that is removed and joins again gets a new number.
+    pub(crate) numbers: &'a [MemberNumber],
+    pub(crate) limit: usize,
+}
+
+/// The lines that were found, and the position up to which rounds were read.
+struct RewardLines {
+    lines: Vec<AccountLine>,
+    /// Log index of the last round that was read, if a limit ended the reading; `None` if all rounds were read.
+    read_up_to: Option<LogIndex>,
+    /// Whether rounds exist on the other side of the position where the reading began.
+    has_others: bool,
+}
+
+impl RewardQuery<'_> {
+    /// Merges the member's rewards with `others`, which may have one line more than the limit. `has_others` says
+    /// whether the account has such lines on the other side of `seek`.
+    pub(crate) fn merge(
+        self,
+        reader: &ReadTransaction,
+        seek: Option<Seek<LineKey>>,
+        others: Vec<AccountLine>,
+        has_others: bool,
+    ) -> Result<Page<AccountLine, LineKey>, StoreError> {
+        let key = |item: &AccountLine| LineKey::of_line(&item.line);
+        let direction = direction_of(seek.as_ref());
+        let rewards = self.rewards(reader, seek)?;
+        let mut items = [others, rewards.lines].concat();
+        items.sort_by_key(key);
+
+        // Beyond the last round that was read, rewards are missing. Leave out the other lines from there too, so that
+        // the page has no gaps.
+        let stopped_at = rewards.read_up_to.map(|last| match direction {
+            Direction::Forward => {
+                items.retain(|item| item.line.index <= last);
+                LineKey { index: last, part: u32::MAX }
+            }
+            Direction::Backward => {
+                items.retain(|item| item.line.index >= last);
+                LineKey { index: last, part: 0 }
+            }
+        });
+
+        let has_others = has_others || rewards.has_others;
+        Ok(Page::new(items, self.limit, direction, has_others, key).stopped_at(direction, stopped_at, has_others))
+    }
+
+    fn rewards(self, reader: &ReadTransaction, seek: Option<Seek<LineKey>>) -> Result<RewardLines, StoreError> {
+        let rounds = reader.open_table(ROUNDS)?;
+        let days = reader.open_table(DAYS)?;
+
+        let (day_rows, round_rows, has_others) = match seek {
+            None => (days.range(..), rounds.range(..), false),
+            Some(Seek::After(after)) => {
+                let first = first_round(&rounds, |record| reward_key(record) > after)?;
+                let day = day_at(&days, after.index)?.map(|day| day.first.index.0);
+                let has_others = day.is_some() || has_rows(rounds.range(..first.0))?;
+                (days.range(day.unwrap_or(0)..), rounds.range(first.0..), has_others)
+            }
+            Some(Seek::Before(before)) => {
+                let end = first_round(&rounds, |record| reward_key(record) >= before)?;
+                (days.range(..=before.index.0), rounds.range(..end.0), has_rows(rounds.range(end.0..))?)
+            }
+        };
+
+        let day_rows = day_rows?.map(Source::Day);
+        let mut sources = day_rows.chain(round_rows?.map(Source::Round));
+        let lines = match direction_of(seek.as_ref()) {
+            Direction::Forward => self.read(reader, seek, &mut sources),
+            Direction::Backward => self.read(reader, seek, &mut sources.rev()),
+        };
+        Ok(RewardLines { has_others, ..lines? })
+    }
+
+    fn read(
+        self,
+        reader: &ReadTransaction,
+        seek: Option<Seek<LineKey>>,
+        sources: &mut dyn Iterator<Item = Source<'_>>,
+    ) -> Result<RewardLines, StoreError> {
+        let columns_table = reader.open_table(COLUMNS)?;
+        let day_points = reader.open_table(DAY_POINTS)?;
+        let is_wanted = |item: &AccountLine| match seek {
+            None => true,
+            Some(Seek::After(after)) => LineKey::of_line(&item.line) > after,
+            Some(Seek::Before(before)) => LineKey::of_line(&item.line) < before,
+        };
+
+        let mut rewards = RewardLines { lines: Vec::new(), read_up_to: None, has_others: false };
+        let mut entries = 0;
+        let mut last = None;
+        for (rows, source) in sources.enumerate() {
+            if rows >= ROUNDS_READ || entries >= ENTRIES || rewards.lines.len() > self.limit {
+                rewards.read_up_to = last;
+                break;
+            }
+
+            match source {
+                Source::Round(row) => {
+                    let (key, row) = row?;
+                    let mut record = round::decode_head(key.value(), row.value())?;
+                    if let Some(columns) = columns_table.get(key.value())? {
+                        round::restore_columns(&mut record, round::decode_columns(key.value(), columns.value())?);
+                    }
+                    entries += record.members.len();
+                    last = Some(record.index);
+                    rewards.lines.extend(self.round_line(&record));
+                }
+                Source::Day(row) => {
+                    let (key, row) = row?;
+                    let day = day::decode_row(key.value(), row.value())?;
+                    let mut earned = 0_i64;
+                    let mut lost = 0_i64;
+                    for number in self.numbers {
+                        let points = day.points(&day_points, *number)?;
+                        earned = earned.saturating_add_unsigned(points.0);
+                        lost = lost.saturating_sub_unsigned(points.1);
+                    }
+
+                    last = Some(day.last.index);
+                    let lines = [self.line(&day, earned, EARNED_PART), self.line(&day, lost, LOST_PART)];
+                    let sum = |line| AccountLine { line, code: 0, first_round: Some(day.first.round) };
+                    rewards.lines.extend(lines.into_iter().flatten().map(sum).filter(is_wanted));
+                }
+            }
+        }
+        Ok(rewards)
+    }
+
+    /// The line with the points that the member earned or lost in a round; `None` if its points did not change.
+    fn round_line(self, record: &RoundRecord) -> Option<AccountLine> {
+        let at = self.numbers.iter().find_map(|number| record.members.binary_search(number).ok())?;
+        let line = self.line(&Day::of(record), *record.points.get(at)?, u32::MAX)?;
+        Some(AccountLine { line, code: record.reasons.get(at).copied().unwrap_or(0), first_round: None })
+    }
+
+    /// A line at the last of some rounds; `None` for zero points.
+    fn line(self, rounds: &Day, points: i64, part: u32) -> Option<LedgerLine> {
+        let earned = Account::Earned(self.node);
+        let (kind, from, to) = match points {
+            0 => return None,
+            1.. => (LineKind::Reward, Account::Treasury, earned),
+            ..0 => (LineKind::Deduction, earned, Account::Treasury),
+        };
+        let Settled { round, index, now_ms } = rounds.last;
+        let points = Points(points.saturating_abs());
+        let policy = rounds.policy;
+        Some(LedgerLine { index, part, round, kind, from, to, points, policy, reason: String::new(), now_ms })
+    }
+}
+
+impl Store {
+    /// The keys around the ledger lines of a period, from `from_ms` until before `to_ms`. All its lines follow the first
+    /// key, and none follows the second. The lines next to the keys can be outside of the period, because only the
+    /// times of rounds and days are known here.
+    pub fn line_keys_between(&self, from_ms: u64, to_ms: u64) -> Result<(LineKey, LineKey), StoreError> {
+        line_keys_between(&self.reader()?, from_ms, to_ms)
+    }
+
+    /// The first and the last round of a sum that has points of a key, and rounds on both sides of a time. `member` is the
+    /// key's member number.
+    pub fn sum_across(
+        &self,
+        node: NodeId,
+        member: Option<MemberNumber>,
+        time_ms: u64,
+    ) -> Result<Option<(RoundId, RoundId)>, StoreError> {
+        let reader = self.reader()?;
+        let mut across = None;
+        let meta = meta::read(&reader)?.unwrap_or_default();
+        let time_of = |settled: &Settled| meta.ordered_ms(settled.index, settled.now_ms);
+
+        each_u64_row(&reader, DAYS, |key, row| {
+            let day = day::decode_row(key, row)?;
+            if time_of(&day.first) < time_ms && time_ms <= time_of(&day.last) {
+                across = Some(day);
+            }
+            Ok(())
+        })?;
+        let Some(day) = across else { return Ok(None) };
+
+        let points = reader.open_table(DAY_POINTS)?;
+        for number in past_member::numbers(&reader, &node)?.into_iter().chain(member) {
+            if day.points(&points, number)? != (0, 0) {
+                return Ok(Some((day.first.round, day.last.round)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Dates lines that lie after a later rewind of the time at that rewind, so that dates follow the order of lines.
+    pub fn correct_dates(&self, lines: &mut [AccountLine]) -> Result<(), StoreError> {
+        let meta = meta::read(&self.reader()?)?.unwrap_or_default();
+        for AccountLine { line, .. } in lines {
+            line.now_ms = meta.ordered_ms(line.index, line.now_ms);
+        }
+        Ok(())
+    }
+
+    /// Calls `read` for a page of an account, at a position from an earlier page. Returns `None` if the rounds around the
+    /// position have become a sum since then. A reader that continued there would count some points twice, or miss them.
+    pub fn continue_account(
+        &self,
+        seek: Option<Seek<LineKey>>,
+        read: impl FnOnce(Option<Seek<LineKey>>) -> Result<Page<AccountLine, LineKey>, StoreError>,
+    ) -> Result<Option<Page<AccountLine, LineKey>>, StoreError> {
+        let days = || self.reader()?.open_table(DAYS).map_err(disk_error);
+        let summed_until = day_at(&days()?, LogIndex(u64::MAX))?.map(|day| day.last.index);
+
+        let unmark =
+            |key: LineKey| if key.part < EARNED_PART { LineKey { part: key.part & !UNSUMMED, ..key } } else { key };
+        let page = read(seek.map(|seek| seek.map(unmark)))?;
+        if let Some(seek) = seek
+            && let Some(day) = day_at(&days()?, seek.key().index)?
+            && (seek == Seek::Before(LineKey { index: day.last.index, part: u32::MAX })
+                || seek.key().part & UNSUMMED != 0 && seek.key().index < day.last.index)
+        {
+            return Ok(None);
+        }
+
+        let mark = |key: LineKey| {
+            if Some(key.index) > summed_until { LineKey { part: key.part | UNSUMMED, ..key } } else { key }
+        };
+        Ok(Some(Page { next: page.next.map(mark), previous: page.previous.map(mark), ..page }))
+    }
+}
+
+/// See [`Store::line_keys_between`].
+pub(crate) fn line_keys_between(
+    reader: &ReadTransaction,
+    from_ms: u64,
+    to_ms: u64,
+) -> Result<(LineKey, LineKey), StoreError> {
+    let rounds = reader.open_table(ROUNDS)?;
+    let key_of = |round: u64| {
+        let row = rounds.get(round)?;
+        row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
+    };
+
+    let meta = meta::read(reader)?.unwrap_or_default();
+    let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
+    let end = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
+    let start = match first.0.checked_sub(1) {
+        Some(previous) => key_of(previous)?,
+        None => None,
+    };
+    let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
+    let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
+
+    each_u64_row(reader, DAYS, |key, row| {
+        let last = day::decode_row(key, row)?.last;
+        let key = LineKey { index: last.index, part: u32::MAX };
+        let last_ms = meta.ordered_ms(last.index, last.now_ms);
+        if last_ms < from_ms {
+            start = start.max(key);
+        } else if last_ms >= to_ms {
+            end = end.min(key);
+        }
+        Ok(())
+    })?;
+    Ok((start, end))
+}
+
+/// The last day that begins at or before a log index.
+fn day_at(days: &impl ReadableTable<u64, &'static [u8]>, index: LogIndex) -> Result<Option<Day>, StoreError> {
+    let row = days.range(..=index.0)?.next_back().transpose()?;
+    row.map(|(key, row)| day::decode_row(key.value(), row.value())).transpose()
+}
+
+fn has_rows(range: Result<RoundRange<'_>, StorageError>) -> Result<bool, StoreError> {
+    Ok(range?.next().is_some())
+}
+
+type RoundRange<'a> = Range<'a, u64, &'static [u8]>;
+
+/// The key of the lines with a round's rewards. They follow all other lines of the same log entry.
+pub(crate) const fn reward_key(record: &RoundRecord) -> LineKey {
+    LineKey { index: record.index, part: u32::MAX }
+}
+
+/// The first round that `accepts` accepts; the round after the last one if there is none. `accepts` must accept all
+/// later rounds too, so that a binary search works. It gets records without their columns.
+pub(crate) fn first_round(
+    table: &impl ReadableTable<u64, &'static [u8]>,
+    accepts: impl Fn(&RoundRecord) -> bool,
+) -> Result<RoundId, StoreError> {
+    let (Some((first, _)), Some((last, _))) = (table.first()?, table.last()?) else {
+        return Ok(RoundId(0));
+    };
+
+    let mut low = first.value();
+    let mut high = last.value() + 1;
+    while low < high {
+        let middle = low + (high - low) / 2;
+        let row = table.get(middle)?;
+        let record = row.map(|row| round::decode_head(middle, row.value())).transpose()?;
+        if record.is_some_and(|record| accepts(&record)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    Ok(RoundId(low))
+}
