@@ -18,6 +18,7 @@ use kernel::records::record_set::RecordSet;
 use kernel::records::validators::{PolicyReadiness, ValidatorConnected};
 use kernel::supers::backup::RecordBackup;
 use kernel::supers::permits::{Applicant, TrustedRole};
+use kernel::supers::restore::hold::ValidatorAhead;
 use kernel::supers::restore::recovery::Recovery;
 use kernel::testing::{self, PolicyUpload};
 use kernel::time::{AdjustTime, ClockOffsets};
@@ -97,6 +98,10 @@ fn commands() -> Vec<Kind> {
             Command::ReportOutdated(ReportOutdated { node: n.follower(), version, now_ms: n.now_ms })
         },
         BannedHello: Few => Command::BannedHello(n.follower()),
+        ValidatorAhead: Few => {
+            let checked = RoundId(n.now_ms);
+            Command::ValidatorAhead(ValidatorAhead { validator: n.follower(), checked, is_replaced: false, now_ms: n.now_ms })
+        },
         SpotChecks: Few => n.spot_checks()?,
         Owner: Few => n.payout_address()?,
         Claim: Few => n.claim()?,
@@ -277,6 +282,7 @@ fn operations() -> Vec<Kind> {
             n.restore_once()?;
             Operation::ConfirmRestore
         },
+        GiveUpSupersAndConfirm: Few => Operation::GiveUpSupersAndConfirm,
 
         AddValidator: Few => Operation::AddValidator(n.validator_row(&validator())),
         RemoveValidator: Few => Operation::RemoveValidator(n.add_validator()?.id()),
