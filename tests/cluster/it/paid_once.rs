@@ -74,6 +74,8 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     site.run_ok(&words("cluster confirm-restore --yes"));
     site.run_ok(&words("payout close february --yes"));
 
+    assert!(site.run_ok(&["audit"]).contains("lost rounds"));
+
     let seen = |text: &str| until(text, || fs::read_to_string(validator.folder.join("seen")).ok()?.find(text));
     seen("history changed after it was checked");
     assert!(validator.doctor().contains("PROBLEM  statements"), "{}", validator.doctor());

@@ -140,6 +140,7 @@ fn after_the_loss_of_all_disks_no_node_says_that_the_records_are_whole() {
     drop((running, lost));
     fs::remove_dir_all(site.folder.join("data")).unwrap();
     assert!(run_err(&site.folder, &["run"]).1.contains("pingward cluster restore"));
+    assert!(site.doctor().contains("contains no state"));
     site.run_ok(&words("cluster restore lab.backup"));
     let _restored = site.start();
 

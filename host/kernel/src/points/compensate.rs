@@ -87,8 +87,7 @@ impl State {
     /// Returns the sum of a compensation that can be paid.
     pub(crate) fn check_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> Result<Points, Rejection> {
         self.check_compensation_key(lines, key)?;
-        let is_each_once = self.pays_each_line_once(lines, key);
-        lines.iter().try_for_each(|line| self.check_compensation_line(line, is_each_once))?;
+        self.check_compensation_lines(lines, key).try_for_each(|checked| checked)?;
         let sum = total(lines);
         self.check_compensation_total(sum).map(|()| sum)
     }
@@ -97,16 +96,37 @@ impl State {
     pub fn preview_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> CompensationPreview {
         let total = total(lines);
         let checked = self.check_compensation_key(lines, key).and_then(|()| self.check_compensation_total(total));
-        let is_each_once = self.pays_each_line_once(lines, key);
         CompensationPreview {
             total,
-            lines: lines.iter().map(|line| self.check_compensation_line(line, is_each_once).err()).collect(),
+            lines: self.check_compensation_lines(lines, key).map(Result::err).collect(),
             refused: checked.err(),
         }
     }
 
-    fn pays_each_line_once(&self, lines: &[Compensation], key: Option<Digest>) -> bool {
-        self.has(Feature::PaidLines) && key.is_some_and(|key| key == Digest::of(content_key(lines).as_bytes()))
+    /// The result for each line.
+    fn check_compensation_lines<'a>(
+        &'a self,
+        lines: &'a [Compensation],
+        key: Option<Digest>,
+    ) -> impl Iterator<Item = Result<(), Rejection>> {
+        let is_each_once =
+            self.has(Feature::PaidLines) && key.is_some_and(|key| key == Digest::of(content_key(lines).as_bytes()));
+
+        let mut seen = BTreeSet::new();
+        lines.iter().map(move |line| {
+            self.check_compensation_line(line)?;
+            if !is_each_once {
+                return Ok(());
+            }
+
+            self.check_line_is_new(line)?;
+            if seen.insert((PaidLine::of(line), &line.reason)) {
+                return Ok(());
+            }
+            let Compensation { node, round, .. } = line;
+            let what = format!("the line of {node} for round {round} occurs twice; delete one, or add `--again`");
+            Err(Rejection::Malformed { what })
+        })
     }
 
     /// Checks the number of lines, and that no compensation with this key was paid.
@@ -129,7 +149,7 @@ impl State {
         Ok(())
     }
 
-    fn check_compensation_line(&self, line: &Compensation, is_once: bool) -> Result<(), Rejection> {
+    fn check_compensation_line(&self, line: &Compensation) -> Result<(), Rejection> {
         self.check_reason(&line.reason)?;
         if !(1..=COMPENSATION_POINTS).contains(&line.points.0) {
             return Err(Rejection::OutOfBounds { what: "points".into(), min: 1, max: COMPENSATION_POINTS as u64 });
@@ -140,7 +160,7 @@ impl State {
         if !self.members.contains_key(&line.node) {
             return Err(self.no_member(&line.node));
         }
-        if is_once { self.check_line_is_new(line) } else { Ok(()) }
+        Ok(())
     }
 
     /// Checks that the cluster may still issue these points.

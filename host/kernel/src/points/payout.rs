@@ -126,11 +126,7 @@ pub enum PayoutError {
     UnconfirmedRestore,
     /// A validator has checked rounds that the cluster lacks, and that may have paid the same points.
     #[n(231)]
-    MissingRounds {
-        /// The last of them.
-        #[n(0)]
-        checked: RoundId,
-    },
+    MissingRounds,
 }
 
 impl fmt::Display for PayoutError {
@@ -146,10 +142,9 @@ impl fmt::Display for PayoutError {
             Self::UnconfirmedRestore => {
                 f.write_str("the cluster was restored from a backup, and closes no payout until an admin confirms that")
             }
-            Self::MissingRounds { checked } => write!(
-                f,
-                "a validator has checked rounds up to {checked} that this cluster lacks, so these points may be paid \
-                 already; no payout closes until an admin confirms that"
+            Self::MissingRounds => f.write_str(
+                "a validator knows rounds that this cluster lacks, so these points may be paid already; no payout closes \
+                 until an admin confirms that",
             ),
             Self::WrongRows => f.write_str("these are not the rows of the payout; nothing was returned"),
         }

@@ -15,7 +15,7 @@ use cluster_events::publish_cluster_events;
 use finish::Startup;
 use net::announce::{self, AnnouncedNodes};
 use net::listen::Gate;
-use net::tasks::infallible;
+use net::tasks::{infallible, run_until};
 use policy::Compiler;
 use replica::Replica;
 use rest::Context;
@@ -183,6 +183,9 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let store = Arc::clone(&part.store);
     let warning = early_warnings::run(group, store, part.policies.clone(), events.clone(), warnings, tasks.draining());
     tasks.spawn("early warnings", warning);
+
+    let watching = part.audit_reports.clone().watch_start(part.group.clone());
+    tasks.spawn_connection("the start of the group", run_until(tasks.draining(), watching));
 
     tasks.spawn("alerts", infallible(part.alerts.clone().run(tasks.draining())));
     tasks.spawn("validators", part.hub.clone().run(events.clone(), Arc::clone(&part.metrics), tasks.draining()));

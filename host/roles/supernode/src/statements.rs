@@ -6,33 +6,30 @@
 //! 3. Any super rebuilds the tree of a sealed statement from history, and returns proofs from it (the crate `routes`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kernel::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use wire::statements::AuditReport;
+
+use crate::group::Group;
 
 pub mod service;
 
-/// A running validator reports within this time after a super's start, because it tries to connect every ten seconds.
+/// A running validator reports within this time after a super's group has begun to work, because it tries to connect every ten seconds.
 const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The last report of each validator to this super. Clones share them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct AuditReports {
     reports: Arc<Mutex<BTreeMap<NodeId, AuditReport>>>,
     /// Changes when a validator has reported for the first time.
     first_report: watch::Sender<()>,
-    started: Instant,
-}
-
-impl Default for AuditReports {
-    fn default() -> Self {
-        Self { reports: Arc::default(), first_report: watch::Sender::default(), started: Instant::now() }
-    }
+    /// When this process first saw a working group.
+    started: Arc<OnceLock<Instant>>,
 }
 
 impl AuditReports {
@@ -41,11 +38,23 @@ impl AuditReports {
         self.lock().get(validator).cloned()
     }
 
+    /// Ends when the group works for the first time, which begins the time in which validators can report.
+    pub(crate) async fn watch_start(self, group: Group) {
+        while group.linearizable().await.is_err() {
+            sleep(Duration::from_secs(1)).await;
+        }
+        self.started();
+    }
+
+    fn started(&self) -> Instant {
+        *self.started.get_or_init(Instant::now)
+    }
+
     /// Waits for the validators that may still report, shortly after a start, that this super runs on old data.
     pub async fn wait_for_first(&self, validators: &BTreeSet<NodeId>) {
         let mut changes = self.first_report.subscribe();
         let has_all = |(): &()| validators.iter().all(|validator| self.lock().contains_key(validator));
-        let _some_are_down = timeout_at(self.started + FIRST_REPORT_WITHIN, changes.wait_for(has_all)).await;
+        let _some_are_down = timeout_at(self.started() + FIRST_REPORT_WITHIN, changes.wait_for(has_all)).await;
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, AuditReport>> {

@@ -90,7 +90,7 @@ impl Compensate {
         paid.map_err(Self::with_payment_hint)
     }
 
-    /// If all lines were paid, none is left out, so that the cluster refuses them.
+    /// A compensation that the cluster refuses as a whole stays as it is, because fewer lines would have another key.
     async fn without_paid_lines(&self, api: &ApiClient, all: Vec<Compensation>) -> Result<Vec<Compensation>, Failure> {
         if self.again {
             return Ok(all);
@@ -99,8 +99,12 @@ impl Compensate {
         let preview = api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(all.clone()) }).await;
         let preview: CompensationDryRun = decode(&preview.map_err(Self::with_payment_hint)?)?;
         let paid = preview.lines.iter().filter(|line| line.paid_before).count();
-        if paid == 0 || paid == all.len() {
+        if paid == 0 || preview.refused.is_some() {
             return Ok(all);
+        }
+        if paid == all.len() {
+            let hint = "nothing was paid; to pay the same lines again, add `--again`";
+            return Err(Failure::new("all lines were paid before", hint).at(self.file.display().to_string()));
         }
 
         let text = format!(

@@ -23,7 +23,7 @@ const WITHOUT_FILES: [&str; 6] = [
 
 const OLD_DISK: [&str; 3] = [
     "was an old copy of the data put back? A payout or a claim of the missing rounds would be paid again",
-    "if newer data or a newer backup exists, stop the supers, and restore that with --no-previous",
+    "if the newer data folder exists, stop the supers, and put it back; restore a newer backup with --no-previous",
     "otherwise compare `pingward payout list` with the payouts that you have exported",
 ];
 

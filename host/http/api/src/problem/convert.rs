@@ -131,8 +131,7 @@ impl From<Rejection> for Problem {
             // Scripts take `paid_before` for success, but this compensation may be unpaid.
             Rejection::PossiblyPaid { through } => {
                 let detail = format!(
-                    "these lines may have been paid before: none is later than round {through}, and the cluster no \
-                     longer remembers all compensations up to that round"
+                    "a line may have been paid before: the cluster does not know all compensations up to round {through}"
                 );
                 let hint = "nothing was paid; check `pingward earnings`, then pay with `--again`, or without a `key`";
                 Self::new(Code::OutOfBounds, detail).with("field", "round").with("min", through.next().0).hint(hint)
@@ -253,7 +252,7 @@ impl From<PayoutError> for Problem {
             }
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),
             PayoutError::UnconfirmedRestore => Self::new(Code::RestoreUnconfirmed, detail),
-            PayoutError::MissingRounds { .. } => Self::new(Code::RestoreUnconfirmed, detail)
+            PayoutError::MissingRounds => Self::new(Code::RestoreUnconfirmed, detail)
                 .hint("`pingward cluster confirm-restore --dry-run` says what to check"),
             PayoutError::WrongRows => Self::new(Code::Internal, detail).hint("ask another super"),
         }

@@ -37,7 +37,7 @@ pub struct MissingRoundsView {
     pub node: String,
     /// Its display name; null if it has none.
     pub name: Option<String>,
-    /// The last round that it has checked.
+    /// The last round that it has checked; 0 if it follows a restore that the cluster does not know.
     pub checked_round: u64,
     /// The cluster's last round when the validator reported that.
     pub settled_round: u64,
@@ -62,7 +62,9 @@ impl MissingRoundsView {
     pub fn text(&self) -> String {
         let Self { checked_round, settled_round, .. } = self;
         let name = self.name.as_ref().unwrap_or(&self.node);
-        if checked_round > settled_round {
+        if *checked_round == 0 {
+            format!("the validator {name} follows a restore that this cluster does not know")
+        } else if checked_round > settled_round {
             format!(
                 "the validator {name} had checked round {checked_round} when the cluster was at round {settled_round}"
             )

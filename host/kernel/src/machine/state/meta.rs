@@ -198,6 +198,9 @@ pub struct Meta {
     /// At most one for each validator; `None` if none has reported any, as always before `Feature::MissingHistory`.
     #[n(61)]
     pub missing_rounds: Option<Vec<MissingRounds>>,
+    /// The round of the last compensation with a key before `Feature::PaidLines`, whose lines are not stored.
+    #[n(62)]
+    pub unknown_lines_through: Option<RoundId>,
 }
 
 impl Meta {

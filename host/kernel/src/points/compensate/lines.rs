@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::limits;
 use crate::machine::attachment::{Attachment, PAID_LINES};
-use crate::{Compensation, Effects, Feature, NodeId, Points, Rejection, RoundId, State};
+use crate::{Compensation, Effects, Feature, FeatureLevel, NodeId, Points, Rejection, RoundId, State};
 
 /// A line that was paid. The order begins with the round, so the oldest rounds are dropped first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -49,11 +49,17 @@ impl State {
             return Err(Rejection::LinePaid { node: line.node, round: line.round, points: paid.points });
         }
 
-        match all.first() {
-            Some(oldest) if all.len() >= limits::PAID_LINES && line.round <= oldest.round => {
-                Err(Rejection::PossiblyPaid { through: oldest.round })
-            }
+        let dropped_through = all.first().filter(|_| all.len() >= limits::PAID_LINES).map(|oldest| oldest.round);
+        match dropped_through.max(self.meta.unknown_lines_through) {
+            Some(through) if line.round <= through => Err(Rejection::PossiblyPaid { through }),
             Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Notes which lines an earlier feature level may have paid. No line can be paid before its round.
+    pub(crate) fn begin_paid_lines(&mut self, level_before: FeatureLevel) {
+        if self.has(Feature::PaidLines) && !level_before.has(Feature::PaidLines) {
+            self.meta.unknown_lines_through = self.paid_keys().map(|paid| paid.round).max();
         }
     }
 
@@ -101,6 +107,7 @@ mod tests {
         assert_eq!(pay(&mut world, &[line(1, 5, 1), line(2, 7, 1)]), paid(1, 5));
         assert_eq!(pay(&mut world, &[Compensation { reason: "edited".into(), ..line(1, 30, 1) }]), paid(1, 30));
         assert_eq!(pay(&mut world, &[line(1, 300, 1)]), paid(1, 30));
+        assert!(matches!(pay(&mut world, &[line(2, 7, 1), line(2, 7, 1)]), Err(Rejection::Malformed { .. })));
         pay(&mut world, &[line(2, 7, 1), line(1, 30, 0)]).unwrap();
 
         // A client that chooses its own keys says itself what a repeat is.
@@ -126,6 +133,20 @@ mod tests {
         for world in [&mut world, &mut backup] {
             assert_eq!(pay(world, &[line(3, 30, 1), line(2, 7, 1)]), paid(3, 30));
         }
+    }
+
+    #[test]
+    fn a_file_from_before_the_upgrade_is_not_paid_again_after_an_edit() {
+        let mut world = World::at_level(FeatureLevel(10), crate::Settings::default(), &[]);
+        world.join_key(1).unwrap();
+        world.settle(&SimulatedRound::default());
+        pay(&mut world, &[line(1, 30, 1)]).unwrap();
+        world.raise_level(FeatureLevel::NEWEST);
+        world.settle(&SimulatedRound::default());
+
+        let edited = [line(1, 30, 1), line(1, 5, 2)];
+        assert_eq!(pay(&mut world, &edited), Err(Rejection::PossiblyPaid { through: RoundId(1) }));
+        pay(&mut world, &edited[1..]).unwrap();
     }
 
     #[test]

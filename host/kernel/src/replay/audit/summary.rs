@@ -12,8 +12,8 @@ use crate::points::ledger::Account;
 use crate::points::payout::Payout;
 use crate::supers::restore::report::Subject;
 use crate::{
-    Command, LedgerLine, LineKind, MemberNumber, NodeId, Operation, Outcome, Points, RoundId, RoundRecord, RowWrite,
-    State,
+    Command, LedgerLine, LineKind, MemberNumber, NodeId, Operation, Outcome, Points, Reply, RoundId, RoundRecord,
+    RowWrite, State,
 };
 
 /// The points that have moved, by their cause.
@@ -82,6 +82,8 @@ pub struct Summary {
     pub flows: PointFlows,
     pub grants: BTreeMap<MemberNumber, Grant>,
     pub restores: Vec<RestoreSummary>,
+    /// When validators reported rounds that the cluster lacks, ms since 1970.
+    pub missing_rounds_ms: Vec<u64>,
     underived: BTreeMap<MemberNumber, Points>,
     payouts: BTreeMap<u32, ClosedPayout>,
     /// The end of the last payout's period, ms since 1970.
@@ -127,6 +129,10 @@ impl Summary {
             self.begin_restore(state);
         }
 
+        if matches!(command, Command::ValidatorAhead(_)) && outcome.reply == Ok(Reply::Changed { count: 1 }) {
+            self.missing_rounds_ms.push(state.meta.stamp_ms);
+        }
+
         let is_recovery = matches!(command.operation(), Some(Operation::Recover(_)));
         if is_recovery || matches!(command, Command::Restore(_)) {
             self.add_losses(outcome, state);
@@ -143,7 +149,11 @@ impl Summary {
 
         let is_close = outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..)));
         if let Some(payout) = state.payouts.values().next_back().filter(|_| is_close) {
-            closing.lacks_rounds = !self.starts_with_creation && self.paid_until_ms < self.from_ms;
+            // A restore takes the rows of a payout as it finds them.
+            if is_recovery {
+                closing.derived = Points::ZERO;
+            }
+            closing.lacks_rounds = !is_recovery && !self.starts_with_creation && self.paid_until_ms < self.from_ms;
             self.paid_until_ms = payout.end_ms();
             self.payouts.insert(payout.number, closing);
         }
@@ -229,7 +239,7 @@ impl Summary {
             let closed = state.payout(&line.reason).and_then(|payout| self.payouts.get_mut(&payout.number));
             let underived = closed.map_or(points, |closed| closed.underived.remove(&number).unwrap_or_default());
             add(&mut self.underived, number, underived);
-        } else if is_recovery {
+        } else if is_recovery || line.from != Account::Treasury {
             add(&mut self.underived, number, points);
         } else {
             let before = self.grants.get(&number).map_or(Points::ZERO, |grant| grant.points);

@@ -10,14 +10,16 @@ use minicbor::{Decode, Encode};
 
 use crate::operator::operate::Decision;
 use crate::points::payout::PayoutError;
-use crate::{ChangeLogEntry, ChangeSubject, Effects, Feature, NodeId, Rejection, Reply, RoundId, State, Super};
+use crate::{
+    ChangeLogEntry, ChangeSubject, ClusterId, Effects, Feature, NodeId, Rejection, Reply, RoundId, State, Super,
+};
 
 /// See [`Command::ValidatorAhead`](crate::Command::ValidatorAhead).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ValidatorAhead {
     #[n(0)]
     pub validator: NodeId,
-    /// The last round that it has checked.
+    /// The last round that it has checked; 0 if it follows an incarnation that the cluster does not know.
     #[n(1)]
     pub checked: RoundId,
     /// Whether the cluster has another settlement of that round.
@@ -33,7 +35,7 @@ pub struct ValidatorAhead {
 pub struct MissingRounds {
     #[n(0)]
     pub validator: NodeId,
-    /// The last of them.
+    /// See [`ValidatorAhead::checked`].
     #[n(1)]
     pub checked: RoundId,
     /// The cluster's last round when the validator reported them.
@@ -57,10 +59,7 @@ impl State {
         if self.unconfirmed_restore().is_some() {
             return Err(PayoutError::UnconfirmedRestore);
         }
-        match self.missing_rounds().map(|missing| missing.checked).max() {
-            Some(checked) => Err(PayoutError::MissingRounds { checked }),
-            None => Ok(()),
-        }
+        if self.missing_rounds().next().is_some() { Err(PayoutError::MissingRounds) } else { Ok(()) }
     }
 
     /// The reports of validators that no admin has confirmed.
@@ -79,6 +78,18 @@ impl State {
         self.has(Feature::MissingHistory)
             && self.validators.get(validator).is_some()
             && !self.meta.missing_rounds.iter().flatten().any(is_known)
+    }
+
+    /// The sign in the hello of a validator that names this cluster. A restore of the same data has made that incarnation,
+    /// unless it is a part of this one's past.
+    pub fn sign_in_hello(&self, validator: NodeId, named: &ClusterId, now_ms: u64) -> Option<ValidatorAhead> {
+        let mut known = self.log_ends().map(|end| end.genesis).chain(self.ancestors().iter().copied());
+        let is_unknown = named.id == self.meta.cluster.id && !known.any(|genesis| genesis == named.genesis);
+
+        // An unconfirmed restore has said already that it may lack later ones.
+        let checked = RoundId(0);
+        let is_sign = is_unknown && self.unconfirmed_restore().is_none() && self.is_new_sign(&validator, checked);
+        is_sign.then_some(ValidatorAhead { validator, checked, is_replaced: true, now_ms })
     }
 
     pub(crate) fn note_validator_ahead(&mut self, ahead: ValidatorAhead, fx: &mut Effects) -> Result<Reply, Rejection> {
@@ -192,10 +203,27 @@ mod tests {
         world.settle_rounds(5);
         world.operate("", Operation::RemoveValidator(node("V"))).reply.unwrap();
         let refused = world.operate("", Operation::ClosePayout { name: "march".into(), minimum: 0 }).reply;
-        assert_eq!(refused, Err(Rejection::Payout(PayoutError::MissingRounds { checked })));
+        assert_eq!(refused, Err(Rejection::Payout(PayoutError::MissingRounds)));
 
         world.operate("", Operation::ConfirmRestore).reply.unwrap();
         close(&mut world, "march");
+    }
+
+    #[test]
+    fn a_validator_of_a_later_incarnation_is_a_sign_and_one_of_an_earlier_one_is_not() {
+        let mut old = cluster();
+        let mut restored = old.clone();
+        restored.restore_backup(21, Some(&old));
+        restored.start_restored();
+        restored.operate("", Operation::ConfirmRestore).reply.unwrap();
+        assert!(restored.state.validators.get(&node("V")).is_some());
+        assert_eq!(restored.state.sign_in_hello(node("V"), &old.state.meta.cluster, 0), None);
+
+        let later = &restored.state.meta.cluster;
+        assert_eq!(old.state.sign_in_hello(node("stranger"), later, 0), None);
+        let sign = old.state.sign_in_hello(node("V"), later, old.now_ms).unwrap();
+        old.apply(Command::ValidatorAhead(sign)).reply.unwrap();
+        assert!(old.state.holds_payouts() && old.state.sign_in_hello(node("V"), later, 0).is_none());
     }
 
     #[test]

@@ -148,6 +148,7 @@ impl Comparison<'_> {
             restored: _,
             last_backup_ms: _,
             missing_rounds: _,
+            unknown_lines_through: _,
             removed_seats: _,
             membership_index: _,
             forgeries: _,

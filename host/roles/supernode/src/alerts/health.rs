@@ -243,7 +243,7 @@ impl Health {
             let (code, hint) = if report.is_difference {
                 (
                     AlertCode::StatementRefused,
-                    "`pingward audit` repeats the check. Once you have corrected the effects, the validator's operator \
+                    "`pingward audit` repeats the check; it finds nothing if old data was put back. Once you have corrected the effects, the validator's operator \
                      sets statements.accept_until_round to the current round, and restarts it",
                 )
             } else {

@@ -190,6 +190,13 @@ impl Hub {
         }
         if !same_cluster(&hello.cluster, &cluster) {
             group.read(|state| self.other_cluster().note(node, &hello.cluster, state));
+            let sign = hello.cluster.parse().ok().and_then(|named| {
+                let now_ms = group.now_ms();
+                group.read(|state| state.sign_in_hello(node, &named, now_ms))
+            });
+            if let Some(sign) = sign {
+                let _repeated_with_the_next_hello = group.propose(Command::ValidatorAhead(sign)).await;
+            }
             return refused(RejectionCode::WrongCluster, format!("this super belongs to {cluster}"));
         }
         let Some((has_connected, lost)) = validator else {

@@ -7,8 +7,9 @@ use std::time::Duration;
 use config::{Config, ConfigError, Storage};
 use kernel::{ClusterId, CreateCluster, Genesis, NodeId, Super};
 use net::disk_space;
+use net::files::STATE_FILE;
 use server::{Base, ClusterMarker};
-use store::{StatementLimits, Store, StoreError};
+use store::{StatementLimits, StoppedSuper, Store, StoreError};
 
 use super::addresses::SuperAddresses;
 use super::reserve::with_reserved_space;
@@ -70,8 +71,11 @@ impl Replica {
         }
 
         let marker = (base.has_folder && !in_memory).then(|| ClusterMarker::beside(&config.key_file));
-        if creates_cluster && let Some(marker) = &marker {
-            marker.check_unused(&config.data_dir)?;
+        if creates_cluster && let Some(Err(refusal)) = marker.as_ref().map(|it| it.check_unused(&config.data_dir)) {
+            // `doctor` and `config check` would take the new file for the cluster's state.
+            drop(store);
+            let _best_effort = StoppedSuper::remove_if_empty(&config.data_dir.join(STATE_FILE));
+            return Err(refusal);
         }
 
         let metrics = Arc::new(SuperMetrics::new());

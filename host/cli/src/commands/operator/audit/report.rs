@@ -103,6 +103,10 @@ fn reservations(result: &AuditResult) -> Vec<String> {
         all.push(format!("what {restores} lost, and what returned from a super's files without signatures"));
     }
 
+    let missing =
+        |ms: &u64| format!("lost rounds, which a validator reported at {}, and any payouts in them", time(*ms));
+    all.extend(result.summary.missing_rounds_ms.iter().map(missing));
+
     let mut partial = result.payouts.iter().filter(|payout| result.summary.derived_points(payout) < payout.paid.points);
     if let Some(latest) = partial.next_back() {
         let others = Some(partial.count()).filter(|count| *count > 0);

@@ -17,7 +17,7 @@ use super::{bad_field, cut_off, warnings};
 use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{propose_operation, unexpected_reply};
-use crate::response::{ChangeResponse, Freshness};
+use crate::response::ChangeResponse;
 
 /// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
 ///
@@ -66,7 +66,7 @@ pub async fn close(
 /// Validators report only to the leader. Another super waits for the whole time, because the leader may have started with it.
 async fn wait_for_validators(app: &App) -> Result<(), Problem> {
     let reporting = |state: &Cluster| state.statement_rounds().map(|_| state.validators.keys());
-    if let Some(validators) = app.read(Freshness::LOCAL, reporting).await?.body {
+    if let Some(validators) = app.read(app.await_linearizable().await?, reporting).await?.body {
         app.part.audit_reports.wait_for_first(&validators).await;
     }
     Ok(())

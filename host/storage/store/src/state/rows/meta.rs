@@ -148,6 +148,7 @@ mod tests {
             spot_checked: None,
             last_backup_ms: None,
             missing_rounds: None,
+            unknown_lines_through: None,
             pool_renewal: None,
             change_requests: None,
         }
