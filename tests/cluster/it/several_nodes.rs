@@ -28,7 +28,8 @@ fn bans_take_several_names_or_a_label() {
 
     assert!(run("bans add f-1 f-2 f-3 --for 1h --reason test --yes").contains("banned 3 nodes"));
     assert_eq!(banned(), 3);
-    assert!(run("bans lift --label rack=a --reason test --yes").contains("2 nodes: 2 banned"));
+    let lifted = run("bans lift --label rack=a --reason test --yes");
+    assert!(lifted.contains("2 nodes: 2 banned\nan operator banned 2 of them:"), "{lifted}");
     assert_eq!(banned(), 1);
 }
 

@@ -87,6 +87,18 @@ impl<'a> List<'a> {
         Ok((items, fields.into()))
     }
 
+    /// Reads a list of the past from its newest item back, for as long as `take` returns true.
+    pub async fn read_back_while<T: DeserializeOwned>(&self, mut take: impl FnMut(T) -> bool) -> Result<(), Failure> {
+        let mut next = Some(Position::Default);
+        while let Some(position) = next {
+            let page = self.page(&position, usize::MAX).await?;
+            let previous = page.previous();
+            let items: Vec<T> = decode(&page.items.into())?;
+            next = items.into_iter().rev().all(&mut take).then_some(previous).flatten();
+        }
+        Ok(())
+    }
+
     /// Reads up to `limit` items, or all. Only one page is in memory at a time, and `take` gets at least one.
     pub fn read<'b>(
         &'b self,

@@ -93,7 +93,8 @@ pub fn since_clause(since_ms: Option<u64>) -> String {
 pub struct GroupTally {
     /// The first spelling that was seen.
     value: Option<String>,
-    counts: ConditionCounts,
+    /// The members by their condition.
+    pub counts: ConditionCounts,
     in_pool: u64,
     idle: u64,
     outages: Vec<OutageStart>,

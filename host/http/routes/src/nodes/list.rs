@@ -92,6 +92,15 @@ impl KeyList {
             || self.names.contains(row.name())
             || self.prefixes.iter().any(|keys| keys.contains(node))
     }
+
+    /// The keys of all members that the list has, from the state's indexes.
+    fn members(&self, state: &Cluster) -> BTreeSet<NodeId> {
+        let mut keys = self.keys.clone();
+        keys.extend(self.names.iter().flat_map(|name| state.named(name)));
+        keys.extend(self.locators.iter().flat_map(|locator| state.located(locator)));
+        keys.extend(self.prefixes.iter().flat_map(|keys| state.members.range(keys.clone())).map(|(node, _)| node));
+        keys
+    }
 }
 
 impl TryFrom<String> for KeyList {
@@ -211,6 +220,12 @@ impl NodesQuery {
             && matches_connection(self.open)
     }
 
+    /// The members that can match, if an index knows them; `None` if each member can.
+    fn candidates(&self, state: &Cluster) -> Option<BTreeSet<NodeId>> {
+        let of_owner = |owner: OwnerFilter| state.owned_by(owner.0).map(|(node, _)| *node).collect();
+        self.keys.as_ref().map(|keys| keys.members(state)).or_else(|| self.owner.map(of_owner))
+    }
+
     fn check(&self) -> Result<(), Problem> {
         let states = StateFilter::codes();
         check_word("state", self.state.as_deref(), &states.iter().map(String::as_str).collect::<Vec<_>>())?;
@@ -326,10 +341,16 @@ pub fn page(
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let (range, skipped) = paging::ranges(seek);
 
+    let candidates = query.candidates(state);
+    let members: Box<dyn DoubleEndedIterator<Item = (&NodeId, &Member)>> = match &candidates {
+        Some(keys) => Box::new(keys.range(range).filter_map(|node| Some((node, state.members.get(node)?)))),
+        None => Box::new(state.members.range(range)),
+    };
+
     let mut rows = Vec::new();
     let mut last_read = None;
     let mut stopped_at = None;
-    for (read, (node, member)) in direction.order(state.members.range(range)).enumerate() {
+    for (read, (node, member)) in direction.order(members).enumerate() {
         if read == max_rows {
             stopped_at = last_read;
             break;

@@ -1,11 +1,11 @@
 //! The alert about a large outage, of the network or of groups of its members.
 //!
-//! Parts that fail together share one alert, which lasts until all of them have recovered. A part that fails later gets
-//! its own alert, so that a long outage hides no other one. An alert ends at a lower share than it begins, and only after
-//! some calm rounds.
+//! Parts that fail together share one alert, which lasts until all of them have recovered. A part that fails later, or
+//! again, gets its own alert, so that a long outage hides no other one. A part recovers at a lower share than its alert
+//! begins at, and only after some calm rounds.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api::text::shell_word;
 use api::view::{Alert, AlertCode, GroupCount, GroupTallies, GroupTally, OutageStart, since_clause};
@@ -23,12 +23,14 @@ const NETWORK_LIMITS: Limits = Limits { begin_percent: 10, end_percent: 7 };
 const GROUP_LIMITS: Limits = Limits { begin_percent: 25, end_percent: 10 };
 /// For this many rounds, an alert takes in further parts.
 const GATHER_ROUNDS: u32 = 3;
-/// An alert ends after this many calm rounds, or after [`CALM_MS`] if rounds are long.
+/// A part has recovered after this many calm rounds, or after [`CALM_MS`] if rounds are long.
 const CALM_ROUNDS: u64 = 10;
 const CALM_MS: u64 = 15 * 60_000;
 const NAMED_GROUPS: usize = 3;
 /// The key of the whole network among the parts. That of a group is `label=value`.
 const NETWORK: &str = "";
+/// Follows the key of a part in the name of an alert, if the part's earlier alert is still open for other parts.
+const AGAIN: &str = " (again)";
 
 /// Shares of failing nodes: an outage begins above the first, and ends at the second.
 struct Limits {
@@ -43,6 +45,9 @@ struct Part {
     group: Option<GroupCount>,
     expected: u64,
     failing: u64,
+    /// These two also count the nodes that have been down for so long that they are no longer expected.
+    up: u64,
+    total: u64,
     since_ms: Option<u64>,
 }
 
@@ -52,7 +57,8 @@ type Parts = BTreeMap<String, Part>;
 impl Part {
     fn new(tally: &GroupTally, group: Option<GroupCount>) -> Self {
         let failing = tally.confirmed.len() as u64;
-        Self { group, expected: tally.expected, failing, since_ms: OutageStart::of_most(&tally.confirmed) }
+        let since_ms = OutageStart::of_most(&tally.confirmed);
+        Self { group, expected: tally.expected, failing, up: tally.counts.up, total: tally.counts.total(), since_ms }
     }
 
     fn all(state: &State) -> Parts {
@@ -77,17 +83,31 @@ impl Part {
             && 100 * self.failing > self.limits().begin_percent * self.expected
     }
 
-    const fn is_calm(&self) -> bool {
+    const fn has_few_failures(&self) -> bool {
         2 * self.failing < MIN_FAILING || 100 * self.failing <= self.limits().end_percent * self.expected
+    }
+
+    /// `size` is the number of nodes that were expected when the outage began.
+    fn is_calm(&self, size: u64) -> bool {
+        self.has_few_failures() && 2 * self.up >= size.min(self.total)
     }
 
     fn text(&self) -> String {
         let since = since_clause(self.since_ms);
         match &self.group {
             Some(group) => format!("{group}{since}"),
+            None if self.has_few_failures() => format!("{} of {} nodes are up", self.up, self.total),
             None => format!("{} of {} nodes are down{since}", self.failing, self.expected),
         }
     }
+}
+
+/// A part that has an open alert.
+#[derive(Debug)]
+struct Affected {
+    /// Number of the nodes that were expected when it failed.
+    size: u64,
+    calm_rounds: u64,
 }
 
 /// An outage with an open alert.
@@ -95,20 +115,31 @@ impl Part {
 struct LargeOutage {
     /// The key of its largest part when it began. It identifies the alert.
     about: String,
-    parts: BTreeSet<String>,
-    rounds: u32,
-    calm_rounds: u64,
+    /// The parts that have not recovered, by their keys.
+    parts: BTreeMap<String, Affected>,
+    /// For this many rounds, it still takes in further parts.
+    gathering_rounds: u32,
 }
 
 impl LargeOutage {
-    fn new(about: String) -> Self {
-        Self { parts: BTreeSet::from([about.clone()]), about, rounds: 0, calm_rounds: 0 }
+    fn add(&mut self, key: &str, size: u64) {
+        self.parts.insert(key.to_owned(), Affected { size, calm_rounds: 0 });
     }
 
-    /// Its parts that have not recovered: the network, and then the groups with the most failing nodes.
+    /// Counts a round, and lets go of the parts that have been calm for `calm_rounds`.
+    fn count_round(&mut self, parts: &Parts, calm_rounds: u64) {
+        self.gathering_rounds = self.gathering_rounds.saturating_sub(1);
+        self.parts.retain(|key, affected| {
+            let is_calm = parts.get(key).is_none_or(|part| part.is_calm(affected.size));
+            affected.calm_rounds = if is_calm { affected.calm_rounds + 1 } else { 0 };
+            affected.calm_rounds < calm_rounds
+        });
+    }
+
+    /// Its parts that are not calm: the network, and then the groups with the most failing nodes.
     fn failing<'a>(&self, parts: &'a Parts) -> Vec<&'a Part> {
-        let own = self.parts.iter().filter_map(|key| parts.get(key));
-        let mut failing: Vec<&Part> = own.filter(|part| !part.is_calm()).collect();
+        let keys = self.parts.iter().filter(|(_, affected)| affected.calm_rounds == 0).map(|(key, _)| key);
+        let mut failing: Vec<&Part> = keys.filter_map(|key| parts.get(key)).collect();
         failing.sort_by_key(|part| (part.group.is_some(), Reverse(part.failing)));
         failing
     }
@@ -158,10 +189,19 @@ pub(super) struct OutageWatch {
 impl OutageWatch {
     /// Continues an alert of the previous process run, so that a restart neither ends nor repeats it.
     pub fn resume(&mut self, about: &str) {
-        if self.open.iter().all(|outage| !outage.parts.contains(about)) {
-            self.open.push(LargeOutage::new(about.to_owned()));
-            self.round = None;
+        if self.has_name(about) {
+            return;
         }
+
+        // The alert's other parts are not stored. They are those that fail in the first evaluation.
+        let mut outage = LargeOutage { about: about.to_owned(), parts: BTreeMap::new(), gathering_rounds: 1 };
+        outage.add(about.trim_end_matches(AGAIN), MIN_GROUP);
+        self.open.push(outage);
+        self.round = None;
+    }
+
+    fn has_name(&self, about: &str) -> bool {
+        self.open.iter().any(|outage| outage.about == about)
     }
 
     pub fn update(&mut self, state: &State) -> Vec<Alert> {
@@ -179,33 +219,37 @@ impl OutageWatch {
 
     fn evaluate(&mut self, parts: &Parts, calm_rounds: u64) {
         let is_large_network = parts.get(NETWORK).is_some_and(|network| network.expected >= MIN_NETWORK);
-        let has_alert = |key: &String| self.open.iter().any(|outage| outage.parts.contains(key));
+        let has_alert = |key: &String| self.open.iter().any(|outage| outage.parts.contains_key(key));
         let mut new: Vec<(&String, &Part)> =
             parts.iter().filter(|(key, part)| is_large_network && part.has_large_outage() && !has_alert(key)).collect();
         new.sort_by_key(|(_, part)| Reverse(part.failing));
-        self.begin(new.into_iter().map(|(key, _)| key.clone()).collect());
+        self.begin(&new);
 
-        self.open.retain_mut(|outage| {
-            outage.rounds = outage.rounds.saturating_add(1);
-            outage.calm_rounds = if outage.failing(parts).is_empty() { outage.calm_rounds + 1 } else { 0 };
-            outage.calm_rounds < calm_rounds
-        });
+        self.open.iter_mut().for_each(|outage| outage.count_round(parts, calm_rounds));
+        self.open.retain(|outage| !outage.parts.is_empty());
         self.alerts = self.open.iter().map(|outage| outage.alert(parts)).collect();
     }
 
-    /// `keys` are the failing parts without an alert, the largest first.
-    fn begin(&mut self, keys: Vec<String>) {
+    /// `new` are the failing parts without an alert, the largest first.
+    fn begin(&mut self, new: &[(&String, &Part)]) {
         let was_pending = std::mem::take(&mut self.is_pending);
-        let Some(largest) = keys.first() else { return };
+        let Some((largest, _)) = new.first() else { return };
 
-        if let Some(recent) = self.open.iter_mut().find(|outage| outage.rounds <= GATHER_ROUNDS) {
-            recent.parts.extend(keys);
-        } else if was_pending {
-            let mut outage = LargeOutage::new(largest.clone());
-            outage.parts.extend(keys);
-            self.open.push(outage);
-        } else {
-            self.is_pending = true;
+        if self.open.iter().all(|outage| outage.gathering_rounds == 0) {
+            if !was_pending {
+                self.is_pending = true;
+                return;
+            }
+
+            let mut about = (*largest).clone();
+            while self.has_name(&about) {
+                about.push_str(AGAIN);
+            }
+            self.open.push(LargeOutage { about, parts: BTreeMap::new(), gathering_rounds: 1 + GATHER_ROUNDS });
+        }
+
+        if let Some(recent) = self.open.iter_mut().find(|outage| outage.gathering_rounds > 0) {
+            new.iter().for_each(|(key, part)| recent.add(key, part.expected));
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The nodes that `bans add` and `bans lift` change, and the preview of that change.
 
-use api::view::NodeView;
+use std::collections::BTreeSet;
+
+use api::view::{BanView, MoveView, NodeView};
 use clap::Args;
 use commands::client::pages::List;
 use commands::client::{ApiClient, query_parameters};
@@ -8,7 +10,7 @@ use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::output::OutputOptions;
 use commands::options::resolve;
-use commands::text::{Columns, field, pluralize, short};
+use commands::text::{Columns, field, name_or_key, pluralize, short};
 use kernel::base::limits::SELECTED_NODES;
 use kernel::members::labels::LabelFilter;
 
@@ -57,10 +59,11 @@ impl Selection {
         }
 
         let nodes = self.find(api).await?;
+        let preview = preview_text(&nodes) + &operators_text(&bans_by_operators(api, &nodes).await?);
         if self.dry_run {
-            output.explain(&preview_text(&nodes))?;
+            output.explain(&preview)?;
         } else {
-            self.confirm.preview(output, &preview_text(&nodes))?;
+            self.confirm.preview(output, &preview)?;
             self.confirm.ask(&question(&pluralize(&nodes.len(), "node", "nodes")))?;
         }
 
@@ -91,6 +94,42 @@ impl Selection {
     }
 }
 
+/// The bans in force that an operator gave to these nodes. Only history knows who decided a ban.
+async fn bans_by_operators(api: &ApiClient, nodes: &[NodeView]) -> Result<Vec<MoveView>, Failure> {
+    let mut sought: BTreeSet<&str> = nodes.iter().filter(|node| node.banned).map(|node| node.node.as_str()).collect();
+    let mut found = Vec::new();
+    if sought.is_empty() {
+        return Ok(found);
+    }
+
+    let take = |ban: BanView| {
+        if sought.remove(ban.began.node.as_str()) && ban.began.policy.is_none() {
+            found.push(ban.began);
+        }
+        !sought.is_empty()
+    };
+    List::new(api, "/v1/bans", "bans").read_back_while(take).await?;
+    Ok(found)
+}
+
+/// A change for a whole group would otherwise end or shorten these bans unnoticed.
+fn operators_text(bans: &[MoveView]) -> String {
+    if bans.is_empty() {
+        return String::new();
+    }
+
+    let line = |ban: &MoveView| format!("  {}: {}\n", name_or_key(ban.name.as_ref(), &ban.node), field(&ban.reason));
+    let lines: String = bans.iter().take(PREVIEWED_NODES).map(line).collect();
+    format!("an operator banned {} of them:\n{lines}{}", bans.len(), more_line(bans.len()))
+}
+
+fn more_line(count: usize) -> String {
+    match count.saturating_sub(PREVIEWED_NODES) {
+        0 => String::new(),
+        more => format!("and {more} more\n"),
+    }
+}
+
 /// The standing by which `nodes --standing` selects a node; `None` if it is no member.
 fn standing(node: &NodeView) -> Option<&str> {
     match (node.ban_ended, node.banned) {
@@ -109,10 +148,7 @@ fn preview_text(nodes: &[NodeView]) -> String {
     for node in sorted.iter().take(PREVIEWED_NODES) {
         columns.row([field(&node.name), short(&node.node), field(&standing(node).map(String::from))]);
     }
-    let more = match nodes.len().saturating_sub(PREVIEWED_NODES) {
-        0 => String::new(),
-        more => format!("and {more} more\n"),
-    };
+    let more = more_line(nodes.len());
 
     let count_text = |name: &str| {
         let count = nodes.iter().filter(|node| standing(node) == Some(name)).count();

@@ -7,13 +7,14 @@ use crate::test_cluster::TestCluster;
 
 /// A network of 20 providers with `size` nodes each. The first providers have these numbers of failing nodes.
 fn parts(size: u64, failing: &[u64]) -> Parts {
-    let network = Part { group: None, expected: 20 * size, failing: failing.iter().sum(), since_ms: None };
-    let mut parts = Parts::from([(NETWORK.to_owned(), network)]);
+    let part =
+        |group, total, failing| Part { group, expected: total, failing, up: total - failing, total, since_ms: None };
+    let mut parts = Parts::from([(NETWORK.to_owned(), part(None, 20 * size, failing.iter().sum()))]);
     for (number, failing) in failing.iter().copied().enumerate() {
         let value = format!("host{number}");
         let key = format!("provider={value}");
         let group = GroupCount { label: "provider".into(), value, up: size - failing, total: size };
-        parts.insert(key, Part { group: Some(group), expected: size, failing, since_ms: None });
+        parts.insert(key, part(Some(group), size, failing));
     }
     parts
 }
@@ -57,6 +58,37 @@ fn parts_that_fail_together_share_an_alert_and_a_later_one_has_its_own() {
 }
 
 #[test]
+fn a_long_outage_does_not_hide_that_a_recovered_part_fails_again() {
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &parts(500, &[500, 400]), 2), "01");
+    assert_eq!(play(watch, &parts(500, &[0, 400]), 10), "1111111111");
+    assert_eq!(play(watch, &parts(500, &[500, 400]), 2), "12");
+    assert_eq!(
+        Vec::from_iter(watch.alerts.iter().map(|alert| &alert.about)),
+        ["provider=host0", "provider=host0 (again)"]
+    );
+    assert_eq!(watch.alerts[1].summary, "large outage: provider host0: 0 of 500 up");
+}
+
+#[test]
+fn an_alert_outlasts_the_day_for_which_dead_nodes_are_expected() {
+    let after_a_day = |total| {
+        let mut parts = parts(500, &[500]);
+        parts.values_mut().for_each(|part| (part.expected, part.failing) = (part.up, 0));
+        parts.get_mut("provider=host0").unwrap().total = total;
+        parts
+    };
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &parts(500, &[500]), 2), "01");
+    assert_eq!(play(watch, &after_a_day(500), 11), "11111111111");
+
+    let restarted = &mut OutageWatch::default();
+    restarted.resume("provider=host0");
+    assert_eq!(play(restarted, &after_a_day(500), 11), "11111111111");
+    assert_eq!(play(restarted, &after_a_day(0), 10), "1111111110", "the operator has dropped the nodes");
+}
+
+#[test]
 fn ordinary_failures_small_groups_and_small_networks_cause_no_alert() {
     for parts in [parts(500, &[18; 20]), parts(19, &[19]), parts(20, &[9]), parts(2, &[2; 20])] {
         assert_eq!(play(&mut OutageWatch::default(), &parts, 3), "000", "{parts:?}");
@@ -70,6 +102,14 @@ fn a_restart_continues_the_alert_of_a_group_that_has_partly_recovered() {
     watch.resume("provider=host0");
     assert_eq!(play(watch, &parts(500, &[100]), 12), "111111111111");
     assert_eq!(watch.alerts[0].about, "provider=host0");
+}
+
+#[test]
+fn a_continued_alert_takes_in_only_the_parts_that_fail_at_the_start() {
+    let watch = &mut OutageWatch::default();
+    watch.resume("provider=host0");
+    assert_eq!(play(watch, &parts(500, &[200, 200]), 1), "1");
+    assert_eq!(play(watch, &parts(500, &[200, 200, 200]), 2), "12");
 }
 
 #[test]
