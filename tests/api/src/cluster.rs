@@ -35,7 +35,7 @@ async fn a_group_of_one_has_one_member() {
         json!({ "members": [{
             "node": key(200).id().to_string(), "name": "super-1", "address": "127.0.0.1:7001", "replica": 0, "seat": 0,
             "state": "voter", "leader": true, "lag": 0, "reachable": true, "silent_ms": 0,
-            "problem": null, "in_rounds": true,
+            "problem": null, "in_rounds": true, "snapshot_failure": null,
         }] })
     );
     let (member, stranger) = (key(200).id(), key(9).id());

@@ -85,7 +85,7 @@ async fn a_dry_run_names_each_refused_line_and_pays_nothing() {
     assert_eq!(
         fine,
         json!({ "accepted": true, "points": 5, "refused": null, "lines": [
-            { "node": member, "name": "follower-1", "points": 5, "round": 1, "refused": null },
+            { "node": member, "name": "follower-1", "points": 5, "round": 1, "refused": null, "paid_before": false },
         ] })
     );
     let refused = rig.operate("POST", "/v1/compensations", &body(vec![line(&member), line(&stranger)])).await.json();

@@ -150,25 +150,30 @@ fn rounds_reads_and_emergency_changes_go_on_while_the_compiler_is_paused() {
 #[test]
 fn a_restarted_validator_downloads_no_large_component_again() {
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(folder.path(), "");
+    let (site, _super) = start_super(folder.path(), "[statements]\nrounds = 5\n");
     let validator = Site::of_validator(folder.path(), "validator-1", &site);
     let running = validator.start();
     site.add_validator(&validator);
+    let _followers = start_followers(&site, folder.path(), 1);
 
-    let component = large("sign-basic");
-    let digest = Digest::of(&component);
-    fs::write(site.folder.join("sign.wasm"), component).unwrap();
-    let staged = site.run_ok(&["policy", "stage", "signing", "sign.wasm", "--activate"]);
-    assert!(staged.contains("on no record"), "{staged}");
-    until("the policy", || (active(&site, "signing")["component"] == digest.to_string()).then_some(()));
+    // The validator runs the ban policy when it checks rounds.
+    let copies = [("signing", "sign-basic"), ("ban", "ban-strikes")].map(|(slot, builtin)| {
+        let component = large(builtin);
+        let digest = Digest::of(&component);
+        fs::write(site.folder.join("large.wasm"), component).unwrap();
+        let staged = site.run_ok(&["policy", "stage", slot, "large.wasm", "--activate"]);
+        assert_eq!(staged.contains("on no record"), slot == "signing", "{staged}");
+        until("the policy", || (active(&site, slot)["component"] == digest.to_string()).then_some(()));
+        validator.folder.join(format!("data/compiled/{}.wasm", hex(&digest.0)))
+    });
 
     // A download would replace the file.
-    let inode = || validator.folder.join(format!("data/compiled/{}.wasm", hex(&digest.0))).metadata().unwrap().ino();
-    let before = inode();
+    let inodes = || copies.iter().map(|copy| Some(copy.metadata().ok()?.ino())).collect::<Option<Vec<_>>>();
+    let before = until("the validator's copies", inodes);
     running.stop();
     let _running = validator.start();
     seal_record(&validator, "a note");
-    assert_eq!(inode(), before);
+    assert_eq!(inodes(), Some(before));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use kernel::policies::decide::{LimitSettings, Policy};
+use kernel::policies::upload::is_large;
 use kernel::replay::audit::Policies;
 use kernel::{Digest, State};
 use policy::{Engine, Findings, PreparedPolicy};
@@ -33,11 +34,19 @@ pub struct ReplayPolicies {
     components: BTreeMap<Digest, Arc<[u8]>>,
     compiled: BTreeMap<Digest, Result<PreparedPolicy, ReplayError>>,
     missing: Option<Digest>,
+    keeps_components: bool,
 }
 
 impl ReplayPolicies {
     pub const fn new(engine: Engine) -> Self {
-        Self { engine, components: BTreeMap::new(), compiled: BTreeMap::new(), missing: None }
+        Self { engine, components: BTreeMap::new(), compiled: BTreeMap::new(), missing: None, keeps_components: false }
+    }
+
+    /// Keeps large components in the engine's cache and finds them there, for a node that would download them again.
+    #[must_use]
+    pub const fn keeping_components(mut self) -> Self {
+        self.keeps_components = true;
+        self
     }
 
     /// Adds a component. Returns its digest.
@@ -58,10 +67,15 @@ impl ReplayPolicies {
         let row = row.ok_or(ReplayError::DigestMismatch(digest))?;
 
         let uploaded = state.components.get(&row.component).filter(|bytes| !bytes.is_empty());
-        let Some(bytes) = uploaded.or_else(|| self.components.get(&row.component)) else {
+        let received = uploaded.or_else(|| self.components.get(&row.component)).map(AsRef::as_ref);
+        let stored = self.keeps_components.then(|| self.engine.stored_component(row.component)).flatten();
+        let Some(bytes) = stored.as_deref().or(received) else {
             self.missing = Some(row.component);
             return Err(ReplayError::MissingComponent(row.component));
         };
+        if self.keeps_components && stored.is_none() && is_large(bytes.len()) {
+            self.engine.store_component(bytes);
+        }
 
         let prepared = policy::prepare(&self.engine, row.slot, bytes, &row.config, &LimitSettings::default());
         let prepared = prepared.map_err(ReplayError::Rejected);

@@ -49,7 +49,7 @@ impl New {
                 "rule.py",
                 format!(
                     "first:    python3 -m venv {dir}/.venv && {dir}/.venv/bin/pip install -r {dir}/requirements.txt\n\
-                     test it:  without a build, as {dir}/README.md shows\n"
+                     test it:  generate the bindings, and run test_rule.py, as {dir}/README.md shows\n"
                 ),
             ),
         };

@@ -154,8 +154,15 @@ impl Stage {
             output.print(&answer, |_| staged_text(&staged) + &next_steps(&staged, &self.connection.as_typed()))?;
         }
 
+        // Without this note, a lost connection would leave open how far the command has come.
+        let explain = |failure: &Failure| {
+            if self.activate && !failure.is_refusal() {
+                note("note: the policy is staged; `pingward policy status` shows whether it is active");
+            }
+        };
+
         if self.wait {
-            Progress::new(api, self.slot, &staged.digest).wait_for_all().await?;
+            Progress::new(api, self.slot, &staged.digest).wait_for_all().await.inspect_err(explain)?;
         }
         if !self.activate {
             return Ok(());
@@ -163,7 +170,7 @@ impl Stage {
 
         let activation =
             Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await;
-        let activation = activation.map_err(|failure| failure.with("digest", staged.digest))?;
+        let activation = activation.inspect_err(explain).map_err(|failure| failure.with("digest", staged.digest))?;
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
             all.extend(more);
         }

@@ -310,7 +310,7 @@ codes! {
         "activate a staged policy instead";
     PolicyNotReady "policy_not_ready" 409 "the policy is not ready",
         "a majority of the supers must first compile and test it; in the slot `signing`, also a quorum of validators",
-        "retry in a moment; `pingward policy list` shows which supers are ready, or why they are not";
+        "retry in a moment; `pingward policy status` shows which nodes are ready, or why they are not";
     NotAdmitted "not_admitted" 422 "the component is not admitted",
         "it failed an admission check; it was not sent to the cluster, and the active policy stays",
         "correct the component or its config; `pingward policy check` runs the same checks without a node";

@@ -264,7 +264,9 @@ fn reason(stderr: &str, status: impl fmt::Display) -> String {
     // The tool mounts the first folder of the search path as `/0`.
     let text = text.trim().replace("File \"/0/", "File \"");
     let mut reason = format!("\n{}", plain::lines(&text));
-    if text.contains("ModuleNotFoundError: ") {
+    if text.contains("No module named 'wit_world.") {
+        reason.push_str("\nthe rule is written for another slot; check `slot` in pyproject.toml");
+    } else if text.contains("ModuleNotFoundError: ") {
         reason.push_str(&format!(
             "\nif a package is missing, add it to {REQUIREMENTS}, and run `pip install -r {REQUIREMENTS}` in the \
              environment of {TOOL}; only packages in pure Python work"
@@ -387,6 +389,7 @@ mod tests {
         assert_eq!(reason(stderr, 1), expected);
 
         assert!(reason(&stderr.replace("ValueError", "ModuleNotFoundError"), 1).contains("add it to requirements.txt"));
+        assert!(reason("ModuleNotFoundError: No module named 'wit_world.exports.ban'", 1).contains("another slot"));
         assert!(reason("AssertionError: no world\n\nCaused by:\n    a typo", 1).ends_with("a typo"));
         assert_eq!(reason("", "signal: 9"), "no message (signal: 9)");
     }

@@ -160,7 +160,7 @@ impl Work {
         if self.report.problem.is_none() {
             tracing::info!(from_round = cosigner.first_round().0, "checking rounds for statements");
         }
-        self.running = Some(Box::new((cosigner, ReplayPolicies::new(self.engine.clone()))));
+        self.running = Some(Box::new((cosigner, ReplayPolicies::new(self.engine.clone()).keeping_components())));
         Ok(())
     }
 
