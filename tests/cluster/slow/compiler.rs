@@ -184,9 +184,11 @@ fn a_group_goes_on_while_one_super_and_a_validator_compile() {
     running.pop().unwrap().stop();
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let compiler = PausedCompiler(folder.path().join("compiler"));
-    let pause = compiler.pause();
+    let compiler_of = |site: &Site| PausedCompiler(site.folder.join("compiler"));
+    let starts = || [&third, &validator].map(|site| compiler_of(site).starts());
+    let pauses = [&third, &validator].map(|site| compiler_of(site).pause());
     let nodes = [&third, &validator].map(|site| {
+        let compiler = compiler_of(site);
         let config = config::load(&site.folder.join("node.toml"), &[]).unwrap();
         let options = node::StartOptions { compiler: compiler.compiler(), ..node::StartOptions::default() };
         runtime.block_on(async { node::start(config, options).await }).unwrap()
@@ -198,7 +200,7 @@ fn a_group_goes_on_while_one_super_and_a_validator_compile() {
     let digest = Digest::of(&component).to_string();
     fs::write(first.folder.join("sign.wasm"), component).unwrap();
     first.run_ok(&["policy", "stage", "signing", "sign.wasm"]);
-    until("both compilers", || (compiler.starts() == 2).then_some(()));
+    until("both compilers", || (starts() == [1, 1]).then_some(()));
 
     let correction = r#"policy stage ban --policy-config {"ban":40} --activate --emergency --reason test"#;
     third.run_ok(&correction.split(' ').collect::<Vec<_>>());
@@ -207,11 +209,11 @@ fn a_group_goes_on_while_one_super_and_a_validator_compile() {
     wait_for_rounds(&third.api, 2);
     assert_eq!(get(&first.api, "/v1/status")["voters_outside_rounds"], 0);
 
-    drop(pause);
+    drop(pauses);
     first.run_ok(&["policy", "stage", "signing", "sign.wasm", "--activate"]);
     until("the policy", || (active(&third, "signing")["component"] == digest.as_str()).then_some(()));
     seal_record(&validator, "under the new policy");
-    assert_eq!(compiler.starts(), 2);
+    assert_eq!(starts(), [1, 1]);
 
     for node in nodes {
         runtime.block_on(node.stop()).unwrap();

@@ -23,6 +23,7 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         NoMajority | SuperExcluded | RestoreUnconfirmed => {
             long::restore::a_group_returns_after_the_loss_of_its_majority
         }
+        OtherCluster => supers::a_super_on_an_empty_disk_returns_to_its_cluster,
         StateDiverged => long::dishonest::a_super_with_a_wrong_state_is_replaced,
         ForgedCommand => long::dishonest::a_super_that_forges_is_removed,
         StatementRefused => long::dishonest::a_validator_accepts_a_wrong_round,

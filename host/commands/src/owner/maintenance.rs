@@ -168,7 +168,7 @@ impl<'a> Selection<'a> {
         self.owners.retain(|owner| next(owner).is_some_and(|window| may_end(&window, &windows, start_ms)));
         if self.owners.is_empty() {
             let hint = "`pingward maintenance` lists the windows";
-            return Err(Failure::new("no node of this owner has such a window", hint));
+            return Err(Failure::new("none of this owner's nodes has a window to end", hint));
         }
         Ok(())
     }
@@ -185,7 +185,8 @@ impl<'a> Selection<'a> {
         let results = Results {
             heading: "maintenance",
             cell: |answer| decode::<MaintenanceView>(answer).map(|answer| summary_text(&answer)),
-            hint: "the others have the change; repeat the command only for the failed ones, with --node",
+            hint: "the others have the change, and a node with an overlap has a window already; repeat the command for \
+                   the rest, with --node",
         };
         self.requests.send(&nodes, payload, results).await
     }
@@ -207,7 +208,7 @@ fn summary_text(answer: &MaintenanceView) -> String {
     let windows = answer.windows.iter().filter(|window| window.status != WindowStatus::Over.name());
     let windows: Vec<String> = windows.map(|it| format!("{} to {}", time(it.start_ms), time(it.end_ms))).collect();
     let windows = if windows.is_empty() { "none".into() } else { windows.join(", ") };
-    format!("{windows}; {} left", duration_text(answer.available_ms))
+    format!("{windows}; {} of the quota left", duration_text(answer.available_ms))
 }
 
 /// Warns if this machine's clock is not the cluster's, because the owner plans the work by the former.

@@ -8,7 +8,7 @@ use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::owner::{Owner, RequestOptions, Validity};
 use crate::signed::Signer;
-use crate::text::{Columns, field};
+use crate::text::{Columns, field, note};
 
 /// What the requests of one command have in common.
 pub(super) struct Requests<'a> {
@@ -43,6 +43,10 @@ impl<'a> Requests<'a> {
     ) -> Result<(), Failure> {
         if self.options.sign.is_sign_only() {
             return self.write(nodes, payload).await;
+        }
+
+        if nodes.len() > 1 {
+            note(&format!("sending {} requests; an interruption leaves the later nodes unchanged", nodes.len()));
         }
 
         let mut columns = Columns::new(&["name", "key", results.heading]);

@@ -22,6 +22,8 @@ SET_UP = f"""
     ip address add 10.0.0.100/32 dev detour
     sysctl -qw net.ipv4.conf.all.accept_local=1 net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.detour.rp_filter=0
     sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.default.rp_filter=0
+    # The kernel forwards no packet whose socket it has found already.
+    sysctl -qw net.ipv4.ip_early_demux=0
     ip route add 10.0.0.0/24 dev detour table 100
     ip rule add preference 5 iif detour table local
     ip rule add preference 6 iif detour table main

@@ -187,7 +187,10 @@ impl PolicyManager {
         work: impl FnOnce(&Engine) -> T + Send + 'static,
     ) -> Result<T, JoinError> {
         if is_large(size) {
-            tracing::info!(bytes = size, "loading a large component; unless it is compiled already, this can take minutes");
+            tracing::info!(
+                bytes = size,
+                "loading a large component; unless it is compiled already, this can take minutes"
+            );
         }
 
         let engine = self.inner.engine.clone();

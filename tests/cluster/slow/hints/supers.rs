@@ -1,5 +1,6 @@
 //! The hints about supers that are lost, slow or out of time, and about the nodes that they refuse or miss.
 
+use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +31,27 @@ pub fn a_lost_super_is_removed() {
 }
 
 #[test]
+pub fn a_super_on_an_empty_disk_returns_to_its_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _followers = start_followers(&site, folder.path(), 1);
+    site.run_ok(&["cluster", "backup", "cluster.backup"]);
+
+    // A read-only key has no such file beside it.
+    running.kill();
+    fs::remove_file(site.folder.join("node.key.cluster")).unwrap();
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    let running = site.start();
+    let alert = wait_for(&site, AlertCode::OtherCluster);
+
+    running.stop();
+    site.run_ok(&command(&alert, "cluster restore", &["cluster.backup"]));
+    let _running = site.start();
+    wait_until_paid_again(&site.api, "f-1");
+    wait_for_end(&site, AlertCode::OtherCluster);
+}
+
+#[test]
 pub fn a_super_behind_a_faulty_link_catches_up() {
     let folder = tempfile::tempdir().unwrap();
     let ([site, ..], _running) = start_group(folder.path(), "");
@@ -42,7 +64,7 @@ pub fn a_super_behind_a_faulty_link_catches_up() {
 
     // Heartbeats have their own connection. They and its handshake are smaller than this, and each change is larger.
     link.limit(2_500);
-    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let token = fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
     let is_behind = AtomicBool::new(false);
     let (behind, late) = std::thread::scope(|scope| {
         let _end = SetOnDrop(&is_behind);
@@ -148,7 +170,7 @@ pub fn a_member_behind_a_router_that_changes_ports_is_admitted() {
     process.kill();
     let router = Site { grpc: Relay::to(&site.grpc).address, ..site.clone() };
     // The follower would otherwise remember the direct way.
-    std::fs::remove_dir_all(home.folder.join("data")).unwrap();
+    fs::remove_dir_all(home.folder.join("data")).unwrap();
     home.edit_config(&site.grpc, &router.grpc);
     let _refused = [home.start(), Site::of_follower(folder.path(), "stranger", &router).start()];
 

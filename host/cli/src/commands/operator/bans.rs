@@ -16,7 +16,7 @@ use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::options::values::reason;
 use commands::options::values::time_ms;
-use commands::text::{Columns, field, name_or_key, note, pluralize, short, time};
+use commands::text::{Columns, duration_text, field, name_or_key, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
 use selection::{Keys, Selection};
@@ -147,7 +147,8 @@ impl BanAdd {
             None => self.rounds.unwrap_or_default(),
         };
 
-        let question = |nodes: &str| format!("Ban {nodes} for {}?", pluralize(&rounds, "round", "rounds"));
+        let length = self.duration.map_or_else(|| pluralize(&rounds, "round", "rounds"), duration_text);
+        let question = |nodes: &str| format!("Ban {nodes} for {length}?");
         let Keys { node, nodes } = self.selection.confirm(&api, self.connection.output, question).await?;
 
         let dry_run = self.selection.dry_run;

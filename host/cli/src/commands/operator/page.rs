@@ -1,12 +1,14 @@
 //! `cluster page`: shows and changes what the network's first page tells visitors.
 
-use api::view::{PageBody, PageView};
+use api::view::{NodeGroup, PageBody, PageView};
 use clap::Args;
+use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
-use commands::text::{NONE, field, pairs, time};
+use commands::text::{NONE, field, note, pairs, time};
 use http::Method;
+use serde::Deserialize;
 
 const PAGE: &str = "/v1/page";
 
@@ -51,11 +53,30 @@ impl Page {
         let answer = if [&title, &text, &notice, &group_by, &link].iter().all(|option| option.is_none()) {
             connection.api()?.get(PAGE).await?
         } else {
+            let api = connection.operator_api()?;
             let body = PageBody { title, text, notice, group_by, link, reason };
-            connection.operator_api()?.send(Method::PUT, PAGE, &body).await?
+            let answer = api.send(Method::PUT, PAGE, &body).await?;
+            if let Some(label) = body.group_by.filter(|label| !label.is_empty()) {
+                warn_if_unused(&api, &label).await?;
+            }
+            answer
         };
         connection.output.show(&answer, page_text)
     }
+}
+
+#[derive(Deserialize)]
+struct Groups {
+    #[serde(default)]
+    groups: Vec<NodeGroup>,
+}
+
+async fn warn_if_unused(api: &ApiClient, label: &str) -> Result<(), Failure> {
+    let Groups { groups } = api.read("/v1/page/nodes").await?;
+    if !groups.is_empty() && groups.iter().all(|group| group.value.is_none()) {
+        note(&format!("warning: no node has the label `{label}` yet; `pingward nodes NODE` shows a node's labels"));
+    }
+    Ok(())
 }
 
 fn page_text(page: &PageView) -> String {

@@ -266,8 +266,8 @@ impl Health {
         all.extend(self.payout_hold.clone());
         for slot in &self.held_slots {
             let hint = format!(
-                "`pingward policy accept {slot}` approves them, `pingward policy rollback {slot}` restores the \
-                 previous policy"
+                "`pingward policy accept {slot}` approves them; if a new policy is the cause, \
+                 `pingward policy rollback {slot}` restores the previous one"
             );
             let alert = AlertCode::MovesHeld
                 .alert(format!("changes of standing by the {slot} policy wait for an operator's approval"), hint);

@@ -154,18 +154,21 @@ impl LargeOutage {
         }
 
         let summary = if texts.is_empty() {
-            "a large outage is over, unless its nodes fail again in the next rounds".to_owned()
+            let about = self.about.trim_end_matches(AGAIN);
+            let part = if about == NETWORK { "the network" } else { about };
+            format!("the large outage of {part} is over, unless its nodes fail again in the next rounds")
         } else {
             format!("large outage: {}", texts.join("; "))
         };
-        let hint = hint(&groups);
+        let hint = hint(&groups, parts.len() > 1);
         AlertCode::LargeOutage.alert(summary, hint).about(&self.about)
     }
 }
 
-fn hint(groups: &[&GroupCount]) -> String {
+fn hint(groups: &[&GroupCount], has_groups: bool) -> String {
     let [group] = groups else {
-        return "`pingward nodes --state not_up` lists the nodes, and `pingward outages` the causes".into();
+        let grouping = if has_groups { "" } else { "; `pingward cluster page --group-by LABEL` shows what they share" };
+        return format!("`pingward nodes --state not_up` lists the nodes, and `pingward outages` the causes{grouping}");
     };
 
     let label = format!("--label {}={}", group.label, shell_word(&group.value));

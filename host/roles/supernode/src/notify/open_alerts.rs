@@ -129,6 +129,8 @@ impl OpenAlerts {
 
             let note = match leader {
                 _ if is_of_each_super(&open.code) => "",
+                // Its summary has numbers, which would read like those of now.
+                Leader::This if code == Some(AlertCode::LargeOutage) => "; that was its beginning, and now it is over",
                 Leader::This => "",
                 // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
                 Leader::Other => "; another super leads now, and sends its own alert if the problem lasts",

@@ -10,7 +10,7 @@ use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::output::OutputOptions;
 use commands::options::resolve;
-use commands::text::{Columns, field, name_or_key, pluralize, short};
+use commands::text::{Columns, field, name_or_key, pluralize, short, time};
 use kernel::base::limits::SELECTED_NODES;
 use kernel::members::labels::LabelFilter;
 
@@ -59,12 +59,15 @@ impl Selection {
         }
 
         let nodes = self.find(api).await?;
-        let preview = preview_text(&nodes) + &operators_text(&bans_by_operators(api, &nodes).await?);
+        let by_operators = bans_by_operators(api, &nodes).await?;
+        let preview = preview_text(&nodes) + &operators_text(&by_operators);
         if self.dry_run {
             output.explain(&preview)?;
         } else {
             self.confirm.preview(output, &preview)?;
-            self.confirm.ask(&question(&pluralize(&nodes.len(), "node", "nodes")))?;
+            let question = question(&pluralize(&nodes.len(), "node", "nodes"));
+            let warning = if by_operators.is_empty() { "" } else { "This replaces the bans by an operator. " };
+            self.confirm.ask(&format!("{warning}{question}"))?;
         }
 
         // The request names the nodes of the preview, so a node that gets the label meanwhile is not changed.
@@ -118,7 +121,10 @@ fn operators_text(bans: &[MoveView]) -> String {
         return String::new();
     }
 
-    let line = |ban: &MoveView| format!("  {}: {}\n", name_or_key(ban.name.as_ref(), &ban.node), field(&ban.reason));
+    let line = |ban: &MoveView| {
+        let name = name_or_key(ban.name.as_ref(), &ban.node);
+        format!("  {name} until {}: {}\n", time(ban.until_ms), field(&ban.reason))
+    };
     let lines: String = bans.iter().take(PREVIEWED_NODES).map(line).collect();
     format!("an operator banned {} of them:\n{lines}{}", bans.len(), more_line(bans.len()))
 }
