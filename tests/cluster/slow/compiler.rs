@@ -195,12 +195,14 @@ fn a_group_goes_on_while_one_super_and_a_validator_compile() {
     });
     first.add_validator(&validator);
 
-    // Both get the component from the leader.
-    let component = large("sign-basic");
+    // Both get the component from the leader. The cache that tests share compiles a component once at a time, so the
+    // second node waits for the first one's compiler, and no other test may use these bytes.
+    let mut component = large("sign-basic");
+    *component.last_mut().unwrap() = 1;
     let digest = Digest::of(&component).to_string();
     fs::write(first.folder.join("sign.wasm"), component).unwrap();
     first.run_ok(&["policy", "stage", "signing", "sign.wasm"]);
-    until("both compilers", || (starts() == [1, 1]).then_some(()));
+    until("a compiler", || starts().contains(&1).then_some(()));
 
     let correction = r#"policy stage ban --policy-config {"ban":40} --activate --emergency --reason test"#;
     third.run_ok(&correction.split(' ').collect::<Vec<_>>());
