@@ -61,7 +61,7 @@ impl Operator {
         until(&name, || run(&site.folder, &["payout", "close", &name, "--yes"]).status.success().then_some(()));
 
         let payout: Value = serde_json::from_str(&site.run_ok(&["payout", "show", &name, "--json"])).unwrap();
-        let points = payout["points"].as_u64().unwrap();
+        let points = payout["payout"]["points"].as_u64().unwrap();
         if points > 0 {
             site.run_ok(&["payout", "export", &name, "--out-file", &format!("../{name}.csv")]);
             let export = fs::read_to_string(self.folder.join(format!("{name}.csv"))).unwrap();
@@ -134,7 +134,10 @@ impl Operator {
         // Either of the others may have led, and have a later entry.
         for other in [&second, &third] {
             let previous = format!("../{}/data", other.name);
-            first.run_ok(&["cluster", "restore", "--replace", "--keep-supers", "--previous", &previous]);
+            let restore =
+                run(&first.folder, &["cluster", "restore", "--replace", "--keep-supers", "--previous", &previous]);
+            let is_known = String::from_utf8_lossy(&restore.stderr).contains("is not a later one");
+            assert!(restore.status.success() || is_known, "{restore:?}");
         }
         self.running.push(first.start());
         for other in [&second, &third] {
