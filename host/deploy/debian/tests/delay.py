@@ -1,4 +1,6 @@
-"""Delays all packets from and to a TCP port that this network namespace sends or forwards. Arguments: the port, and the round trip in ms.
+"""Delays all packets from and to a TCP port that this network namespace sends or forwards.
+
+Arguments: the port, and the round trip in ms.
 
 The packets take a detour through a tunnel device, because not every kernel has a queue that delays. The process returns
 once the detour is set up, and its child relays the packets.

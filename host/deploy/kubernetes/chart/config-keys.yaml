@@ -20,6 +20,7 @@ validator:
   cluster: [bootstrap]
   records: [keep, keep_bytes, keep_days, raw, streams]
   statements: [accept_until_round]
+  notify: [webhook, command, audience, kinds]
   rest: [public, admin_token, allowed_origins, trusted_proxies]
 follower:
   cluster: [bootstrap]
