@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use cluster::kit::strikes::kill_until;
 use cluster::kit::{
     Process, Site, free_address, get, run, run_err, run_ok, start_super, try_get, until, wait_for_rounds,
-    wait_for_standing, wait_until_paid,
+    wait_until_paid,
 };
 use serde_json::Value;
 
@@ -48,8 +49,7 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_outage_after_the_recove
         wait_until_paid(&site.api, name);
     }
     assert_contains(&run_err(folder, &["explain", "home", "--api", &home.api]).1, &["wrong_role", &site.api]);
-    follower.kill();
-    wait_for_standing(&site.api, "home", "warned");
+    kill_until(&site.api, &home, follower, |member| member["standing"] == "warned");
     let (delivery, warned) = wait_for_notification(&site.folder, "warned");
     let sentences = ") was not connected. It is warned after 2 misses in a row. Start the node";
     assert_contains(warned["text"].as_str().unwrap(), &[sentences]);

@@ -1,9 +1,9 @@
 //! Bans, returns and claims of followers.
 
-use cluster::kit::strikes::assert_no_strike;
+use cluster::kit::strikes::{assert_no_strike, kill_until};
 use cluster::kit::{
     Site, find_member, get, get_round, last_round, start_super, stretched, until, wait_for_more_than, wait_for_move,
-    wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -43,10 +43,9 @@ fn killed_follower_is_banned_by_its_policy_and_learns_it_at_its_return() {
     wait_until_paid(&site.api, "victim");
 
     let died = last_round(&site.api);
-    victim_process.kill();
+    let banned = kill_until(&site.api, &victim, victim_process, |member| member["standing"] == "banned");
     wait_for_move(&site.api, "victim", "warned");
     wait_for_move(&site.api, "victim", "suspended");
-    let banned = wait_for_standing(&site.api, "victim", "banned");
     let until_round = banned["ban"]["until_round"].as_u64().unwrap();
     let changes = until("the ban in the log", || {
         let moves = standing_changes(&super_process.printed(), banned["node"].as_str().unwrap());

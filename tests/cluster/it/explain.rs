@@ -1,7 +1,7 @@
 //! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
 
-use cluster::kit::strikes::LONG_BAN;
-use cluster::kit::{Site, get, repository_file, run_err, run_ok, stretched, until, wait_for_standing, wait_until_paid};
+use cluster::kit::strikes::{LONG_BAN, kill_until};
+use cluster::kit::{Site, get, repository_file, run_err, run_ok, stretched, until, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -11,7 +11,8 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let site = Site::of_super(folder.path(), "super-1", 1_000, LONG_BAN);
     let running = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
-    let victim = Site::of_follower(folder.path(), "victim", &site).start();
+    let victim_site = Site::of_follower(folder.path(), "victim", &site);
+    let victim = victim_site.start();
     wait_until_paid(&site.api, "steady");
     let member = wait_until_paid(&site.api, "victim");
     let route = format!("/v1/nodes/{}", member["node"].as_str().unwrap());
@@ -30,8 +31,7 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     victim.signal(Signal::CONT);
     victim.wait_for_line("the warning in the follower's log", |line| line.contains("if it stays away it is"));
     until("the end of the warning", || get(&site.api, &route)["warning"].is_null().then_some(()));
-    victim.kill();
-    wait_for_standing(&site.api, "victim", "banned");
+    kill_until(&site.api, &victim_site, victim, |member| member["standing"] == "banned");
     let text = explain(&["victim"]);
     for words in ["victim is banned", "The node was down.", "super-1", "ban-strikes", "banned, with 5 strikes"] {
         assert!(text.contains(words), "{words}: {text}");

@@ -1,6 +1,6 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
-use cluster::kit::strikes::{LENIENT, assert_no_strike};
+use cluster::kit::strikes::{LENIENT, assert_no_strike, kill_until};
 use cluster::kit::{
     Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_super, until,
     wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
@@ -172,8 +172,7 @@ fn with_the_ban_config_for_home_machines_a_power_cut_costs_only_its_own_time() {
     wait_until_paid_again(&site.api, "home");
 
     // A minute has six rounds of the default length.
-    process.kill();
-    let before = until("six misses", || find_member(&site.api, "home").filter(|it| it["strikes"].as_u64() >= Some(6)));
+    let before = kill_until(&site.api, &home, process, |member| member["strikes"].as_u64() >= Some(6));
     let _process = home.start();
 
     let after = until("an answer", || find_member(&site.api, "home").filter(|it| it["strikes"] == 0));

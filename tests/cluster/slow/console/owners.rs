@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use cluster::kit::strikes::kill_until;
 use cluster::kit::{Process, Site, get, start_followers, until, wait_for_standing};
 use serde_json::json;
 
@@ -44,8 +45,7 @@ fn run_as_owner(follower: &Site, arguments: &[&str]) {
 
 /// One step leads from the link in a message to the advice, and one from the node's own page to the evidence.
 fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, process: Process) -> Process {
-    process.kill();
-    wait_for_standing(&site.api, "f-1", "warned");
+    kill_until(&site.api, follower, process, |member| member["standing"] == "warned");
     tab.open(&site.api, "nodes/f-1");
     tab.see(".notice", "f-1 was not connected");
     tab.see(".advice", "Start the node.");

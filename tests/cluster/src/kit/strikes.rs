@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use serde_json::Value;
 use test_support::strikes;
 
-use super::get;
+use super::{Process, Site, find_member, get, until_event, wait_until_paid_again};
 
 /// A ban policy that warns after the first missed ping, so that every wrong strike is detected.
 pub const STRICT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
@@ -28,6 +28,27 @@ pub fn assert_no_strike(api: &str, name: &str, rounds: impl RangeBounds<u64>) {
 /// The first of these rounds in which the member with this name had a strike.
 pub fn first_strike(api: &str, name: &str, rounds: impl RangeBounds<u64>) -> Option<u64> {
     block_on(strikes::first_strike(reader(api), &key_of(api, name), rounds))
+}
+
+/// Kills a follower, and waits until its absence has a result. Returns the member.
+///
+/// If the machine pauses the super at that moment, the follower leaves the queue without a strike, because its goodbye may
+/// have been lost. It is then started and killed again.
+pub fn kill_until(api: &str, follower: &Site, mut process: Process, has_result: impl Fn(&Value) -> bool) -> Value {
+    let name = &follower.name;
+    loop {
+        process.kill();
+        let has_ended = |member: &Value| has_result(member) || member["queued"] == false;
+        let member =
+            until_event(api, &format!("the result of killing {name}"), || find_member(api, name).filter(has_ended));
+        if has_result(&member) {
+            return member;
+        }
+
+        assert_ne!(member["standing"], "banned", "the result has passed unseen: {member}");
+        process = follower.start();
+        wait_until_paid_again(api, name);
+    }
 }
 
 fn key_of(api: &str, name: &str) -> String {
