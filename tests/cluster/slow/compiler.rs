@@ -13,11 +13,19 @@ use kernel::Digest;
 use kernel::base::format::hex;
 use policy::{Child, CompileLimits, Compiler};
 use supernode::SuperPart;
+use tokio::runtime::Runtime;
 
 /// A built-in component with a custom section of 6 MiB.
 fn large(builtin: &str) -> Vec<u8> {
     let component = fs::read(repository_file(&format!("plugins/prebuilt/{builtin}.wasm"))).unwrap();
     [&component, &[0, 0x80, 0x80, 0x80, 3][..], &vec![0; 6 << 20]].concat()
+}
+
+/// The cache that tests share compiles a component once at a time, so a test that pauses needs bytes of its own.
+fn large_variant(builtin: &str, last_byte: u8) -> Vec<u8> {
+    let mut component = large(builtin);
+    *component.last_mut().unwrap() = last_byte;
+    component
 }
 
 /// A compiler that counts its starts, and then waits while the test has paused it.
@@ -30,6 +38,12 @@ impl PausedCompiler {
         let unique = self.starts().to_string();
         let arguments = vec!["-c".into(), script.into(), self.0.clone().into(), program().into(), unique.into()];
         Compiler::Child(Child { program: "/bin/sh".into(), arguments, limits: CompileLimits::default() })
+    }
+
+    fn start_node(&self, site: &Site, runtime: &Runtime) -> server::Node {
+        let config = config::load(&site.folder.join("node.toml"), &[]).unwrap();
+        let options = node::StartOptions { compiler: self.compiler(), ..node::StartOptions::default() };
+        runtime.block_on(async { node::start(config, options).await }).unwrap()
     }
 
     /// The pause ends when the file is dropped.
@@ -72,13 +86,10 @@ fn rounds_reads_and_emergency_changes_go_on_while_the_compiler_is_paused() {
     fs::write(site.folder.join("pay.wasm"), component).unwrap();
     site.add_config("[policy.reward]\ncomponent = 'pay.wasm'\nconfig = {}\n");
 
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime = Runtime::new().unwrap();
     let compiler = PausedCompiler(folder.path().join("compiler"));
     let config = || config::load(&site.folder.join("node.toml"), &[]).unwrap();
-    let start = || {
-        let options = node::StartOptions { compiler: compiler.compiler(), ..node::StartOptions::default() };
-        runtime.block_on(async { node::start(config(), options).await }).unwrap()
-    };
+    let start = || compiler.start_node(&site, &runtime);
 
     // A start with the edited file, a reload, and a request all bring the component.
     let pause = compiler.pause();
@@ -121,10 +132,12 @@ fn rounds_reads_and_emergency_changes_go_on_while_the_compiler_is_paused() {
     until("the compiler", || (compiler.starts() == 2).then_some(()));
     assert!(site.run_ok(&["cluster", "members"]).contains("super-1 takes no part in rounds yet"));
     assert_eq!(get(&site.api, "/v1/status")["voters_outside_rounds"], 1);
+    assert_eq!(active(&site, "reward")["replicas"][0]["state"], "waiting");
 
     drop(pause);
     wait_for_rounds(&site.api, 2);
     assert!(!site.run_ok(&["cluster", "members"]).contains("no part in rounds"));
+    assert_eq!(active(&site, "reward")["replicas"][0]["state"], "ready");
 
     assert!(compiles(&site.folder, &["policy", "check", "pay.wasm"]));
     for command in ["audit", "policy backtest pay.wasm", "policy stage reward pay.wasm --dry-run"] {
@@ -163,6 +176,7 @@ fn a_restarted_validator_downloads_no_large_component_again() {
         fs::write(site.folder.join("large.wasm"), component).unwrap();
         let staged = site.run_ok(&["policy", "stage", slot, "large.wasm", "--activate"]);
         assert_eq!(staged.contains("on no record"), slot == "signing", "{staged}");
+        assert_eq!(staged.contains("simulated rounds"), slot == "ban", "{staged}");
         until("the policy", || (active(&site, slot)["component"] == digest.to_string()).then_some(()));
         validator.folder.join(format!("data/compiled/{}.wasm", hex(&digest.0)))
     });
@@ -183,22 +197,15 @@ fn a_group_goes_on_while_one_super_and_a_validator_compile() {
     let validator = Site::of_validator(folder.path(), "validator-1", &first);
     running.pop().unwrap().stop();
 
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime = Runtime::new().unwrap();
     let compiler_of = |site: &Site| PausedCompiler(site.folder.join("compiler"));
     let starts = || [&third, &validator].map(|site| compiler_of(site).starts());
     let pauses = [&third, &validator].map(|site| compiler_of(site).pause());
-    let nodes = [&third, &validator].map(|site| {
-        let compiler = compiler_of(site);
-        let config = config::load(&site.folder.join("node.toml"), &[]).unwrap();
-        let options = node::StartOptions { compiler: compiler.compiler(), ..node::StartOptions::default() };
-        runtime.block_on(async { node::start(config, options).await }).unwrap()
-    });
+    let nodes = [&third, &validator].map(|site| compiler_of(site).start_node(site, &runtime));
     first.add_validator(&validator);
 
-    // Both get the component from the leader. The cache that tests share compiles a component once at a time, so the
-    // second node waits for the first one's compiler, and no other test may use these bytes.
-    let mut component = large("sign-basic");
-    *component.last_mut().unwrap() = 1;
+    // Both get the component from the leader. Because of the shared cache, the second node waits for the first one's compiler.
+    let component = large_variant("sign-basic", 1);
     let digest = Digest::of(&component).to_string();
     fs::write(first.folder.join("sign.wasm"), component).unwrap();
     first.run_ok(&["policy", "stage", "signing", "sign.wasm"]);
@@ -218,6 +225,62 @@ fn a_group_goes_on_while_one_super_and_a_validator_compile() {
     assert_eq!(starts(), [1, 1]);
 
     for node in nodes {
+        runtime.block_on(node.stop()).unwrap();
+    }
+}
+
+#[test]
+fn a_compiling_super_gives_up_leadership_and_accepts_a_new_config_for_a_large_policy() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([first, second, third], running) = start_group(folder.path(), "");
+    running.into_iter().for_each(Process::kill);
+
+    // No command transfers leadership to a chosen super, so all run in this process.
+    let runtime = Runtime::new().unwrap();
+    let compiler_of = |site: &Site| PausedCompiler(site.folder.join("compiler"));
+    let others = [&first, &second].map(|site| compiler_of(site).start_node(site, &runtime));
+    wait_for_rounds(&first.api, 1);
+    let run = |line: &str| first.run_ok(&line.split(' ').collect::<Vec<_>>());
+
+    let component = large_variant("ban-strikes", 2);
+    let digest = Digest::of(&component).to_string();
+    fs::write(first.folder.join("ban.wasm"), component).unwrap();
+    run("policy stage ban ban.wasm --activate");
+    until("the policy", || (active(&first, "ban")["component"] == digest.as_str()).then_some(()));
+
+    let process = third.start();
+    until("the third super's copy", || (active(&third, "ban")["component"] == digest.as_str()).then_some(()));
+    process.stop();
+    fs::remove_dir_all(third.folder.join("data/compiled")).unwrap();
+
+    let compiler = compiler_of(&third);
+    let pause = compiler.pause();
+    let node = compiler.start_node(&third, &runtime);
+    until("the compiler", || (compiler.starts() == 1).then_some(()));
+    wait_for_rounds(&first.api, 2);
+    assert!(run("cluster members").contains("no part in rounds"));
+
+    until("the transfer", || {
+        others.iter().find_map(|other| {
+            let group = other.context().part::<SuperPart>()?.group.clone();
+            runtime.block_on(group.transfer_leadership(Some(node.context().node))).ok()
+        })
+    });
+    wait_for_rounds(&first.api, 3);
+
+    let is_ready = || active(&third, "ban")["replicas"].as_array().unwrap().iter().all(|it| it["state"] == "ready");
+    drop(pause);
+    until("the compiled policy", || is_ready().then_some(()));
+
+    let pause = compiler.pause();
+    fs::write(first.folder.join("draft.wasm"), large_variant("reward-flat", 2)).unwrap();
+    run("policy stage reward draft.wasm");
+    until("the draft's compiler", || (compiler.starts() == 2).then_some(()));
+    run(r#"policy stage ban --policy-config {"ban":40} --activate --emergency --reason test"#);
+    until("the emergency change", || (active(&third, "ban")["config"]["ban"] == 40 && is_ready()).then_some(()));
+
+    drop(pause);
+    for node in others.into_iter().chain([node]) {
         runtime.block_on(node.stop()).unwrap();
     }
 }

@@ -22,9 +22,13 @@ use crate::conditions::Tagged;
 
 /// The `ETag` for a tag of the policies. Their view shows rounds as durations, so it also depends on the interval.
 pub fn etag(tag: Digest, state: &Cluster) -> Tag {
+    Tag::with_variant(tag, variant(state))
+}
+
+fn variant(state: &Cluster) -> u64 {
     // The answer also shows the progress of uploads. An interval fits into the lower half of the number.
     let uploaded: u64 = state.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
-    Tag::with_variant(tag, (uploaded << 32) + state.meta.settings.interval_ms)
+    (uploaded << 32) + state.meta.settings.interval_ms
 }
 
 /// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.
@@ -39,12 +43,22 @@ pub async fn policies(
     let freshness = app.await_freshness(query.level()).await?;
     let rounds = app.read(freshness, PoliciesView::rounds).await?.body;
 
+    let part = app.part.clone();
     let read = app.history(
         freshness,
         move |store| {
             rounds.into_iter().filter_map(|round| store.round(round).transpose()).collect::<Result<Vec<_>, _>>()
         },
-        |rounds, state| (etag(state.policies_tag(), state), PoliciesView::of(state, &rounds)),
+        move |rounds, state| {
+            let compiling: Vec<Digest> =
+                state.policies.keys().copied().filter(|policy| part.policies.is_compiling(policy)).collect();
+            let mut view = PoliciesView::of(state, &rounds);
+            view.show_compiling(part.node, &compiling);
+
+            // The end of a compilation changes the answer, but not the state.
+            let variant = variant(state) ^ (compiling.len() as u64).reverse_bits();
+            (Tag::with_variant(state.policies_tag(), variant), view)
+        },
     );
     Ok(Tagged::cacheable(read.await?, &known))
 }

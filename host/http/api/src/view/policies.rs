@@ -69,6 +69,23 @@ impl PoliciesView {
         rows.flat_map(|row| row.faults.iter().copied().chain(failed(row))).collect()
     }
 
+    /// Shows that a super is compiling these policies again, as after a start without its cache. The state only says that
+    /// they have run there once.
+    pub fn show_compiling(&mut self, node: kernel::NodeId, policies: &[Digest]) {
+        let node = node.to_string();
+        let digests: Vec<String> = policies.iter().map(Digest::to_string).collect();
+        let Slots { reward, ban, signing, check } = &mut self.slots;
+
+        for SlotView { active, previous, staged, shadow, .. } in [reward, ban, signing, check] {
+            let all = active.iter_mut().chain(previous).chain(staged).chain(shadow);
+            let replicas =
+                all.filter(|policy| digests.contains(&policy.digest)).flat_map(|policy| &mut policy.replicas);
+            for replica in replicas.filter(|replica| replica.node == node) {
+                replica.state = readiness(false, replica.why.is_some()).name().into();
+            }
+        }
+    }
+
     /// Reads the policies from the state. `rounds`: the stored rounds with faults.
     pub fn of(state: &State, rounds: &[RoundRecord]) -> Self {
         let view = |slot| SlotView::of(slot, state, rounds);

@@ -39,13 +39,13 @@ enum CompileError {
 }
 
 /// Says whether a caller is responsible for a policy.
-type Selection = fn(&State, Digest) -> bool;
+type Selection<'a> = &'a (dyn Fn(&State, Digest) -> bool + Sync);
 
 impl PolicyManager {
     /// Compiles the policies that take no time. [`Self::run`] must follow, and compiles the others.
     pub async fn compile_for_start(&self) -> Result<(), PolicyError> {
         self.inner.compiles_missing.store(true, Ordering::Relaxed);
-        self.compile_selected(&mut BTreeSet::new(), is_quick).await
+        self.compile_selected(&mut BTreeSet::new(), &is_quick).await
     }
 
     /// Waits until each active policy is compiled or has failed. Which ones are active can change meanwhile.
@@ -66,7 +66,7 @@ impl PolicyManager {
 
     /// Compiles the selected policies that are missing here, and removes those that the state no longer contains. `known`
     /// has the state's policies at the last call, and is updated.
-    async fn compile_selected(&self, known: &mut BTreeSet<Digest>, selects: Selection) -> Result<(), PolicyError> {
+    async fn compile_selected(&self, known: &mut BTreeSet<Digest>, selects: Selection<'_>) -> Result<(), PolicyError> {
         // A compilation can take minutes, in which a rollback may make another policy the most urgent.
         let mut tried = BTreeSet::new();
         while let Some(policy) = self.compile_next(known, selects, &tried).await? {
@@ -84,7 +84,7 @@ impl PolicyManager {
     async fn compile_next(
         &self,
         known: &mut BTreeSet<Digest>,
-        selects: Selection,
+        selects: Selection<'_>,
         tried: &BTreeSet<Digest>,
     ) -> Result<Option<Digest>, PolicyError> {
         let now = Instant::now();
@@ -183,7 +183,7 @@ impl PolicyManager {
     }
 
     /// Policies that can run on this super, although it has not acknowledged them to the group yet.
-    fn unacknowledged(&self, selects: Selection) -> Vec<Digest> {
+    fn unacknowledged(&self, selects: Selection<'_>) -> Vec<Digest> {
         let Some(seat) = self.seat() else { return Vec::new() };
         self.inner.group.read(|state| {
             let unacknowledged = state.policies.iter().filter(|(_, row)| !row.ready_seats.contains(&seat));
@@ -219,13 +219,13 @@ impl PolicyManager {
     /// Retries all failed compilations at once, and waits for the quick ones.
     pub async fn retry_failed(&self) -> Result<(), PolicyError> {
         self.update_prepared(|all| all.retain(|_, preparation| matches!(preparation, Preparation::Ready(_))));
-        let compiled = self.compile_selected(&mut BTreeSet::new(), is_quick).await;
+        let compiled = self.compile_selected(&mut BTreeSet::new(), &is_quick).await;
         self.inner.retry.send_replace(());
         compiled
     }
 
     /// When the next retry of a compilation or an acknowledgement is due; `None` = nothing must be retried.
-    fn next_retry(&self, selects: Selection) -> Option<Instant> {
+    fn next_retry(&self, selects: Selection<'_>) -> Option<Instant> {
         let unacknowledged = (!self.unacknowledged(selects).is_empty()).then(|| Instant::now() + FIRST_WAIT);
         let mut failed: Vec<(Digest, Instant)> = self.read_prepared(|all| {
             let failed = all.iter().filter_map(|(digest, preparation)| match preparation {
@@ -244,15 +244,27 @@ impl PolicyManager {
     /// # Errors
     /// [`PolicyError`] when the group has ended.
     pub async fn run(self, draining: CancellationToken) -> Result<(), PolicyError> {
-        // A large component takes minutes, and must not hold up an urgent correction.
+        let is_small = |state: &State, policy| !has_large_component(state, policy);
+        let is_other_config =
+            |state: &State, policy| has_large_component(state, policy) && self.has_compiled_component(state, policy);
+
+        // A large component takes minutes, and must not hold up an urgent correction, which needs no such time.
         tokio::try_join!(
-            self.keep_compiled(|state, policy| !has_large_component(state, policy), &draining),
-            self.keep_compiled(has_large_component, &draining),
+            self.keep_compiled(&is_small, &draining),
+            self.keep_compiled(&is_other_config, &draining),
+            self.keep_compiled(&has_large_component, &draining),
         )?;
         Ok(())
     }
 
-    async fn keep_compiled(&self, selects: Selection, draining: &CancellationToken) -> Result<(), PolicyError> {
+    /// Whether the component of a policy runs here with another config.
+    fn has_compiled_component(&self, state: &State, policy: Digest) -> bool {
+        let Some(wanted) = state.policies.get(&policy) else { return false };
+        let mut others = state.policies.iter().filter(|(digest, _)| **digest != policy);
+        others.any(|(digest, row)| row.component == wanted.component && self.prepared(digest).is_some())
+    }
+
+    async fn keep_compiled(&self, selects: Selection<'_>, draining: &CancellationToken) -> Result<(), PolicyError> {
         let mut cluster_events = self.inner.group.events();
         let mut applied = self.inner.group.applied();
         let mut retry = self.inner.retry.subscribe();

@@ -145,7 +145,8 @@ impl PolicyManager {
             }
         }
 
-        let lock = if is_large(bytes.len()) { &self.inner.large_upload_lock } else { &self.inner.small_upload_lock };
+        let is_long = is_large(bytes.len()) && !self.is_in_use(admitted.component);
+        let lock = if is_long { &self.inner.large_upload_lock } else { &self.inner.small_upload_lock };
         let _guard = lock.lock().await;
 
         let policy = admitted.digest;

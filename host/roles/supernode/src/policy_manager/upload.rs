@@ -18,15 +18,27 @@ const RETRIES: u32 = 5;
 const IDLE_TIME: Duration = Duration::from_secs(3);
 
 impl PolicyManager {
+    /// Whether a policy of the cluster has this component, so that it needs no upload.
+    pub(super) fn is_in_use(&self, component: Digest) -> bool {
+        self.inner.group.read(|state| state.policies.values().any(|row| row.component == component))
+    }
+
     /// Uploads the part of a component that the cluster lacks.
     pub(super) async fn upload(&self, component: Digest, bytes: &[u8]) -> Result<(), PolicyError> {
-        if self.inner.group.read(|state| state.policies.values().any(|row| row.component == component)) {
+        if self.is_in_use(component) {
             return Ok(());
         }
 
         let size = u32::try_from(bytes.len()).expect("admission limits the size");
         let mut offset = 0;
         let mut retries = RETRIES;
+
+        // History looks for a large component after each first piece, so that piece is not repeated. The last byte is
+        // always sent, because a piece keeps an unused component from being dropped.
+        let received = self.inner.group.read(|state| state.uploaded_bytes(&component));
+        if received > 0 && is_large(bytes.len()) {
+            offset = self.follow_other_upload(component, received, bytes.len()).await.min(bytes.len() - 1);
+        }
 
         while let Some(piece) = bytes.get(offset..).and_then(|rest| rest.chunks(PIECE_BYTES).next()) {
             let chunk = Chunk { component, size, offset: offset as u32, bytes: piece.to_vec() };

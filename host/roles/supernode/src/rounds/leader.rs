@@ -97,15 +97,16 @@ impl Supernode {
     }
 
     /// Whether this leader may open a round. If a policy of the next round is not compiled here, it first tries to
-    /// transfer leadership. If it still leads after `UNPREPARED_INTERVALS`, rounds continue, and the policy's slot is
-    /// neutral. See `protocol.md#policy-changes`.
+    /// transfer leadership. If it still leads after `UNPREPARED_INTERVALS` and the compilation has failed, rounds continue,
+    /// and the policy's slot is neutral. See `protocol.md#policy-changes`.
     fn prepare_to_open(&mut self, now_us: u64) -> bool {
         let needed = self.group.read(needed_policies);
         let is_prepared = needed.iter().all(|policy| self.policies.prepared(policy).is_some());
+        // A late round is better than one without pay.
+        let is_compiling = needed.iter().any(|policy| self.policies.is_compiling(policy));
         if is_prepared || self.peers.others(self.node).is_empty() {
             self.unprepared_us = None;
-            // Nobody else can lead, and a late round is better than one without pay.
-            return !needed.iter().any(|policy| self.policies.is_compiling(policy));
+            return !is_compiling;
         }
 
         let first = self.unprepared_us.is_none();
@@ -115,7 +116,7 @@ impl Supernode {
             self.transfer_leadership(None);
         }
 
-        now_us.saturating_sub(since_us) >= self.timing.interval_us.saturating_mul(UNPREPARED_INTERVALS)
+        !is_compiling && now_us.saturating_sub(since_us) >= self.timing.interval_us.saturating_mul(UNPREPARED_INTERVALS)
     }
 
     /// Transfers leadership to a given super or to any other, in a separate task.

@@ -1,5 +1,6 @@
 //! The last steps of a start, which need the cluster's state.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +24,8 @@ use crate::shadow::{self, ShadowRunner};
 
 /// How often a new cluster tries again to activate its policies, before its rounds begin without them.
 const FOUNDER_RETRIES: u32 = 10;
+/// How long a compiling super leads after it has offered leadership to all others, which may be compiling too.
+const OFFER_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct Startup {
     pub part: Arc<SuperPart>,
@@ -97,7 +100,11 @@ impl Startup {
         // restarted.
         part.policies.compile_for_start().await?;
         tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
-        part.policies.wait_for_active().await;
+        tokio::select! {
+            biased;
+            () = part.policies.wait_for_active() => {}
+            never = self.avoid_leadership() => match never {},
+        }
 
         // A start must not wait for other supers, so in a group the task of `run_policies` applies the file.
         if part.policies.is_alone() {
@@ -127,6 +134,25 @@ impl Startup {
 
         log_start(config, part, self.grpc, self.rest, replica.created);
         Ok(())
+    }
+
+    /// Transfers leadership whenever this super has it, because it opens no round before its start has ended.
+    async fn avoid_leadership(&self) -> Infallible {
+        let group = &self.part.group;
+        let mut leadership = group.leadership();
+        loop {
+            let mut others = group.read(|state| state.meta.seats.clone());
+            others.retain(|row| row.holder.node != self.part.node);
+            others.sort_by_key(|row| !row.reported);
+
+            for other in others {
+                let leads = leadership.wait_for(|now| now.ready).await.is_ok();
+                if leads && let Err(error) = group.transfer_leadership(Some(other.holder.node)).await {
+                    tracing::warn!(%error, "this super is still compiling, and could not transfer leadership");
+                }
+            }
+            tokio::time::sleep(OFFER_INTERVAL).await;
+        }
     }
 
     /// Applies the config file before the next round, which may be the first one.

@@ -62,10 +62,10 @@ async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
     })
     .await
     .unwrap();
-    assert_eq!(policies.next_retry(|_, _| true), None);
+    assert_eq!(policies.next_retry(&|_, _| true), None);
 
     policies.update_prepared(|all| all.insert(active, failed(HANG * 10)));
-    policies.compile_selected(&mut BTreeSet::new(), |_, _| true).await.unwrap();
+    policies.compile_selected(&mut BTreeSet::new(), &|_, _| true).await.unwrap();
     assert!(policies.prepared(&active).is_none(), "the retry is not due yet");
     policies.retry_failed().await.unwrap();
     assert!(policies.prepared(&active).is_some());
@@ -99,7 +99,7 @@ async fn an_active_policy_runs_after_a_restart_even_if_a_limit_was_lowered() {
     assert!(policies.compile(Slot::Ban, Arc::clone(&bytes), config.clone(), limits, false).await.is_err());
     assert!(policies.compile(Slot::Ban, bytes, config, limits, true).await.is_ok());
 
-    policies.compile_selected(&mut BTreeSet::new(), |_, _| true).await.unwrap();
+    policies.compile_selected(&mut BTreeSet::new(), &|_, _| true).await.unwrap();
     assert!(policies.prepared(&active).is_some());
     end(&tasks, &group).await;
 }
@@ -139,7 +139,7 @@ async fn large_and_small_components_do_not_wait_for_each_other() {
     assert!(policies.prepared(&small).is_some() && policies.prepared(&large).is_none());
 
     policies.update_prepared(|all| all.clear());
-    policies.compile_selected(&mut BTreeSet::new(), has_large_component).await.unwrap();
+    policies.compile_selected(&mut BTreeSet::new(), &has_large_component).await.unwrap();
     assert!(policies.prepared(&small).is_none() && policies.prepared(&large).is_some());
     end(&tasks, &group).await;
 }

@@ -103,8 +103,12 @@ fn read_upload(reader: &ReadTransaction, start: LogIndex, digest: Digest) -> Res
     let mut bytes = Vec::new();
     entry::each(reader, before, last, |_, command| {
         let Command::Chunk(chunk) = command else { return true };
-        if chunk.component != digest || chunk.offset as usize != bytes.len() {
+        if chunk.component != digest || (chunk.offset as usize) < bytes.len() {
             return true;
+        }
+        // The first piece was a repeat, and the upload began earlier.
+        if chunk.offset as usize > bytes.len() {
+            return false;
         }
         bytes.extend(chunk.bytes);
         bytes.len() < chunk.size as usize
