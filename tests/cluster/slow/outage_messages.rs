@@ -1,10 +1,11 @@
-//! One outage under the default policies, from its first miss to the end of probation, as each sender tells it to people.
+//! What people hear of an outage: of one node under the default policies, and of a whole provider.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
-    Content, Process, Site, Website, find_member, start_super, stretched, until, wait_for_move, wait_for_rounds,
+    Content, Process, Site, Website, find_member, get, start_super, stretched, until, wait_for_move, wait_for_rounds,
     wait_for_standing,
 };
 use serde_json::Value;
@@ -75,4 +76,42 @@ fn each_sender_tells_of_the_outage_the_ban_and_the_return_and_of_nothing_else() 
         |(text, parts): (&String, &[&str])| text.contains("mine") && parts.iter().all(|part| text.contains(part));
     let is_right = |all: &Vec<String>| all.len() == expected.len() && all.iter().zip(expected).all(says);
     assert!(texts.iter().all(|(_, all)| is_right(all)), "{texts:#?}");
+}
+
+#[test]
+fn a_large_outage_is_one_alert_and_one_end_also_across_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = format!("[checks]\n{CHECKS}{HOOK}kinds = ['alert', 'resolved']\n{LENIENT}");
+    let site = Site::of_super(folder.path(), "super-1", 2_000, &config);
+    let running = site.start();
+
+    let files = folder.path().join("files");
+    let server = Website::new(Content::Files(files.clone())).start(Ipv4Addr::LOCALHOST);
+    let mut list = String::from("id,url,provider\n");
+    for number in 0..80 {
+        let provider = format!("host{}", number / 20);
+        std::fs::create_dir_all(files.join(format!("{provider}/{number}"))).unwrap();
+        std::fs::write(files.join(format!("{provider}/{number}/status")), "").unwrap();
+        list += &format!("m{number},http://{}/{provider}/{number}/,{provider}\n", server.address);
+    }
+    std::fs::write(site.folder.join("list.csv"), list).unwrap();
+    site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
+    site.run_ok(&["cluster", "page", "--group-by", "provider"]);
+    let up = || get(&site.api, "/v1/nodes?state=up&list=default")["nodes"].as_array().unwrap().len();
+    until("all members", || (up() == 80).then_some(()));
+
+    let messages = || Vec::from_iter(heard(&site.folder).into_iter().filter(|text| text.contains("large outage")));
+    std::fs::rename(files.join("host1"), files.join("gone")).unwrap();
+    until("the alert", || messages().pop());
+    until("the group in `status`", || site.run_ok(&["status", "--config", "node.toml"]).find("host1: 0 of 20 up"));
+
+    running.stop();
+    let _running = site.start();
+    wait_for_rounds(&site.api, 5);
+    assert_eq!(messages().len(), 1, "{:?}", messages());
+
+    std::fs::rename(files.join("gone"), files.join("host1")).unwrap();
+    wait_for_rounds(&site.api, 8);
+    let all = until("the end", || Some(messages()).filter(|all| all.len() > 1));
+    assert!(all.len() == 2 && all[1].contains("now it is over"), "{all:?}");
 }

@@ -19,6 +19,7 @@ mod other_cluster;
 mod outages;
 mod tracker;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,6 +35,7 @@ use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId, State};
 pub use link::LinkWatch;
 pub use load::LoadWatch;
+use net::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;
 pub(crate) use other_cluster::OtherCluster;
 use outages::OutageWatch;
@@ -54,6 +56,8 @@ use crate::statements::AuditReports;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The open large outages. Its name begins like those of the notifications, because it must move with them.
+const OUTAGES_FILE: &str = "notified-outages.json";
 
 /// The alerts of one super, and the sources from which they are computed. Clones share them.
 #[derive(Clone)]
@@ -160,9 +164,16 @@ impl Alerts {
         (state.is_watching, state.settled.1) = (true, Instant::now());
     }
 
-    /// Continues the alert `large_outage` that the previous process run has sent about a part of the network.
-    pub(crate) fn resume_outage(&self, about: &str) {
-        self.lock().outages.resume(about);
+    /// Continues the large outages of the previous process run. Returns their file, for [`Self::run`].
+    pub(crate) fn resume_outages(&self, folder: Option<&Path>) -> JsonFile {
+        let (file, open) = JsonFile::open(folder.map(|folder| folder.join(OUTAGES_FILE)));
+        self.lock().outages = OutageWatch::resume(open);
+        file
+    }
+
+    /// Whether the alert's problem is over, and the alert only waits to see if it returns.
+    pub(crate) fn is_ending(&self, alert: &Alert) -> bool {
+        self.lock().outages.is_ending(alert)
     }
 
     /// Updates the measurement behind [`Health::history`]. It reads the disk.
@@ -289,7 +300,7 @@ impl Alerts {
     }
 
     /// Checks the cluster each second until `stop`, and logs each alert when it begins and when it ends.
-    pub async fn run(self, stop: CancellationToken) {
+    pub async fn run(self, mut outages_file: JsonFile, stop: CancellationToken) {
         let watching = async {
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
@@ -300,6 +311,9 @@ impl Alerts {
                 let alerts = self.clone();
                 let current = tokio::task::spawn_blocking(move || alerts.problems()).await;
                 let Ok(problems) = current else { continue };
+                let outages = self.lock().outages.open().to_vec();
+                outages_file.store(&outages).await;
+
                 let (begun, resolved) = self.lock().firing.update(Instant::now(), problems);
 
                 for Alert { code, summary, hint, .. } in begun {

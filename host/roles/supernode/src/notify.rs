@@ -52,7 +52,6 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
     let (mut members_file, mut members) = JsonFile::open::<ReportedMembers>(members_path);
     let (mut alerts_file, open) = JsonFile::open(file);
     let mut reporter = Reporter { url: part.public_url.clone(), ..Reporter::new(context.name.clone(), open, sink) };
-    reporter.alerts.subjects(AlertCode::LargeOutage).for_each(|about| alerts.resume_outage(about));
 
     let group = part.group.clone();
     let checker = part.checks.clone();
@@ -64,8 +63,12 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
             tokio::select! {
                 tick = ticks.tick() => {
                     if alerts.is_watching() {
+                        // A new leader does not announce an outage that is over.
+                        let mut firing = alerts.firing();
+                        firing.retain(|alert| reporter.alerts.is_open(alert) || !alerts.is_ending(alert));
+
                         // By the clock, six ticks often take just under six seconds, and an end would wait for a seventh.
-                        reporter.report_alerts(alerts.firing(), leader(), tick.into_std());
+                        reporter.report_alerts(firing, leader(), tick.into_std());
                         reporter.sink.store().await;
                         alerts_file.store(&reporter.alerts.open()).await;
                     }

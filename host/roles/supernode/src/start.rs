@@ -170,8 +170,9 @@ fn create_part(
 fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: watch::Sender<Arc<EarlyWarnings>>) {
     let tasks = &base.tasks;
     let events = &context.events;
+    let folder = (base.has_folder && !part.in_memory).then_some(base.config.data_dir.as_path());
     if let Some(sink) = base.options.notifications.clone() {
-        let file = (base.has_folder && !part.in_memory).then(|| base.config.data_dir.join(net::files::NOTIFIED_FILE));
+        let file = folder.map(|folder| folder.join(net::files::NOTIFIED_FILE));
         notify::start(context, part, file, sink, tasks);
     }
 
@@ -187,6 +188,7 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let watching = part.audit_reports.clone().watch_start(part.group.clone());
     tasks.spawn_connection("the start of the group", run_until(tasks.draining(), watching));
 
-    tasks.spawn("alerts", infallible(part.alerts.clone().run(tasks.draining())));
+    let outages_file = part.alerts.resume_outages(folder);
+    tasks.spawn("alerts", infallible(part.alerts.clone().run(outages_file, tasks.draining())));
     tasks.spawn("validators", part.hub.clone().run(events.clone(), Arc::clone(&part.metrics), tasks.draining()));
 }

@@ -11,6 +11,7 @@ use api::text::shell_word;
 use api::view::{Alert, AlertCode, GroupCount, GroupTallies, GroupTally, OutageStart, since_clause};
 use kernel::base::format::pluralize;
 use kernel::{RoundId, State};
+use serde::{Deserialize, Serialize};
 
 /// In a smaller network, the messages about single nodes say enough.
 const MIN_NETWORK: u64 = 50;
@@ -103,7 +104,7 @@ impl Part {
 }
 
 /// A part that has an open alert.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Affected {
     /// Number of the nodes that were expected when it failed.
     size: u64,
@@ -111,8 +112,8 @@ struct Affected {
 }
 
 /// An outage with an open alert.
-#[derive(Debug)]
-struct LargeOutage {
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct LargeOutage {
     /// The key of its largest part when it began. It identifies the alert.
     about: String,
     /// The parts that have not recovered, by their keys.
@@ -126,7 +127,7 @@ impl LargeOutage {
         self.parts.insert(key.to_owned(), Affected { size, calm_rounds: 0 });
     }
 
-    /// Counts a round, and lets go of the parts that have been calm for `calm_rounds`.
+    /// Counts a round, and drops the parts that have been calm for `calm_rounds`.
     fn count_round(&mut self, parts: &Parts, calm_rounds: u64) {
         self.gathering_rounds = self.gathering_rounds.saturating_sub(1);
         self.parts.retain(|key, affected| {
@@ -190,17 +191,20 @@ pub(super) struct OutageWatch {
 }
 
 impl OutageWatch {
-    /// Continues an alert of the previous process run, so that a restart neither ends nor repeats it.
-    pub fn resume(&mut self, about: &str) {
-        if self.has_name(about) {
-            return;
-        }
+    /// Continues the outages of the previous process run, so that a restart neither ends nor repeats their alerts.
+    pub fn resume(open: Vec<LargeOutage>) -> Self {
+        Self { open, ..Self::default() }
+    }
 
-        // The alert's other parts are not stored. They are those that fail in the first evaluation.
-        let mut outage = LargeOutage { about: about.to_owned(), parts: BTreeMap::new(), gathering_rounds: 1 };
-        outage.add(about.trim_end_matches(AGAIN), MIN_GROUP);
-        self.open.push(outage);
-        self.round = None;
+    pub fn open(&self) -> &[LargeOutage] {
+        &self.open
+    }
+
+    /// Whether this is the alert of an outage that only waits for its calm rounds.
+    pub fn is_ending(&self, alert: &Alert) -> bool {
+        let is_calm = |outage: &LargeOutage| outage.parts.values().all(|part| part.calm_rounds > 0);
+        alert.code == AlertCode::LargeOutage.name()
+            && self.open.iter().filter(|it| it.about == alert.about).all(is_calm)
     }
 
     fn has_name(&self, about: &str) -> bool {

@@ -74,9 +74,8 @@ impl OpenAlerts {
         &self.open
     }
 
-    /// What the open alerts of one kind are about.
-    pub fn subjects(&self, code: AlertCode) -> impl Iterator<Item = &str> {
-        self.open.iter().filter(move |open| open.code == code.name()).map(|open| open.about.as_str())
+    pub fn is_open(&self, alert: &Alert) -> bool {
+        self.open.iter().any(|open| open.is(alert))
     }
 
     /// Makes sure that the alert with this key gets an end. If it was not open, its code serves as its summary.
@@ -141,7 +140,7 @@ impl OpenAlerts {
         });
 
         for alert in firing.iter().filter(|alert| leader == Leader::This || is_of_each_super(&alert.code)) {
-            if !self.open.iter().any(|open| open.is(alert)) {
+            if !self.is_open(alert) {
                 let code = alert.code.to_string();
                 let about = alert.about.clone();
                 let summary = alert.summary.clone();

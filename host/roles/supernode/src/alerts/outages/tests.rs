@@ -28,6 +28,10 @@ fn play(watch: &mut OutageWatch, parts: &Parts, rounds: usize) -> String {
     (0..rounds).map(after_round).collect()
 }
 
+fn restart(watch: &OutageWatch) -> OutageWatch {
+    OutageWatch::resume(serde_json::from_str(&serde_json::to_string(watch.open()).unwrap()).unwrap())
+}
+
 #[test]
 fn a_group_has_one_alert_until_it_has_recovered_for_some_rounds() {
     let watch = &mut OutageWatch::default();
@@ -38,7 +42,9 @@ fn a_group_has_one_alert_until_it_has_recovered_for_some_rounds() {
 
     assert_eq!(play(watch, &parts(500, &[51]), 12), "111111111111");
     assert_eq!(play(watch, &parts(500, &[0]), 9), "111111111");
+    assert!(watch.is_ending(&watch.alerts[0]));
     assert_eq!(play(watch, &parts(500, &[500]), 1), "1");
+    assert!(!watch.is_ending(&watch.alerts[0]));
     assert_eq!(play(watch, &parts(500, &[50]), 11), "11111111100");
 }
 
@@ -82,8 +88,7 @@ fn an_alert_outlasts_the_day_for_which_dead_nodes_are_expected() {
     assert_eq!(play(watch, &parts(500, &[500]), 2), "01");
     assert_eq!(play(watch, &after_a_day(500), 11), "11111111111");
 
-    let restarted = &mut OutageWatch::default();
-    restarted.resume("provider=host0");
+    let restarted = &mut restart(watch);
     assert_eq!(play(restarted, &after_a_day(500), 11), "11111111111");
     assert_eq!(play(restarted, &after_a_day(0), 10), "1111111110", "the operator has dropped the nodes");
 }
@@ -97,19 +102,17 @@ fn ordinary_failures_small_groups_and_small_networks_cause_no_alert() {
 }
 
 #[test]
-fn a_restart_continues_the_alert_of_a_group_that_has_partly_recovered() {
+fn a_restart_keeps_all_parts_of_an_alert_with_their_sizes() {
     let watch = &mut OutageWatch::default();
-    watch.resume("provider=host0");
-    assert_eq!(play(watch, &parts(500, &[100]), 12), "111111111111");
-    assert_eq!(watch.alerts[0].about, "provider=host0");
-}
+    assert_eq!(play(watch, &parts(500, &[490, 490, 490]), 6), "011111");
 
-#[test]
-fn a_continued_alert_takes_in_only_the_parts_that_fail_at_the_start() {
-    let watch = &mut OutageWatch::default();
-    watch.resume("provider=host0");
-    assert_eq!(play(watch, &parts(500, &[200, 200]), 1), "1");
-    assert_eq!(play(watch, &parts(500, &[200, 200, 200]), 2), "12");
+    let mut after_a_day = parts(500, &[490, 490, 490]);
+    after_a_day.values_mut().for_each(|part| (part.expected, part.failing) = (part.up, 0));
+    for parts in [after_a_day, parts(500, &[0, 100])] {
+        let restarted = &mut restart(watch);
+        assert_eq!(play(restarted, &parts, 12), "111111111111");
+        assert_eq!(restarted.alerts[0].about, NETWORK);
+    }
 }
 
 #[test]
