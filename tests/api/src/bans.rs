@@ -56,6 +56,8 @@ async fn only_a_ban_of_several_nodes_needs_all_supers_to_be_upgraded() {
     let rig = Rig::at_level(FeatureLevel::FOUR).await.with_followers(2).await;
     let ban = |nodes: &[String]| json!({ "nodes": nodes, "rounds": 5, "reason": "abuse" });
 
-    assert_eq!(rig.operate("POST", "/v1/bans", &ban(&[id(1), id(2)])).await.code(), "unsupported");
+    for route in ["/v1/bans", "/v1/bans?dry_run=true"] {
+        assert_eq!(rig.operate("POST", route, &ban(&[id(1), id(2)])).await.code(), "unsupported", "{route}");
+    }
     assert_eq!(rig.operate("POST", "/v1/bans", &ban(&[id(1)])).await.status, StatusCode::CREATED);
 }

@@ -21,6 +21,33 @@ fn the_command_definitions_are_valid() {
     Cli::command().debug_assert();
 }
 
+/// Clap waives a required option beside an argument that conflicts with it. `--dry-run` could then be accepted and ignored.
+#[test]
+fn an_option_conflicts_with_all_that_excludes_its_requirement() {
+    let mut program = Cli::command();
+    program.build();
+
+    let mut requirements = 0;
+    let mut ignored = Vec::new();
+    walk(&program, "pingward", &mut |command, path| {
+        let conflict =
+            |a, b| command.get_arg_conflicts_with(a).contains(&b) || command.get_arg_conflicts_with(b).contains(&a);
+        for option in command.get_arguments() {
+            // Clap has no other way to read requirements.
+            let definition = format!("{option:?}");
+            let is_required = |other: &&clap::Arg| definition.contains(&format!("(IsPresent, {:?})", other.get_id()));
+
+            for required in command.get_arguments().filter(is_required) {
+                requirements += 1;
+                let waiving =
+                    command.get_arguments().filter(|other| conflict(required, *other) && !conflict(option, *other));
+                ignored.extend(waiving.map(|other| format!("{path}: {option} beside {other}")));
+            }
+        }
+    });
+    assert!(requirements > 10 && ignored.is_empty(), "{requirements} requirements: {ignored:#?}");
+}
+
 #[test]
 fn completions_include_every_command() {
     let mut command = Cli::command();
@@ -240,6 +267,7 @@ fn a_wrong_command_line_gets_a_useful_error() {
     assert_usage_error("pingward bans add --for 1h --reason a", "NODE");
     assert_usage_error("pingward bans lift --reason a", "NODE");
     assert_usage_error("pingward bans lift abc --label a=b --reason a", "--label");
+    assert_usage_error("pingward bans lift --label a=b --from 2h --reason a", "--from");
     assert_usage_error("pingward retire --owner-key k --node a --node b", "--node");
     assert_usage_error("pingward init --role king", "follower");
     assert_usage_error("pingward claim --key k --amount 0", "1");

@@ -193,7 +193,8 @@ pub struct BanLift {
     #[arg(long, value_name = "DIGEST", requires = "since", conflicts_with_all = ["nodes", "label"])]
     policy: Option<String>,
     /// Lift decisions from this round or time on, or those of the last minutes, hours or days, such as 2h
-    #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION|TIME", value_parser = start, requires = "policy")]
+    #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION|TIME", value_parser = start)]
+    #[arg(requires = "policy", conflicts_with_all = ["nodes", "label"])]
     since: Option<Start>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason)]
@@ -227,7 +228,7 @@ impl BanLift {
                 (self.selection.confirm(&api, self.connection.output, question).await?, None)
             }
         };
-        let since = match self.since.filter(|_| policy.is_some()) {
+        let since = match self.since {
             None => None,
             Some(Start::Round(round)) => Some(round),
             Some(Start::AgoMs(ms)) => Some(settled_round(&api).await?.saturating_sub(rounds_for(&api, ms).await?)),

@@ -56,8 +56,11 @@ impl Page {
             let api = connection.operator_api()?;
             let body = PageBody { title, text, notice, group_by, link, reason };
             let answer = api.send(Method::PUT, PAGE, &body).await?;
-            if let Some(label) = body.group_by.filter(|label| !label.is_empty()) {
-                warn_if_unused(&api, &label).await?;
+            // The change is made, so a failed read must not hide it.
+            if let Some(label) = body.group_by.filter(|label| !label.is_empty())
+                && let Err(failure) = warn_if_unused(&api, &label).await
+            {
+                note(&format!("warning: cannot read whether a node has the label `{label}`: {}", failure.message));
             }
             answer
         };

@@ -35,7 +35,7 @@ pub struct RemoveNodes {
     #[arg(long = "absent-for", alias = "absent-days", value_name = "DURATION", value_parser = days)]
     absent_days: Option<u64>,
     /// Show how many nodes would be removed, and remove none
-    #[arg(long, requires = "absent_days")]
+    #[arg(long, requires = "absent_days", conflicts_with = "node")]
     dry_run: bool,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "removed by hand")]

@@ -10,6 +10,8 @@ use crate::text::{Columns, field, name_or_key, note, pluralize, sentence, time};
 
 /// More nodes in a list would push the first sentence off the screen.
 const SHOWN_NODES: usize = 5;
+/// Groups with at most this many troubled nodes in all do not replace the names.
+const SMALL_GROUPS: u64 = 20;
 
 #[derive(Default)]
 pub(super) struct Network {
@@ -91,12 +93,18 @@ impl Troubles {
         ];
 
         let names_fit = self.not_up_total.max(self.idle_total) <= SHOWN_NODES;
+        let names: String =
+            lists.iter().map(|(heading, nodes, total, command)| list_text(heading, nodes, *total, command)).collect();
         if names_fit || self.troubled_groups.is_empty() {
-            return lists.map(|(heading, nodes, total, command)| list_text(heading, nodes, total, &command)).concat();
+            return names;
+        }
+
+        let mut text = self.groups_text();
+        if self.troubled_groups.iter().map(NodeGroup::troubled).sum::<u64>() <= SMALL_GROUPS {
+            return format!("{text}\n{names}");
         }
 
         // A few names out of hundreds explain nothing, and would push the groups off the screen.
-        let mut text = self.groups_text();
         for (heading, _, total, command) in lists.iter().filter(|(_, _, total, _)| *total > 0) {
             text += &format!("{} {heading}: see `{command}`\n", pluralize(total, "node is", "nodes are"));
         }
@@ -160,6 +168,18 @@ mod tests {
 
         assert_eq!(text.matches("was not connected").count(), SHOWN_NODES);
         assert!(text.ends_with("and 31 others: see `pingward nodes --state not_up`\n\n"), "{text}");
+    }
+
+    #[test]
+    fn a_small_group_hides_no_name() {
+        let conditions = json!({ "up": 1, "down": 2, "doubtful": 0, "maintenance": 0, "unobserved": 0, "out": 0 });
+        let page = json!({
+            "not_up": [{ "node": "8a", "name": "attic", "state": "down" }], "not_up_total": 6, "group_by": "country",
+            "troubled_groups": [{ "value": "is", "conditions": conditions, "idle": 0, "health": "down" }],
+        });
+
+        let text = decode::<Troubles>(&page).unwrap().text();
+        assert!(text.starts_with("country is: 1 of 3 up\n") && text.contains("attic"), "{text}");
     }
 
     #[test]

@@ -6,7 +6,7 @@ use api::view::{BanView, Banned, Bans, Changed};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
-use kernel::{Digest, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing};
+use kernel::{Digest, Feature, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing};
 use rest::input::{COMPENSATION_BYTES, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use rest::parameters::{DryRunQuery, PreviewBody};
@@ -91,6 +91,10 @@ pub async fn ban(
     };
 
     if body.dry_run {
+        if nodes.len() > 1 {
+            app.require(Feature::GroupBans).await?;
+        }
+
         let preview = move |state: &Cluster| -> Result<Banned, Rejection> {
             state.check_reason(&body.reason)?;
             let (members, until) = state.check_ban(&nodes, rounds)?;
