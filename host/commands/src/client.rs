@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::problem::Code;
-use api::view::to_json;
+use api::view::{Status, to_json};
 use body::{RequestBody, form};
 pub use change::is_outcome_unknown;
 use change::no_answer;
@@ -31,6 +31,7 @@ use hyper::body::Incoming;
 use kernel::base::format::exact_duration;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
+use kernel::{Feature, FeatureLevel};
 use key::ReaderKey;
 pub(crate) use key::key_token;
 use password::basic_authorization;
@@ -221,6 +222,12 @@ impl ApiClient {
             Err(failure) if failure.is_refusal() => Ok(None),
             answer => answer.map(Some),
         }
+    }
+
+    /// Whether all supers know a feature; `None` if the node does not say.
+    pub async fn cluster_has(&self, feature: Feature) -> Result<Option<bool>, Failure> {
+        let group = self.read_if_offered::<Status>("/v1/status").await?.and_then(|status| status.group);
+        Ok(group.map(|group| FeatureLevel(group.feature_level).has(feature)))
     }
 
     /// Reads a route. The answer is what the node sent, including fields that this release does not know.

@@ -3,9 +3,10 @@
 use std::fs;
 use std::process::Command;
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, get, last_round, run, run_err, start_followers, start_super, try_get, until, wait_for_round,
-    wait_for_rounds,
+    Process, Site, get, last_round, request, run, run_err, start_followers, start_super, try_get, until,
+    wait_for_round, wait_for_rounds, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -79,6 +80,8 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     let seen = |text: &str| until(text, || fs::read_to_string(validator.folder.join("seen")).ok()?.find(text));
     seen("history changed after it was checked");
     assert!(validator.doctor().contains("PROBLEM  statements"), "{}", validator.doctor());
+    let metrics = request(&validator.api, "GET", "/metrics", &[], &[]).unwrap().text;
+    assert!(metrics.contains("validator_statement_problem{kind=\"refused\"} 1"), "{metrics}");
 
     running.stop();
     site.run_ok(&words("cluster restore --replace"));
@@ -90,6 +93,56 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     let _checking = validator.start();
     seen("it checks rounds again");
     assert_eq!(alerts(&validator), "[]");
+}
+
+#[test]
+fn a_validator_that_is_ahead_of_the_supers_tells_its_operator() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "v-1", &site);
+    let _checking = validator.start();
+    site.add_validator(&validator);
+    running.stop();
+    copy_data(&site);
+
+    let running = site.start();
+    wait_until_checked(&validator, last_round(&site.api) + 4);
+    running.stop();
+    put_back_data(&site);
+
+    // With rounds of an hour, the super does not reach the validator's round again.
+    let config = fs::read_to_string(site.folder.join("node.toml")).unwrap();
+    site.edit_config(config.lines().find(|line| line.starts_with("interval_ms")).unwrap(), "interval_ms = 3600000");
+    let _running = site.start();
+    until("the validator's alert", || alerts(&validator).find("which the supers no longer have"));
+    until("the hold", || alerts(&site).find("restore_unconfirmed"));
+}
+
+#[test]
+fn a_restore_hides_no_receiver_of_a_grant_and_its_repeated_rounds_give_no_strike() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _payee = start_payee(&site);
+    site.run_ok(&words("cluster backup before"));
+    fs::write(site.folder.join("lost.csv"), "f-1,1000000,1,ours\n").unwrap();
+    site.run_ok(&words("compensate lost.csv --yes"));
+    wait_for_rounds(&site.api, 3);
+    running.stop();
+
+    site.run_ok(&words("cluster restore before --replace"));
+    let _running = site.start();
+    wait_until_paid_again(&site.api, "f-1");
+    wait_for_rounds(&site.api, 3);
+    assert_no_strike(&site.api, "f-1", ..);
+
+    let report: Value = serde_json::from_str(&site.run_ok(&words("audit --json"))).unwrap();
+    assert_eq!(report["reissued"][0]["name"], "f-1");
+    assert!(report["reissued"][0]["points"].as_i64().unwrap() >= 1_000_000, "{report}");
+    assert!(site.run_ok(&["audit"]).contains("issued again to"));
+
+    let restore = &report["all_restores"][0];
+    let times = [&report["from_ms"], &restore["backup_ms"], &restore["restored_ms"], &report["to_ms"]];
+    assert!(times.map(|ms| ms.as_u64().unwrap()).is_sorted(), "{report}");
 }
 
 #[test]

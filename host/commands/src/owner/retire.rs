@@ -1,10 +1,10 @@
 //! `retire`: removes a node at the request of its owner.
 
 use api::payload::RetirementPayload;
-use api::view::{Payouts, RetirementView, Status};
+use api::view::{Payouts, RetirementView};
 use clap::Args;
+use kernel::Feature;
 use kernel::base::plain;
-use kernel::{Feature, FeatureLevel};
 
 use crate::client::ApiClient;
 use crate::failure::Failure;
@@ -77,8 +77,7 @@ async fn keeps_points(api: &ApiClient) -> Option<bool> {
     if !makes_payouts {
         return Some(false);
     }
-    let group = api.read::<Status>("/v1/status").await.ok()?.group?;
-    Some(FeatureLevel(group.feature_level).has(Feature::PointsAwaitPayout))
+    api.cluster_has(Feature::PointsAwaitPayout).await.ok()?
 }
 
 /// What becomes of the earned points. `account` has them and the payout address, if the node can be read.

@@ -32,7 +32,7 @@ mod rejoin;
 
 pub use error::RestoreError;
 pub(crate) use old_folders::unmark_rejected;
-use other_supers::GroupState;
+use other_supers::{GroupState, Survey};
 pub use previous::Previous;
 use previous::{known_supers, own_backup, own_log, read_previous};
 pub use rejoin::{RejoinError, Rejoined, rejoin};
@@ -76,8 +76,8 @@ pub struct Restored {
     pub replaced: Option<PathBuf>,
     /// The rest of the group. The files of these supers may be newer than all that the restore has read.
     pub other_supers: Vec<Super>,
-    /// Those of them that did not answer, and may be working behind a broken link. Empty if the restore was forced.
-    pub silent_supers: Vec<Super>,
+    /// The supers that did not answer, and may be working behind a broken link. Empty if the restore was forced.
+    pub silent_supers: Vec<String>,
 }
 
 /// Reads a whole backup.
@@ -120,7 +120,7 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
         return Err(RestoreError::Cluster { config: config.file.clone(), backup: from, id });
     }
 
-    let answered = match options.is_forced {
+    let survey = match options.is_forced {
         false => Some(Box::pin(check_group_is_down(config, &backup, options.previous)).await?),
         true => None,
     };
@@ -140,18 +140,14 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
     let founder = Super { node: key.id(), name: config.name.clone(), address };
 
     let mut restored = write_cluster(config, options, &backup, founder, occupied.is_some(), now_ms)?;
-    let is_silent = |other: &&Super| answered.as_ref().is_some_and(|answered| !answered.contains(&other.node));
-    restored.silent_supers = restored.other_supers.iter().filter(is_silent).cloned().collect();
+    if let Some(survey) = survey {
+        restored.silent_supers = survey.silent(restored.node, &restored.other_supers);
+    }
     Ok(restored)
 }
 
 /// Fails if a known super has a leader, because its group would stop once it reaches the restored super. Writes nothing.
-/// Returns the supers that have answered.
-async fn check_group_is_down(
-    config: &Config,
-    backup: &Backup,
-    previous: Previous<'_>,
-) -> Result<Vec<NodeId>, RestoreError> {
+async fn check_group_is_down(config: &Config, backup: &Backup, previous: Previous<'_>) -> Result<Survey, RestoreError> {
     // This super's own key is asked too: the command may run on another machine, with a copy of that key.
     let mut supers = config.supers.clone();
     supers.extend(known_supers(previous, &config.data_dir));
@@ -164,7 +160,7 @@ async fn check_group_is_down(
     };
     match other_supers::ask_all(config, &key, backup.cluster(), supers).await {
         GroupState::Works { address, cluster } => Err(RestoreError::GroupWorks { address, cluster }),
-        GroupState::Down { answered } => Ok(answered),
+        GroupState::Down(survey) => Ok(survey),
     }
 }
 

@@ -163,7 +163,15 @@ impl Session {
 
     async fn report(&self, client: &mut Client) -> Result<(), Interruption> {
         let report = self.work(|work| Ok(statements::write_report(work.report()))).await?;
-        call(client.report(report)).await.map(drop)
+        if !call(client.report(report)).await?.behind {
+            return Ok(());
+        }
+
+        let step = |work: &mut Work| {
+            work.show_lost_rounds();
+            Ok(())
+        };
+        self.work(step).await
     }
 
     /// Runs a step on a blocking thread. The step is completed even if the leader changes meanwhile.

@@ -5319,7 +5319,11 @@ pub struct StatementSignature {
     pub signature: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AuditReportAnswer {}
+pub struct AuditReportAnswer {
+    /// Whether the cluster has lost the round `checked`, and has not reached its number again.
+    #[prost(bool, tag = "1")]
+    pub behind: bool,
+}
 /// Generated client implementations.
 pub mod statements_client {
     #![allow(

@@ -14,12 +14,12 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, pluralize, short};
+use commands::text::{Columns, NONE, field, note, pluralize, short};
 use file::Line;
 use http::Method;
 use kernel::base::limits::APPROVAL_RECEIVERS;
 use kernel::points::compensate::content_key;
-use kernel::{Compensation, Points, RoundId};
+use kernel::{Compensation, Feature, Points, RoundId};
 use serde_json::{Value, json};
 
 const ROUTE: &str = "/v1/compensations";
@@ -30,8 +30,8 @@ const ROUTE: &str = "/v1/compensations";
 /// TOML tables [[line]] with these four keys. `round` is the round of the wrong decision. A header may have the columns
 /// in another order. All lines are paid, or none.
 ///
-/// A node is paid once for a round, unless you add --again. A line that was paid before is left out, so you can add lines to
-/// a file and repeat the command. A line with other points than were paid is refused.
+/// No later file pays a node for the same round, unless you add --again. A line that was paid before is left out, so you can
+/// add lines to a file and repeat the command. A line with other points than were paid is refused.
 #[derive(Debug, Args)]
 #[command(after_help = "Example of a CSV file:
   node,points,round,reason
@@ -67,6 +67,12 @@ impl Compensate {
     pub async fn run(self) -> Result<(), Failure> {
         let lines = file::read(&self.file)?;
         let api = self.connection.operator_api()?;
+        if !self.again && api.cluster_has(Feature::PaidLines).await? == Some(false) {
+            note(
+                "warning: until all supers are upgraded, the cluster recognises only a whole file; if you have edited one, \
+                 delete the lines that were paid",
+            );
+        }
         if self.dry_run {
             return self.show(&api, &lines).await;
         }

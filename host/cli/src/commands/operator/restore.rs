@@ -96,7 +96,7 @@ impl Restore {
                 others.join(", ")
             ));
         }
-        let silent: Vec<String> = restored.silent_supers.iter().map(|other| field(&other.display_name())).collect();
+        let silent: Vec<String> = restored.silent_supers.iter().map(field).collect();
         if !silent.is_empty() {
             note(&format!(
                 "warning: {} did not answer. Make sure that they are stopped or lost: behind a broken link, they may be \

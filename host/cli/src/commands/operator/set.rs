@@ -1,7 +1,7 @@
 //! `pingward cluster set`: warns how a change affects members, and sends it.
 
 use api::request::SetBody;
-use api::view::{SettingsChanged, SettingsPreview, Status};
+use api::view::{SettingsChanged, SettingsPreview};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -12,7 +12,7 @@ use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
 use kernel::members::admission::ADMISSION_NAMES;
-use kernel::{Feature, FeatureLevel, Settings};
+use kernel::{Feature, Settings};
 
 use super::change::diff_lines;
 use super::units::{SettingValue, rounds_for};
@@ -116,9 +116,7 @@ async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
         return Ok(());
     };
 
-    let status = api.read::<Status>("/v1/status").await.ok();
-    if status.and_then(|status| status.group).is_some_and(|group| !FeatureLevel(group.feature_level).has(key.feature()))
-    {
+    if matches!(api.cluster_has(key.feature()).await, Ok(Some(false))) {
         let message = format!("{name} cannot be set while a super runs an older release");
         return Err(Failure::new(message, "update all supers, then retry after the next round"));
     }

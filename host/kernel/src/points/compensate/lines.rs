@@ -59,8 +59,17 @@ impl State {
     /// Notes which lines an earlier feature level may have paid. No line can be paid before its round.
     pub(crate) fn begin_paid_lines(&mut self, level_before: FeatureLevel) {
         if self.has(Feature::PaidLines) && !level_before.has(Feature::PaidLines) {
-            self.meta.unknown_lines_through = self.paid_keys().map(|paid| paid.round).max();
+            self.meta.unknown_lines_through = self.last_round_with_paid_key();
         }
+    }
+
+    /// Lines up to this round may have been paid without being stored.
+    pub(crate) fn unknown_lines_through(&self) -> Option<RoundId> {
+        if self.has(Feature::PaidLines) { self.meta.unknown_lines_through } else { self.last_round_with_paid_key() }
+    }
+
+    fn last_round_with_paid_key(&self) -> Option<RoundId> {
+        self.paid_keys().map(|paid| paid.round).max()
     }
 
     pub(crate) fn add_paid_lines(&mut self, lines: impl Iterator<Item = PaidLine>, fx: &mut Effects) {
@@ -147,6 +156,25 @@ mod tests {
         let edited = [line(1, 30, 1), line(1, 5, 2)];
         assert_eq!(pay(&mut world, &edited), Err(Rejection::PossiblyPaid { through: RoundId(1) }));
         pay(&mut world, &edited[1..]).unwrap();
+    }
+
+    #[test]
+    fn a_restore_keeps_the_doubt_about_lines_from_before_the_upgrade() {
+        for is_upgraded in [false, true] {
+            let mut world = World::at_level(FeatureLevel(10), crate::Settings::default(), &[]);
+            world.join_key(1).unwrap();
+            world.settle(&SimulatedRound::default());
+            let mut backup = world.clone();
+            pay(&mut world, &[line(1, 30, 1)]).unwrap();
+            if is_upgraded {
+                world.raise_level(FeatureLevel::NEWEST);
+            }
+
+            backup.restore_backup(21, Some(&world));
+            backup.start_restored();
+            let edited = [line(1, 30, 1), line(1, 5, 0)];
+            assert_eq!(pay(&mut backup, &edited), Err(Rejection::PossiblyPaid { through: RoundId(1) }));
+        }
     }
 
     #[test]

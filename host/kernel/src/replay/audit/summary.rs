@@ -43,7 +43,7 @@ impl PointFlows {
     }
 }
 
-/// The compensations of one member.
+/// The points that one member got from compensations, or from restores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// Its key and its name at the last of them.
@@ -81,6 +81,8 @@ pub struct Summary {
     pub from_ms: u64,
     pub flows: PointFlows,
     pub grants: BTreeMap<MemberNumber, Grant>,
+    /// A restore issues rewards and grants again as one sum, so these can contain grants.
+    pub reissued: BTreeMap<MemberNumber, Grant>,
     pub restores: Vec<RestoreSummary>,
     /// When validators reported rounds that the cluster lacks, ms since 1970.
     pub missing_rounds_ms: Vec<u64>,
@@ -241,9 +243,12 @@ impl Summary {
             add(&mut self.underived, number, underived);
         } else if is_recovery || line.from != Account::Treasury {
             add(&mut self.underived, number, points);
-        } else {
-            let before = self.grants.get(&number).map_or(Points::ZERO, |grant| grant.points);
-            self.grants.insert(number, Grant { node, name: receiver.name.clone(), points: before.plus(points) });
+        }
+
+        if line.from == Account::Treasury {
+            let all = if is_recovery { &mut self.reissued } else { &mut self.grants };
+            let before = all.get(&number).map_or(Points::ZERO, |grant| grant.points);
+            all.insert(number, Grant { node, name: receiver.name.clone(), points: before.plus(points) });
         }
     }
 

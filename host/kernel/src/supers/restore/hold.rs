@@ -49,6 +49,13 @@ pub struct MissingRounds {
     pub is_confirmed: bool,
 }
 
+impl MissingRounds {
+    /// An unknown incarnation and later rounds are different signs, so the confirmation of one does not cover the other.
+    fn is_like(&self, validator: &NodeId, checked: RoundId) -> bool {
+        self.validator == *validator && (self.checked == RoundId(0)) == (checked == RoundId(0))
+    }
+}
+
 impl State {
     /// Whether payouts wait for an admin.
     pub fn holds_payouts(&self) -> bool {
@@ -74,10 +81,16 @@ impl State {
 
     /// Whether a validator's report of rounds up to `checked` would tell the cluster something new.
     pub fn is_new_sign(&self, validator: &NodeId, checked: RoundId) -> bool {
-        let is_known = |known: &MissingRounds| known.validator == *validator && checked <= known.checked;
+        let is_known = |known: &MissingRounds| known.is_like(validator, checked) && checked <= known.checked;
         self.has(Feature::MissingHistory)
             && self.validators.get(validator).is_some()
             && !self.meta.missing_rounds.iter().flatten().any(is_known)
+    }
+
+    /// Whether the cluster is known to lack this round of a validator, and has not reached its number again.
+    pub fn is_behind(&self, validator: &NodeId, checked: RoundId) -> bool {
+        let mut all = self.meta.missing_rounds.iter().flatten();
+        checked > self.meta.settled && all.any(|known| known.validator == *validator && checked <= known.checked)
     }
 
     /// The sign in the hello of a validator that names this cluster. A restore of the same data has made that incarnation,
@@ -105,7 +118,7 @@ impl State {
 
         let time_ms = self.advance_time(now_ms);
         let mut all = self.meta.missing_rounds.take().unwrap_or_default();
-        all.retain(|known| known.validator != validator && self.validators.get(&known.validator).is_some());
+        all.retain(|known| !known.is_like(&validator, checked) && self.validators.get(&known.validator).is_some());
         all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false });
         self.meta.missing_rounds = Some(all);
 
@@ -239,6 +252,17 @@ mod tests {
 
         report(&mut world, "V", checked.next(), false);
         assert!(world.state.holds_payouts());
+    }
+
+    #[test]
+    fn confirmed_rounds_do_not_hide_an_unknown_incarnation() {
+        let mut world = cluster();
+        let checked = world.state.meta.settled;
+        for (round, holds) in [(checked, true), (RoundId(0), true), (checked, false), (RoundId(0), false)] {
+            report(&mut world, "V", round, true);
+            assert_eq!(world.state.holds_payouts(), holds, "{round}");
+            world.operate("", Operation::ConfirmRestore).reply.unwrap();
+        }
     }
 
     #[test]

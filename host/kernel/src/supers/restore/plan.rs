@@ -396,6 +396,10 @@ fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
     let is_missing = |line: &&PaidLine| now.paid_lines().binary_search(line).is_err();
     let lines: Vec<PaidLine> = later.paid_lines().iter().filter(is_missing).copied().collect();
     steps.extend(lines.chunks(COMPENSATIONS).map(|lines| Recovery::PaidLines(lines.into())));
+
+    if now.has(Feature::PaidLines) && later.unknown_lines_through() > now.unknown_lines_through() {
+        steps.extend(later.unknown_lines_through().map(Recovery::UnknownLines));
+    }
     steps
 }
 

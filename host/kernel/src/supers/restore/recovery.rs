@@ -34,7 +34,7 @@ use crate::records::sealed_batch::SealedBatch;
 use crate::records::validators::Validator;
 use crate::{
     ChangeSubject, ClusterEvent, Effects, Feature, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
-    RowWrite, SettingChange, State, Super,
+    RoundId, RowWrite, SettingChange, State, Super,
 };
 
 /// One step; see [`Operation::Recover`](crate::Operation::Recover).
@@ -122,6 +122,9 @@ pub enum Recovery {
     /// These lines of compensations are not paid again. Their points come with the balances.
     #[n(30)]
     PaidLines(#[n(0)] Vec<PaidLine>),
+    /// An earlier feature level may have paid any line up to this round.
+    #[n(31)]
+    UnknownLines(#[n(0)] RoundId),
 }
 
 /// The claims of a member since the backup, as one.
@@ -156,6 +159,7 @@ impl Recovery {
             | Self::Corrections(_)
             | Self::Validators(_)
             | Self::PaidLines(_)
+            | Self::UnknownLines(_)
             | Self::Seals(_) => {
                 return None;
             }
@@ -278,6 +282,7 @@ impl State {
                 return self.permit_return(holder.node, decision, fx).is_ok();
             }
             Recovery::PaidLines(lines) => self.add_paid_lines(lines.iter().copied(), fx),
+            Recovery::UnknownLines(through) => self.meta.unknown_lines_through = Some(*through),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {

@@ -32,13 +32,15 @@ impl OtherCluster {
         }
     }
 
-    /// Once the cluster has more nodes of its own, strangers cannot raise this alert.
+    /// Once the cluster has more followers of its own, strangers cannot raise this alert.
     pub(super) fn alert(&self, state: &State) -> Option<Alert> {
         let mut nodes = self.0.lock();
         let has_joined = |node: &NodeId| state.members.contains_key(node) || state.validators.get(node).is_some();
         nodes.retain(|node, (_, last)| last.elapsed() < RETRY_WITHIN && !has_joined(node));
 
-        let (cluster, _) = nodes.values().next().filter(|_| nodes.len() > state.members.len())?;
+        // A timer can bring a list back into the new cluster, so listed members are no sign that it is the right one.
+        let followers = state.members.values().filter(|member| !member.is_listed());
+        let (cluster, _) = nodes.values().next().filter(|_| nodes.len() > followers.take(MAX_NODES).count())?;
         let count = pluralize(&nodes.len(), "node expects", "nodes expect");
         Some(AlertCode::OtherCluster.alert(
             format!("{count} the cluster {cluster} here, but this super runs the new cluster {}", state.meta.cluster),

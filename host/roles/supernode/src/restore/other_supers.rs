@@ -1,11 +1,12 @@
 //! Finds the supers that a stopped one knows, and asks whether their group works.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use config::{Config, PeerAddress, parse_address};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use kernel::{ClusterId, NodeId, State};
+use kernel::{ClusterId, NodeId, State, Super};
 use net::dial::host_port;
 use net::joining::client::SetupClient;
 use net::keys::NodeKey;
@@ -29,9 +30,28 @@ pub(super) fn of_state(state: &State) -> Vec<PeerAddress> {
 
 pub(super) enum GroupState {
     /// The super at this address has a leader.
-    Works { address: String, cluster: ClusterId },
-    /// These supers have answered, and have no leader. The others may be cut off.
-    Down { answered: Vec<NodeId> },
+    Works {
+        address: String,
+        cluster: ClusterId,
+    },
+    Down(Survey),
+}
+
+/// The supers of a group in which none has a leader. Those that did not answer may be cut off.
+pub(super) struct Survey {
+    asked: Vec<PeerAddress>,
+    answered: Vec<NodeId>,
+}
+
+impl Survey {
+    /// The other supers that did not answer, by name. One that the restored state does not know has only its address.
+    pub(super) fn silent(&self, own: NodeId, known: &[Super]) -> Vec<String> {
+        let named = known.iter().map(|other| (other.node, other.display_name()));
+        let asked = self.asked.iter().filter_map(|to| Some((to.key?, host_port(to))));
+
+        let mut seen: BTreeSet<NodeId> = self.answered.iter().copied().chain([own]).collect();
+        named.chain(asked).filter(|(node, _)| seen.insert(*node)).map(|(_, name)| name).collect()
+    }
 }
 
 enum Answer {
@@ -62,7 +82,7 @@ pub(super) async fn ask_all(
             }
         }
 
-        let Some(answer) = answers.next().await else { return GroupState::Down { answered } };
+        let Some(answer) = answers.next().await else { return GroupState::Down(Survey { asked, answered }) };
         match answer {
             Some(Answer::Works { address, cluster }) => return GroupState::Works { address, cluster },
             Some(Answer::NoLeader(node, named)) => {
@@ -95,4 +115,19 @@ async fn ask(key: &NodeKey, to: PeerAddress, backup: &ClusterId, election_end: I
         sleep(RETRY_DELAY).await;
     }
     Some(Answer::Works { address: host_port(&to), cluster })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_super_is_named_even_if_it_is_newer_than_the_backup() {
+        let key = |number| NodeId([number; 32]);
+        let asked = (1..=4).map(|number| pinned(key(number), &format!("s{number}.example:7001")).unwrap()).collect();
+        let survey = Survey { asked, answered: vec![key(3)] };
+
+        let known = Super { node: key(2), name: "super-2".into(), address: "s2.example:7001".into() };
+        assert_eq!(survey.silent(key(1), &[known]), ["super-2", "s4.example:7001"]);
+    }
 }

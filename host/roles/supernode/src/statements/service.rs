@@ -229,6 +229,8 @@ impl StatementsService {
         }
 
         self.compare_history(node, &report).await?;
+        let checked = report.checked;
+        let behind = self.state(move |state| state.is_behind(&node, checked)).await?;
 
         let has_signatures = !report.signatures.is_empty();
         if self.reports.lock().insert(node, report).is_none() {
@@ -240,7 +242,7 @@ impl StatementsService {
         if has_signatures {
             self.seal().await?;
         }
-        Ok(Response::new(pb::AuditReportAnswer {}))
+        Ok(Response::new(pb::AuditReportAnswer { behind }))
     }
 }
 

@@ -252,6 +252,14 @@ impl Work {
         self.running = None;
     }
 
+    /// This is no refusal yet, because the right disk or a newer backup can still bring the rounds back.
+    pub(super) fn show_lost_rounds(&mut self) {
+        if self.report.problem.is_none() {
+            let problem = format!("it has checked round {}, which the supers no longer have", self.report.checked);
+            self.show_problem(problem, false, "tell the supers' operator; they may run on an old copy of their data");
+        }
+    }
+
     fn show_stored_refusal(&mut self, remark: &str) {
         if let Some(Refusal { round, is_difference, .. }) = self.refusal {
             let found = if is_difference { "a difference in" } else { "a gap in history after" };

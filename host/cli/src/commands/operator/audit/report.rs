@@ -1,8 +1,11 @@
 //! The report of an audit, as text and as JSON.
 
+use std::collections::BTreeMap;
+
 use api::view::{PayoutTerms, PayoutView, non_empty};
 use commands::client::printable;
 use commands::text::{Columns, field, pairs, pluralize, time};
+use kernel::MemberNumber;
 use kernel::points::payout::Payout;
 use kernel::replay::audit::Totals;
 use kernel::replay::audit::summary::{Grant, PointFlows, RestoreSummary};
@@ -10,6 +13,9 @@ use node::audit::AuditResult;
 use serde_json::{Value, json};
 
 use crate::commands::operator::payout::price_text;
+
+/// A restore issues points to every node that earned since the backup, and a grant stands out among the largest sums.
+const SHOWN_REISSUED: usize = 20;
 
 pub(super) fn to_json(result: &AuditResult, verdict: &str) -> Value {
     let totals = result.totals;
@@ -60,7 +66,8 @@ fn books_json(result: &AuditResult) -> Value {
 
     json!({
         "from_ms": summary.from_ms, "to_ms": result.to_ms, "points": points,
-        "grants": grants(result).into_iter().map(grant).collect::<Vec<_>>(),
+        "grants": largest_first(&summary.grants).into_iter().map(grant).collect::<Vec<_>>(),
+        "reissued": largest_first(&summary.reissued).into_iter().map(grant).collect::<Vec<_>>(),
         "all_payouts": result.payouts.iter().map(payout).collect::<Vec<_>>(),
         "all_restores": summary.restores.iter().map(restore).collect::<Vec<_>>(),
         "last_statement": statement, "not_derived": reservations(result),
@@ -82,9 +89,8 @@ fn flows(flows: &PointFlows) -> [(&'static str, &'static str, i64); 9] {
     ]
 }
 
-/// The largest first.
-fn grants(result: &AuditResult) -> Vec<&Grant> {
-    let mut grants: Vec<&Grant> = result.summary.grants.values().collect();
+fn largest_first(all: &BTreeMap<MemberNumber, Grant>) -> Vec<&Grant> {
+    let mut grants: Vec<&Grant> = all.values().collect();
     grants.sort_by_key(|grant| std::cmp::Reverse(grant.points));
     grants
 }
@@ -123,15 +129,24 @@ fn books_text(result: &AuditResult) -> String {
     }
     let mut parts = vec![points.text("")];
 
-    let mut receivers = Columns::new(&["grants to", "points", "key"]);
-    for Grant { node, name, points } in grants(result) {
-        receivers.row([field(&non_empty(name)), field(&points.0), node.to_string()]);
-    }
-    parts.extend((!result.summary.grants.is_empty()).then(|| receivers.text("")));
-
+    parts.extend(receivers_text("grants to", &result.summary.grants, usize::MAX));
+    parts.extend(receivers_text("issued again to", &result.summary.reissued, SHOWN_REISSUED));
     parts.extend(result.summary.restores.iter().map(restore_text));
     parts.extend(result.payouts.iter().map(|payout| payout_text(payout, result.summary.derived_points(payout).0)));
     parts.join("\n")
+}
+
+fn receivers_text(heading: &str, all: &BTreeMap<MemberNumber, Grant>, limit: usize) -> Option<String> {
+    let mut receivers = Columns::new(&[heading, "points", "key"]);
+    for Grant { node, name, points } in largest_first(all).into_iter().take(limit) {
+        receivers.row([field(&non_empty(name)), field(&points.0), node.to_string()]);
+    }
+
+    let more = match all.len().saturating_sub(limit) {
+        0 => String::new(),
+        count => format!("and {}; --json lists all\n", pluralize(&count, "other", "others")),
+    };
+    (!all.is_empty()).then(|| receivers.text("") + &more)
 }
 
 fn restore_text(restore: &RestoreSummary) -> String {
