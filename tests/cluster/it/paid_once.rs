@@ -185,6 +185,7 @@ fn a_rejected_folder_is_never_chosen_and_the_audit_names_the_loss() {
     site.run_ok(&words("cluster backup before"));
     fs::write(site.folder.join("wrong.csv"), "f-1,1000000,1,a mistake\n").unwrap();
     site.run_ok(&words("compensate wrong.csv --yes"));
+    site.run_ok(&words("payout close january --yes"));
     running.stop();
 
     site.edit_config("[listen]\n", &format!("[listen]\nadvertise = \"{}\"\n", site.grpc));
@@ -192,7 +193,8 @@ fn a_rejected_folder_is_never_chosen_and_the_audit_names_the_loss() {
         &format!("grpc = \"{}", site.grpc),
         &format!("grpc = \"{}", site.grpc.replace("127.0.0.1", "0.0.0.0")),
     );
-    site.run_ok(&words("cluster restore before --replace --no-previous"));
+    let output = run(&site.folder, &words("cluster restore before --replace --no-previous"));
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("paid again: january"));
     let stored = store::StoppedSuper::read(&site.folder.join("data/super.redb")).unwrap().state;
     assert_eq!(stored.meta.seats[0].holder.address, site.grpc);
 
@@ -221,16 +223,21 @@ fn a_new_cluster_on_an_empty_disk_raises_an_alert_and_deletes_no_backup() {
     let running = site.start();
     site.run_ok(&backup);
     assert_eq!(count(), 1, "a restored cluster is the same one");
+    site.run_ok(&words("cluster backup real"));
 
     fs::remove_file(site.folder.join("node.key.cluster")).unwrap();
     assert!(site.doctor().contains("would create a new cluster"));
     running.kill();
     fs::remove_dir_all(site.folder.join("data")).unwrap();
-    let _running = site.start();
+    let running = site.start();
     until("the alert", || alerts(&site).find("other_cluster"));
 
     for _ in 0..2 {
         assert!(String::from_utf8_lossy(&run(&site.folder, &backup).stderr).contains("of another cluster"));
     }
     assert_eq!(count(), 2);
+
+    running.stop();
+    let output = run(&site.folder, &words("cluster restore real --replace --no-previous"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("of another cluster than the data folder"));
 }

@@ -23,7 +23,7 @@ const WITHOUT_FILES: [&str; 6] = [
 
 const OLD_DISK: [&str; 3] = [
     "was an old copy of the data put back? A payout or a claim of the missing rounds would be paid again",
-    "if the newer data folder exists, stop the supers, and put it back; restore a newer backup with --no-previous",
+    "if the newer data folder exists, stop the supers, and put it back; or else restore a newer backup with --no-previous",
     "otherwise compare `pingward payout list` with the payouts that you have exported",
 ];
 
@@ -127,7 +127,12 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     lines.extend(report.lost.iter().flat_map(|kind| kind_lines(kind, length)));
     lines.push("  the rounds after that state, with their strikes and uptime".into());
     match report.recovered_until_ms {
-        Some(until_ms) => lines.push(format!("  all that came after {}, where the super's files end", time(until_ms))),
+        Some(until_ms) => {
+            lines.push(format!("  all that came after {}, where the super's files end", time(until_ms)));
+            lines.push(
+                "  any payout after that time, as with an old copy of a disk; its points would be paid again".into(),
+            );
+        }
         None if has_used_files(report) => {
             lines.push("  all that neither that state nor the previous data folder has".into())
         }

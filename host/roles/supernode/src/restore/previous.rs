@@ -61,7 +61,13 @@ pub(super) fn read_previous(
     warnings: &mut Vec<String>,
 ) -> Result<Option<SurvivingFiles>, RestoreError> {
     match previous {
-        Previous::None => Ok(None),
+        Previous::None => {
+            // The operator may reject the folder because it is unreadable.
+            if let Ok(rejected) = read_files(data_dir, &mut Vec::new()) {
+                warnings.extend(rejection_warning(backup, &rejected.state));
+            }
+            Ok(None)
+        }
         Previous::Folder(folder) => {
             if let Some(nested) = old_folders::nested_in(folder, data_dir) {
                 warnings.push(format!("{} may be newer than the given folder, and was not used", nested.display()));
@@ -86,6 +92,24 @@ pub(super) fn read_previous(
             Ok(None)
         }
     }
+}
+
+/// What an operator may overlook when rejecting a state.
+fn rejection_warning(backup: &State, rejected: &State) -> Option<String> {
+    let incarnations = |state: &State| [state.ancestors(), &[state.meta.cluster.genesis]].concat();
+    let of_backup = incarnations(backup);
+    if !incarnations(rejected).iter().any(|genesis| of_backup.contains(genesis)) {
+        return Some(format!(
+            "the backup is of another cluster than the data folder, which has {}; if it is the wrong file, do not start \
+             this super, and restore the right one",
+            rejected.meta.cluster
+        ));
+    }
+
+    let lost = rejected.payouts.values().filter(|payout| backup.same_payout(payout).is_none());
+    let names: Vec<&str> = lost.map(|payout| payout.name.as_str()).collect();
+    (!names.is_empty())
+        .then(|| format!("these payouts are undone, so their points can be paid again: {}", names.join(", ")))
 }
 
 fn read_files(folder: &Path, warnings: &mut Vec<String>) -> Result<StoppedSuper, String> {
