@@ -54,7 +54,7 @@ impl PausedCompiler {
     }
 
     fn starts(&self) -> u64 {
-        self.0.metadata().unwrap().len()
+        self.0.metadata().map_or(0, |file| file.len())
     }
 }
 

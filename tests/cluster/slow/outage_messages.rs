@@ -97,8 +97,10 @@ fn a_large_outage_is_one_alert_and_one_end_also_across_a_restart() {
     std::fs::write(site.folder.join("list.csv"), list).unwrap();
     site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
     site.run_ok(&["cluster", "page", "--group-by", "provider"]);
-    let up = || get(&site.api, "/v1/nodes?state=up&list=default")["nodes"].as_array().unwrap().len();
-    until("all members", || (up() == 80).then_some(()));
+    until("all members to pass in a round", || {
+        let page = get(&site.api, "/v1/nodes?list=default");
+        page["nodes"].as_array()?.iter().all(|node| node["presence"] == "up").then_some(())
+    });
 
     let messages = || Vec::from_iter(heard(&site.folder).into_iter().filter(|text| text.contains("large outage")));
     std::fs::rename(files.join("host1"), files.join("gone")).unwrap();
@@ -113,5 +115,5 @@ fn a_large_outage_is_one_alert_and_one_end_also_across_a_restart() {
     std::fs::rename(files.join("gone"), files.join("host1")).unwrap();
     wait_for_rounds(&site.api, 8);
     let all = until("the end", || Some(messages()).filter(|all| all.len() > 1));
-    assert!(all.len() == 2 && all[1].contains("now it is over"), "{all:?}");
+    assert!(all.len() == 2 && all[1].contains(": over; it began as a large outage"), "{all:?}");
 }

@@ -37,7 +37,8 @@ fn an_option_conflicts_with_all_that_excludes_its_requirement() {
             let definition = format!("{option:?}");
             let is_required = |other: &&clap::Arg| definition.contains(&format!("(IsPresent, {:?})", other.get_id()));
 
-            for required in command.get_arguments().filter(is_required) {
+            // The options for signing offline also apply to a request that is sent.
+            for required in command.get_arguments().filter(is_required).filter(|it| it.get_id() != "sign_only") {
                 requirements += 1;
                 let waiving =
                     command.get_arguments().filter(|other| conflict(required, *other) && !conflict(option, *other));

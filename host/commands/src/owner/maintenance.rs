@@ -67,7 +67,7 @@ enum Change {
     /// End a window early, or cancel a planned one; the unused time returns to the quota
     #[command(visible_alias = "cancel", mut_arg("owned_node", OwnerOptions::allow_several))]
     End {
-        /// Start of the window; the default is the active window, or else the next one
+        /// Start of the window; the default is the active window, or else the next one of a single or named node
         #[arg(long, value_name = "TIME", value_parser = time_ms)]
         start: Option<u64>,
         #[command(flatten)]
@@ -164,10 +164,9 @@ impl<'a> Selection<'a> {
         }
 
         let next = |owner: &Owner<'_>| owner.detail.as_ref().and_then(|detail| detail.maintenance.clone());
-        let windows: Vec<MaintenanceWindow> = self.owners.iter().filter_map(next).collect();
-        self.owners.retain(|owner| next(owner).is_some_and(|window| may_end(&window, &windows, start_ms)));
+        self.owners.retain(|owner| next(owner).is_some_and(|window| may_end(&window, start_ms)));
         if self.owners.is_empty() {
-            let hint = "`pingward maintenance` lists the windows";
+            let hint = "`pingward maintenance` lists the windows; cancel a planned one with --start or --node";
             return Err(Failure::new("none of this owner's nodes has a window to end", hint));
         }
         Ok(())
@@ -185,21 +184,19 @@ impl<'a> Selection<'a> {
         let results = Results {
             heading: "maintenance",
             cell: |answer| decode::<MaintenanceView>(answer).map(|answer| summary_text(&answer)),
-            hint: "the others have the change, and a node with an overlap has a window already; repeat the command for \
-                   the rest, with --node",
+            hint: "the others have the change; correct the causes, and repeat the command for these nodes, with --node",
         };
         self.requests.send(&nodes, payload, results).await
     }
 }
 
-/// Whether `maintenance end` concerns a node with this next window. `all` has the next window of each node. While any
-/// is active, the planned windows of the other nodes stay.
-fn may_end(window: &MaintenanceWindow, all: &[MaintenanceWindow], start_ms: Option<u64>) -> bool {
+/// Whether `maintenance end` concerns a node with this next window. A repeated command must not cancel the planned windows
+/// of other nodes.
+fn may_end(window: &MaintenanceWindow, start_ms: Option<u64>) -> bool {
     match start_ms {
         // A node's later windows are unknown here, so the super decides.
         Some(start_ms) => window.start_ms <= start_ms,
-        None if all.iter().any(MaintenanceWindow::is_active) => window.is_active(),
-        None => true,
+        None => window.is_active(),
     }
 }
 
@@ -259,11 +256,11 @@ mod tests {
         let window = |start_ms, status: &'static str| MaintenanceWindow { start_ms, end_ms: 99, status: status.into() };
         let all = [window(1, "active"), window(50, "planned")];
         let ends = |all: &[MaintenanceWindow], start_ms| -> Vec<bool> {
-            all.iter().map(|window| may_end(window, all, start_ms)).collect()
+            all.iter().map(|window| may_end(window, start_ms)).collect()
         };
 
         assert_eq!(ends(&all, None), [true, false]);
-        assert_eq!(ends(&all[1..], None), [true]);
+        assert_eq!(ends(&all[1..], None), [false]);
         assert_eq!(ends(&all, Some(1)), [true, false]);
     }
 

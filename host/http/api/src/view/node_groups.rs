@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use kernel::checks::CheckMode;
+use kernel::members::outages::OutageCause;
 use kernel::members::{Member, labels};
 use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{NodeId, State};
@@ -102,6 +103,8 @@ pub struct GroupTally {
     pub expected: u64,
     /// The confirmed outages of those members. A round without a result neither adds nor removes one.
     pub confirmed: Vec<OutageStart>,
+    /// Number of the confirmed outages that a ban has caused.
+    pub banned: u64,
 }
 
 impl GroupTally {
@@ -120,6 +123,8 @@ impl GroupTally {
         if state.is_active(node, member, condition, state.meta.settled_ms) {
             self.expected += 1;
             self.confirmed.extend(start.filter(|_| member.confirmed_outage().is_some()));
+            self.banned +=
+                u64::from(outage.and(member.confirmed_outage()).is_some_and(|it| it.cause == OutageCause::Banned));
         }
     }
 

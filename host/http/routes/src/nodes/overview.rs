@@ -43,7 +43,7 @@ pub struct PageNodes {
     pub groups: Vec<NodeGroup>,
     /// Number of all groups.
     pub groups_total: u64,
-    /// Up to 5 groups that are `degraded` or `down`, and have several members that fail or get no traffic. Those with the
+    /// Up to 5 groups that are `degraded`, `down` or mostly idle, and have several members that fail or get no traffic. Those with the
     /// most such members come first.
     pub troubled_groups: Vec<NodeGroup>,
     /// Number of all such groups.
@@ -243,9 +243,10 @@ impl Tally {
 /// The groups that explain the troubles of the network, the worst first.
 fn troubled_groups(groups: &[NodeGroup]) -> Vec<NodeGroup> {
     let is_troubled = |group: &&NodeGroup| {
-        group.value.is_some()
-            && group.troubled() > 1
-            && matches!(group.health, HealthState::Degraded | HealthState::Down)
+        let is_unhealthy = matches!(group.health, HealthState::Degraded | HealthState::Down);
+        // A repaired group is healthy unless checks are enforced, although its nodes are still banned.
+        let is_mostly_idle = 2 * group.idle > group.conditions.up;
+        group.value.is_some() && group.troubled() > 1 && (is_unhealthy || is_mostly_idle)
     };
     let mut troubled: Vec<NodeGroup> = groups.iter().filter(is_troubled).cloned().collect();
     troubled.sort_by_key(|group| Reverse(group.troubled()));

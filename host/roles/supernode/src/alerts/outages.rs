@@ -46,6 +46,8 @@ struct Part {
     group: Option<GroupCount>,
     expected: u64,
     failing: u64,
+    /// The failing nodes that served until they were banned.
+    banned: u64,
     /// These two also count the nodes that have been down for so long that they are no longer expected.
     up: u64,
     total: u64,
@@ -59,7 +61,15 @@ impl Part {
     fn new(tally: &GroupTally, group: Option<GroupCount>) -> Self {
         let failing = tally.confirmed.len() as u64;
         let since_ms = OutageStart::of_most(&tally.confirmed);
-        Self { group, expected: tally.expected, failing, up: tally.counts.up, total: tally.counts.total(), since_ms }
+        Self {
+            group,
+            expected: tally.expected,
+            failing,
+            banned: tally.banned,
+            up: tally.counts.up,
+            total: tally.counts.total(),
+            since_ms,
+        }
     }
 
     fn all(state: &State) -> Parts {
@@ -94,7 +104,8 @@ impl Part {
     }
 
     fn text(&self) -> String {
-        let since = since_clause(self.since_ms);
+        let cause = if 2 * self.banned > self.failing { ", because of bans" } else { "" };
+        let since = since_clause(self.since_ms) + cause;
         match &self.group {
             Some(group) => format!("{group}{since}"),
             None if self.has_few_failures() => format!("{} of {} nodes are up", self.up, self.total),
@@ -161,7 +172,10 @@ impl LargeOutage {
         } else {
             format!("large outage: {}", texts.join("; "))
         };
-        let hint = hint(&groups, parts.len() > 1);
+
+        // The bans outlast the repair, so the hint still names the group then.
+        let recovered: Vec<&GroupCount> = self.parts.keys().filter_map(|key| parts.get(key)?.group.as_ref()).collect();
+        let hint = hint(if failing.is_empty() { &recovered } else { &groups }, parts.len() > 1);
         AlertCode::LargeOutage.alert(summary, hint).about(&self.about)
     }
 }

@@ -126,16 +126,19 @@ impl OpenAlerts {
                 return true;
             }
 
-            let note = match leader {
-                _ if is_of_each_super(&open.code) => "",
+            let summary = &open.summary;
+            let text = match leader {
+                _ if is_of_each_super(&open.code) => summary.clone(),
                 // Its summary has numbers, which would read like those of now.
-                Leader::This if code == Some(AlertCode::LargeOutage) => "; that was its beginning, and now it is over",
-                Leader::This => "",
+                Leader::This if code == Some(AlertCode::LargeOutage) => format!("over; it began as a {summary}"),
+                Leader::This => summary.clone(),
                 // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
-                Leader::Other => "; another super leads now, and sends its own alert if the problem lasts",
+                Leader::Other => {
+                    format!("{summary}; another super leads now, and sends its own alert if the problem lasts")
+                }
                 Leader::Unknown => return true,
             };
-            changes.push(open.change(Kind::Resolved, format!("{}{note}", open.summary)));
+            changes.push(open.change(Kind::Resolved, text));
             false
         });
 

@@ -7,8 +7,15 @@ use crate::test_cluster::TestCluster;
 
 /// A network of 20 providers with `size` nodes each. The first providers have these numbers of failing nodes.
 fn parts(size: u64, failing: &[u64]) -> Parts {
-    let part =
-        |group, total, failing| Part { group, expected: total, failing, up: total - failing, total, since_ms: None };
+    let part = |group, total, failing| Part {
+        group,
+        expected: total,
+        failing,
+        banned: 0,
+        up: total - failing,
+        total,
+        since_ms: None,
+    };
     let mut parts = Parts::from([(NETWORK.to_owned(), part(None, 20 * size, failing.iter().sum()))]);
     for (number, failing) in failing.iter().copied().enumerate() {
         let value = format!("host{number}");
@@ -42,7 +49,7 @@ fn a_group_has_one_alert_until_it_has_recovered_for_some_rounds() {
 
     assert_eq!(play(watch, &parts(500, &[51]), 12), "111111111111");
     assert_eq!(play(watch, &parts(500, &[0]), 9), "111111111");
-    assert!(watch.is_ending(&watch.alerts[0]));
+    assert!(watch.is_ending(&watch.alerts[0]) && watch.alerts[0].hint.contains("bans lift --label provider=host0"));
     assert_eq!(play(watch, &parts(500, &[500]), 1), "1");
     assert!(!watch.is_ending(&watch.alerts[0]));
     assert_eq!(play(watch, &parts(500, &[50]), 11), "11111111100");
@@ -139,4 +146,17 @@ fn the_alert_has_the_time_at_which_most_of_the_group_failed() {
     let alerts = settle(&mut cluster);
     assert_eq!(alerts[0].summary, format!("large outage: provider Host7: 0 of 20 up (since {since})"));
     assert_eq!(OutageWatch::default().update(&cluster.state), alerts, "a super that starts agrees at once");
+}
+
+#[test]
+fn the_alert_says_if_bans_are_its_cause() {
+    let mut cluster = TestCluster::new(Settings::default(), 100);
+    cluster.settle(0);
+    assert!(cluster.operate(Operation::BanNodes { nodes: cluster.nodes[..20].to_vec(), rounds: 50 }));
+    for _ in 0..4 {
+        cluster.settle(0);
+    }
+
+    let alerts = OutageWatch::default().update(&cluster.state);
+    assert!(alerts[0].summary.ends_with("because of bans"), "{alerts:?}");
 }
