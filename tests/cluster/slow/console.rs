@@ -6,7 +6,7 @@ mod decisions;
 mod history;
 mod owners;
 mod proxy;
-mod tab;
+pub mod tab;
 mod visitors;
 
 use std::path::Path;

@@ -10,6 +10,8 @@ use cluster::kit::{
 };
 use serde_json::Value;
 
+use crate::console::tab::Tab;
+
 const CHECKS: &str = "mode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\nconfig = { path = \"/status\" }\n";
 const HOOK: &str = "[notify]\naudience = \"people\"\ncommand = [\"tee\", \"-a\", \"heard\"]\n";
@@ -106,6 +108,11 @@ fn a_large_outage_is_one_alert_and_one_end_also_across_a_restart() {
     std::fs::rename(files.join("host1"), files.join("gone")).unwrap();
     until("the alert", || messages().pop());
     until("the group in `status`", || site.run_ok(&["status", "--config", "node.toml"]).find("host1: 0 of 20 up"));
+    if let Some(mut tab) = Tab::start() {
+        tab.open(&site.api, "");
+        tab.see(".groups.troubled", "0 of 20 up");
+        tab.wait_for("document.querySelector('.groups.troubled').getBoundingClientRect().bottom < innerHeight");
+    }
 
     running.stop();
     let _running = site.start();
