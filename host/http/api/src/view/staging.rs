@@ -89,7 +89,7 @@ impl Rehearsed {
         };
         let ban = match self.reached_ban {
             Some(true) => ", with a ban",
-            Some(false) => ", in which nobody was banned",
+            Some(false) => ", which ended before any ban; try one with `pingward policy test`",
             None => "",
         };
         format!("on {simulated}{past}{ban}")

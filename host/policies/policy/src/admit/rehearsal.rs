@@ -32,6 +32,10 @@ const HEALTHY_ROW: usize = 1;
 const DOWN_ROW: usize = 0;
 /// Most rounds of the run in which a member stays down until it is banned.
 const OUTAGE_ROUNDS: u64 = 32_768;
+/// Most policies ban within this many rounds. An interpreter on a busy machine needs longer for them, and gets the time
+/// limit [`SLOW_FACTOR`] times.
+const USUAL_BAN_ROUNDS: u64 = 256;
+const SLOW_FACTOR: u32 = 5;
 /// Rounds that follow the ban, and those of the whole run of a reward policy.
 const RETURN_ROUNDS: u64 = 16;
 /// The other member of that run is down for this many rounds, which by default suspends it.
@@ -72,14 +76,14 @@ pub struct RehearsalResult {
 }
 
 impl SyntheticRehearsal<'_> {
-    /// Runs the policy with healthy members, and then with outages. In each part, no call starts after `time`. Slots that
-    /// decide no rounds have no rehearsal.
+    /// Runs the policy with healthy members, and then with outages. `time` limits each part, except for the first rounds
+    /// of an outage. Slots that decide no rounds have no rehearsal.
     pub fn run(&self, time: Duration) -> RehearsalResult {
         let mut result =
             RehearsalResult { reached_ban: (self.slot == Slot::Ban).then_some(false), ..Default::default() };
         if Slot::OF_ROUNDS.contains(&self.slot) {
             let fault = self.run_healthy(Instant::now() + time, &mut result.rounds);
-            result.fault = fault.or_else(|| self.run_outages(Instant::now() + time, &mut result));
+            result.fault = fault.or_else(|| self.run_outages(time, &mut result));
         }
         result
     }
@@ -96,14 +100,16 @@ impl SyntheticRehearsal<'_> {
 
     /// The first member stays down until it is banned, and then returns. The second is down for a few rounds. As in a
     /// cluster, each round gets the strikes and standings of the one before.
-    fn run_outages(&self, deadline: Instant, result: &mut RehearsalResult) -> Option<RehearsalFault> {
+    fn run_outages(&self, time: Duration, result: &mut RehearsalResult) -> Option<RehearsalFault> {
         let classes: Vec<u32> =
             self.classes.iter().copied().cycle().chain([0; FEW_MEMBERS]).take(FEW_MEMBERS).collect();
         let interval_ms = self.settings.interval_ms;
         let mut before = self.inputs(&classes, |_| false);
         let mut last_round = if self.slot == Slot::Ban { OUTAGE_ROUNDS } else { RETURN_ROUNDS };
 
-        for round in (1..).take_while(|_| Instant::now() < deadline) {
+        let began = Instant::now();
+        let time_limit = |round| if round <= USUAL_BAN_ROUNDS { time * SLOW_FACTOR } else { time };
+        for round in (1..).take_while(|round| began.elapsed() < time_limit(*round)) {
             let is_down = |at| at == 0 && result.reached_ban != Some(true) || at == 1 && round <= SHORT_OUTAGE_ROUNDS;
             let mut inputs = self.inputs(&classes, is_down);
             inputs.members.strikes = before.members.strikes;
