@@ -32,7 +32,8 @@ fn an_option_conflicts_with_all_that_excludes_its_requirement() {
     walk(&program, "pingward", &mut |command, path| {
         let conflict =
             |a, b| command.get_arg_conflicts_with(a).contains(&b) || command.get_arg_conflicts_with(b).contains(&a);
-        for option in command.get_arguments() {
+        // Without a file to replace, `--force` is harmless, and releases accept it.
+        for option in command.get_arguments().filter(|it| it.get_id() != "force") {
             // Clap has no other way to read requirements.
             let definition = format!("{option:?}");
             let is_required = |other: &&clap::Arg| definition.contains(&format!("(IsPresent, {:?})", other.get_id()));

@@ -31,7 +31,7 @@ pub struct Accounts {
     #[arg(long, value_name = "FILE|-", conflicts_with_all = ["after", "before", "limit"])]
     csv: Option<PathBuf>,
     /// Replace an existing file
-    #[arg(long, requires = "csv", conflicts_with_all = ["after", "before", "limit"])]
+    #[arg(long, requires = "csv")]
     force: bool,
     /// Show only entries since this time: a date in UTC, or a time such as 2026-01-31T12:00:00Z
     #[arg(long, alias = "since", value_name = "TIME", value_parser = time_text)]
