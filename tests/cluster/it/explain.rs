@@ -1,9 +1,8 @@
-//! A node that hangs is warned early, and its owner can read and reproduce the reasons of its ban.
+//! A node that stops answering is warned early, and its owner can read and reproduce the reasons of its ban.
 
 use cluster::kit::strikes::{LONG_BAN, kill_until};
 use cluster::kit::{Site, get, repository_file, run_err, run_ok, stretched, until, wait_until_paid};
-use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[test]
 fn a_ban_is_foreseen_explained_and_derived_again_offline() {
@@ -12,6 +11,9 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let running = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
     let victim_site = Site::of_follower(folder.path(), "victim", &site);
+    let broken = victim_site.folder.join("broken");
+    let health_command = json!(["test", "!", "-e", broken]);
+    victim_site.add_config(&format!("health_command = {health_command}\nhealth_interval_ms = 200\n"));
     let victim = victim_site.start();
     wait_until_paid(&site.api, "steady");
     let member = wait_until_paid(&site.api, "victim");
@@ -22,15 +24,16 @@ fn a_ban_is_foreseen_explained_and_derived_again_offline() {
     let limits = format!("warned {warned}, suspended {suspended} and banned {banned}.");
     until("the thresholds", || explain(&["steady"]).contains(&limits).then_some(()));
 
-    // The stopped process reads its statuses when it continues.
-    victim.signal(Signal::STOP);
+    // An unhealthy follower still reads its statuses. A stopped process would discard them after a long pause.
+    std::fs::write(&broken, "").unwrap();
     until("the warning", || {
         let events = run_ok(folder.path(), &["events", "--kinds", "warning", "--api", &site.api]);
         events.lines().any(|line| line.contains("victim") && line.contains("if it stays away it is")).then_some(())
     });
-    victim.signal(Signal::CONT);
     victim.wait_for_line("the warning in the follower's log", |line| line.contains("if it stays away it is"));
+    std::fs::remove_file(&broken).unwrap();
     until("the end of the warning", || get(&site.api, &route)["warning"].is_null().then_some(()));
+
     kill_until(&site.api, &victim_site, victim, |member| member["standing"] == "banned");
     let text = explain(&["victim"]);
     for words in ["victim is banned", "The node was down.", "super-1", "ban-strikes", "banned, with 5 strikes"] {

@@ -151,7 +151,8 @@ fn paused_follower_logs_the_pause_and_recovers() {
     let process = follower.start();
     wait_until_paid_again(&site.api, "sleeper");
     process.signal(Signal::STOP);
-    wait_for_rounds(&site.api, 4);
+    // The first round may be almost over, and the follower expects to sleep through another one.
+    wait_for_rounds(&site.api, 6);
     process.signal(Signal::CONT);
     let line = process.wait_for_line("that it slept", |line| line.contains("this machine slept"));
     assert!(line.contains("slept=\""), "{line}");
