@@ -34,8 +34,8 @@ pub(crate) fn run(Options { few, many }: &Options) -> Result<bool> {
     let mut bounded = Vec::new();
     let mut failures = Vec::new();
     for kind in kinds::all() {
-        match measure(&kind, &small).and_then(|small_us| Ok((small_us, measure(&kind, &large)?))) {
-            Ok((small_us, large_us)) => {
+        match measure(&kind, [&small, &large]) {
+            Ok([small_us, large_us]) => {
                 let ratio = large_us / small_us;
                 let note = if kind.reach == Reach::All { "  may read all members" } else { "" };
                 println!("{:<24}{small_us:>12.2}{large_us:>12.2}{ratio:>8.2}{note}", kind.name);
@@ -51,14 +51,15 @@ pub(crate) fn run(Options { few, many }: &Options) -> Result<bool> {
     Ok(print_target(&format!("the highest ratio, of {name}"), ratio, MAX_RATIO, "x"))
 }
 
-/// The median time of a kind, µs.
-fn measure(kind: &Kind, start: &Network) -> Result<f64> {
-    let mut network = start.copy();
-    let mut times = Samples::default();
+/// The median time of a kind in each network, µs. The networks take turns, because the speed of a machine varies.
+fn measure(kind: &Kind, starts: [&Network; 2]) -> Result<[f64; 2]> {
+    let mut runs = starts.map(|start| (start.copy(), Samples::default()));
     for turn in 0..TURNS {
-        network.turn = turn;
-        let command = (kind.prepare)(&mut network).context("preparing the command")?;
-        times.time(|| network.apply(&command))?;
+        for (network, times) in &mut runs {
+            network.turn = turn;
+            let command = (kind.prepare)(network).context("preparing the command")?;
+            times.time(|| network.apply(&command))?;
+        }
     }
-    Ok(times.ms(50) * 1_000.0)
+    Ok(runs.map(|(_, times)| times.ms(50) * 1_000.0))
 }

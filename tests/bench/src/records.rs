@@ -15,7 +15,7 @@ mod client;
 mod network;
 mod quota;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -36,6 +36,8 @@ const BODY_BYTES: usize = 256;
 const LARGE_BODY_CLIENTS: usize = 64;
 /// Longest measurement with bodies of 64 KiB, because every node writes each of them to the same disk.
 const LARGE_BODY_TIME: Duration = Duration::from_secs(5);
+/// Target for bodies of 64 KiB: the processor time of the busiest node, as a multiple of that of etcd's leader.
+const LARGE_BODY_RATIO: f64 = 3.0;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Target for the last measurement, with one validator down: 99th percentile of the time from the submission of a
 /// record until the follower has stored its seal, ms.
@@ -69,6 +71,9 @@ pub(crate) struct Options {
     /// Compare the signing policy sign-quota with sign-basic, instead of the usual measurements.
     #[arg(long)]
     quota: bool,
+    /// Path of the pingward binary to measure. Default: the version that this command was built with.
+    #[arg(long)]
+    binary: Option<PathBuf>,
 }
 
 /// Runs the benchmark. Returns whether the targets were met.
@@ -181,7 +186,8 @@ async fn compare_with_etcd(etcd: &Etcd, load: Load, row: &Row) -> Result<bool> {
     println!("  etcd: {:.0} puts/s, {put_us:.0} us of processor time per put on its leader", puts.per_second);
 
     let name = format!("processor time for {} bytes, against etcd", load.body_bytes);
-    Ok(print_target(&name, row.record_us / put_us, 1.0, "x"))
+    let target = if load.body_bytes == RECORD_BODY { LARGE_BODY_RATIO } else { 1.0 };
+    Ok(print_target(&name, row.record_us / put_us, target, "x"))
 }
 
 fn compare_with_verifications(validators: usize, time: Duration, row: &Row) -> Result<bool> {

@@ -38,21 +38,23 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) async fn start(folder: &Path, options: &Options) -> Result<Self> {
-        let supers = SuperProcess::group(None, folder, ROUND_MS, options.supers)?;
+        let binary = options.binary.as_deref();
+        let supers = SuperProcess::group(binary, folder, ROUND_MS, options.supers)?;
         let first = supers.first().context("no super")?;
         let status = first.json("/v1/status")?;
         let cluster = status.get("cluster").and_then(Value::as_str).context("no `cluster` in /v1/status")?.to_owned();
 
         let mut validators = Vec::new();
         for number in 1..=options.validators {
-            let validator = StoringNode::start(folder, "validator", number, &supers)?;
+            let validator = StoringNode::start(binary, folder, "validator", number, &supers)?;
             let status = validator.json("/v1/status")?;
             let body = json!({ "node": status.get("node"), "address": validator.site.grpc }).to_string();
             retry("a validator to be added", || first.send("/v1/validators", &body))?;
             validators.push(validator);
         }
 
-        let followers = (1..=options.followers).map(|number| StoringNode::start(folder, "follower", number, &supers));
+        let followers =
+            (1..=options.followers).map(|number| StoringNode::start(binary, folder, "follower", number, &supers));
         let followers = followers.collect::<Result<Vec<_>>>()?;
 
         let network = Self { supers, validators, followers, cluster };
@@ -150,7 +152,7 @@ struct StoringNode {
 }
 
 impl StoringNode {
-    fn start(folder: &Path, role: &str, number: usize, supers: &[SuperProcess]) -> Result<Self> {
+    fn start(binary: Option<&Path>, folder: &Path, role: &str, number: usize, supers: &[SuperProcess]) -> Result<Self> {
         let site = Site::new(folder, &format!("{role}-{number}"));
         let addresses: Vec<String> = supers.iter().map(|node| node.grpc.to_string()).collect();
         site.configure(role, &addresses);
@@ -159,7 +161,7 @@ impl StoringNode {
         site.add_config("[records]\nkeep_bytes = 0\n");
 
         let rest: SocketAddr = site.api.trim_start_matches("http://").parse()?;
-        let mut process = run_node(None, &site.folder)?;
+        let mut process = run_node(binary, &site.folder)?;
         process.wait_until("a node to start", || call(rest, "GET", "/v1/status", &[], "").is_ok())?;
         Ok(Self { site, rest, process })
     }
