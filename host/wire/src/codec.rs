@@ -56,6 +56,8 @@ impl<Out: Message> Encoder for Writer<Out> {
     type Error = Status;
 
     fn encode(&mut self, item: Out, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        // A buffer that grows field by field would copy a large message several times.
+        buffer.reserve(item.encoded_len());
         item.encode(buffer).map_err(|error| Status::internal(error.to_string()))
     }
 

@@ -3,6 +3,7 @@
 //! Invariant: a value that this module returns is well-formed and within its limits. The receiver must still verify its
 //! digests and signatures.
 
+mod open_batch;
 mod search;
 mod signing;
 
@@ -18,6 +19,7 @@ use kernel::records::sealed_batch::{Proofs, SealedBatch, SealedRecord};
 use kernel::records::times::SignedTime;
 use kernel::{Digest, Genesis, LogIndex, NodeId, Signature};
 use minicbor::{Decode, Encode};
+pub use open_batch::OpenBatch;
 pub use search::{
     RecordQuery, SearchPage, read_search_answer, read_search_request, write_search_answer, write_search_request,
 };
@@ -198,7 +200,7 @@ pub fn write_forwarded_records(from: &ForwardedRecords) -> pb::ForwardRecords {
     pb::ForwardRecords {
         call: from.call,
         forward: encode(&from.forward),
-        records: from.records.iter().map(|record| to_bytes_sized(record, record.size_hint())).collect(),
+        records: from.records.iter().map(|record| to_bytes_sized(record, record.size_hint()).into()).collect(),
     }
 }
 

@@ -4,6 +4,7 @@ use kernel::base::plain;
 use kernel::points::statement::{SignedStatement, Statement};
 use kernel::replay::audit::OPEN_STATEMENTS;
 use kernel::{Digest, LogIndex, RoundId, Signature};
+use prost::bytes::Bytes;
 
 use crate::message::Malformed;
 use crate::pb;
@@ -44,11 +45,11 @@ pub struct AuditReport {
 
 /// Writes a row of history.
 pub fn write_row((index, row): (LogIndex, Vec<u8>)) -> pb::StoredRow {
-    pb::StoredRow { index: index.0, row }
+    pb::StoredRow { index: index.0, row: row.into() }
 }
 
 /// Reads a row of history. The store checks its contents.
-pub fn read_row(from: pb::StoredRow) -> (LogIndex, Vec<u8>) {
+pub fn read_row(from: pb::StoredRow) -> (LogIndex, Bytes) {
     (LogIndex(from.index), from.row)
 }
 
@@ -60,7 +61,8 @@ pub fn write_start(from: AuditStart) -> pb::AuditStart {
 /// Reads the state from which a validator starts.
 pub fn read_start(from: pb::AuditStart) -> Result<AuditStart, Malformed> {
     let sealed = (!from.sealed.is_empty()).then(|| decode(&from.sealed, "an invalid statement")).transpose()?;
-    Ok(AuditStart { state: from.state.map(read_row), sealed })
+    let state = from.state.map(read_row).map(|(index, row)| (index, row.into()));
+    Ok(AuditStart { state, sealed })
 }
 
 pub fn read_component_request(from: &pb::AuditComponentRequest) -> Result<Digest, Malformed> {

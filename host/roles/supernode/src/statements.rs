@@ -17,6 +17,7 @@ use wire::statements::AuditReport;
 
 use crate::group::Group;
 
+mod pages;
 pub mod service;
 
 /// A running validator reports within this time after a super's group has begun to work, because it tries to connect every ten seconds.

@@ -348,7 +348,10 @@ impl SuperStreams {
                 ToValidator::LargePolicy { digest, component, config, wasi_answers } => {
                     self.signer.spawn(Arc::clone(&loader).prepare_large(digest, component, config, wasi_answers));
                 }
-                ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
+                ToValidator::Batch(open) => {
+                    let (batch, contents) = Arc::unwrap_or_clone(open).into_parts();
+                    self.signer.judge(batch, contents);
+                }
                 ToValidator::BecomeCollector { batch, attempt } => {
                     let signer = self.signer.clone();
                     let out = out.clone();

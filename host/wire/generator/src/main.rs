@@ -20,6 +20,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
         // Each follower has a queue of messages, whose slots have the size of the largest one.
         .boxed(".pingward.v1.Own.state")
+        // These carry the bodies of records. They are read without a copy, and messages to several nodes share them.
+        .bytes(".pingward.v1.ForwardRecords.records")
+        .bytes(".pingward.v1.ToValidator.Batch.contents")
+        .bytes(".pingward.v1.StoredRow.row")
         .build_transport(false)
         .codec_path("crate::codec::Codec")
         .out_dir(folder.path())

@@ -2938,8 +2938,8 @@ pub struct ForwardRecords {
     #[prost(bytes = "vec", tag = "2")]
     pub forward: ::prost::alloc::vec::Vec<u8>,
     /// The records, in the order of the forward.
-    #[prost(bytes = "vec", repeated, tag = "3")]
-    pub records: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderedRecords {
@@ -3141,8 +3141,8 @@ pub mod to_validator {
     pub struct Batch {
         #[prost(bytes = "vec", tag = "1")]
         pub batch: ::prost::alloc::vec::Vec<u8>,
-        #[prost(bytes = "vec", tag = "2")]
-        pub contents: ::prost::alloc::vec::Vec<u8>,
+        #[prost(bytes = "bytes", tag = "2")]
+        pub contents: ::prost::bytes::Bytes,
     }
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Lead {
@@ -5236,8 +5236,8 @@ pub struct StoredRow {
     /// Log index.
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    #[prost(bytes = "vec", tag = "2")]
-    pub row: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub row: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditStartRequest {

@@ -1,21 +1,22 @@
 //! The messages on a validator's stream to a super.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use kernel::base::cbor::Codec as _;
 use kernel::base::limits::OPEN_BATCHES;
 use kernel::policies::decide::LimitSettings;
 use kernel::policies::decide::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::copies::Holdings;
-use kernel::records::order::{Batch, BatchContents};
+use kernel::records::order::Batch;
 use kernel::records::seal::Seal;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::{Evidence, Validators};
 use kernel::{Digest, FeatureLevel, LogIndex};
 
 use super::{
-    TEXT_BYTES, check_error, check_name, decode, encode, read_digest, read_holdings, read_rejection, write_holdings,
+    OpenBatch, TEXT_BYTES, check_error, check_name, decode, encode, read_digest, read_holdings, read_rejection,
+    write_holdings,
 };
 use crate::message::Malformed;
 use crate::pb;
@@ -117,7 +118,7 @@ pub enum ToValidator {
     /// Like [`Self::Policy`], with the digest of a component that would hold up the batches on this stream.
     LargePolicy { digest: Digest, component: Digest, config: String, wasi_answers: WasiAnswers },
     /// A batch to judge.
-    Batch(Box<Batch>, Box<BatchContents>),
+    Batch(Arc<OpenBatch>),
     /// Makes the validator the collector of a batch's signatures.
     BecomeCollector { batch: u64, attempt: u32 },
     /// A sealed batch, with its certificate and without its records.
@@ -232,7 +233,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
 
 /// Writes a super's message to a validator.
 pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
-    use pb::to_validator::{Alive, Batch, Lead, Policy, Refused, Welcome, What};
+    use pb::to_validator::{Alive, Lead, Policy, Refused, Welcome, What};
 
     let what = match from {
         ToValidator::Welcome { cluster, lost } => What::Welcome(Welcome {
@@ -269,9 +270,7 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             answers_clock: wasi_answers.has_clock(),
             component_digest: component.0.to_vec(),
         }),
-        ToValidator::Batch(batch, contents) => {
-            What::Batch(Batch { batch: encode(&**batch), contents: contents.to_cbor() })
-        }
+        ToValidator::Batch(batch) => What::Batch(batch.write()),
         ToValidator::BecomeCollector { batch, attempt } => What::Lead(Lead { batch: *batch, attempt: *attempt }),
         ToValidator::Sealed(batch) => What::Sealed(encode(&**batch)),
         ToValidator::EarlierSeal(seal) => What::EarlierSeal(encode(&**seal)),
@@ -311,10 +310,7 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
             config: policy.config,
             wasi_answers: WasiAnswers::of(policy.answers_wasi, policy.answers_clock),
         },
-        What::Batch(batch) => ToValidator::Batch(
-            Box::new(decode(&batch.batch, "a batch that cannot be read")?),
-            Box::new(decode(&batch.contents, "records that cannot be read")?),
-        ),
+        What::Batch(batch) => ToValidator::Batch(Arc::new(OpenBatch::read(&batch)?)),
         What::Lead(lead) => ToValidator::BecomeCollector { batch: lead.batch, attempt: lead.attempt },
         What::Sealed(bytes) => ToValidator::Sealed(Box::new(decode(&bytes, "a batch that cannot be read")?)),
         What::EarlierSeal(bytes) => ToValidator::EarlierSeal(Box::new(decode(&bytes, "a seal that cannot be read")?)),

@@ -23,7 +23,7 @@ use kernel::{ClusterEvent, Command, Digest, Feature, FeatureLevel, NodeId, Rejec
 use parking_lot::Mutex;
 use rest::bus::Events;
 use storage::ValidatorStorage;
-use stream::{SentState, ValidatorStream};
+use stream::{SentState, SharedBatches, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -382,9 +382,10 @@ impl Hub {
         let now_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         let mut attached = self.attached();
         let (steps, turn_ms) = self.inner.group.read(|state| {
+            let mut batches = SharedBatches::new();
             let mut dropped = Vec::new();
             for (node, stream) in attached.iter_mut() {
-                if state.validators.get(node).is_none() || !stream.send_updates(state, leads) {
+                if state.validators.get(node).is_none() || !stream.send_updates(state, leads, &mut batches) {
                     dropped.push(*node);
                 }
             }

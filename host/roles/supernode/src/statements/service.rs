@@ -13,16 +13,11 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use wire::pb;
-use wire::statements::{self, AuditReport, AuditStart, write_row};
+use wire::statements::{self, AuditReport, AuditStart};
 
 use super::AuditReports;
+use super::pages::{Position, RecentPages};
 use crate::group::Group;
-
-/// An answer ends after the round or command that reaches this size, in bytes.
-const PAGE_BYTES: usize = 1 << 20;
-
-/// Most rounds in an answer.
-const PAGE_ROUNDS: usize = 64;
 
 /// How long a request waits for the next settlement.
 const WAIT: Duration = Duration::from_secs(20);
@@ -37,6 +32,7 @@ pub struct StatementsService {
     stop: CancellationToken,
     /// One read of history at a time, so that validators that catch up cannot occupy all cores of the leader.
     reads: Arc<Semaphore>,
+    pages: Arc<parking_lot::Mutex<RecentPages>>,
     /// One proposal at a time, so that each statement is proposed once.
     sealing: Mutex<()>,
     /// The validators that have made payouts wait since this super started. Old data returns only with a start, so once is
@@ -47,8 +43,10 @@ pub struct StatementsService {
 /// Creates the service.
 pub fn server(group: Group, store: Arc<Store>, reports: AuditReports, stop: CancellationToken) -> StatementsServer {
     let reads = Arc::new(Semaphore::new(1));
+    let pages = Arc::default();
     let sealing = Mutex::default();
-    StatementsServer::new(StatementsService { group, store, reports, stop, reads, sealing, holders: Mutex::default() })
+    let holders = Mutex::default();
+    StatementsServer::new(StatementsService { group, store, reports, stop, reads, pages, sealing, holders })
         .max_decoding_message_size(statements::REQUEST_BYTES)
         .max_encoding_message_size(statements::ANSWER_BYTES)
 }
@@ -202,7 +200,8 @@ impl StatementsService {
             return Ok(Response::new(pb::AuditRounds::default()));
         }
 
-        let rounds = self.history(move |store| read_rounds(store, applied, settled)).await?;
+        let pages = Arc::clone(&self.pages);
+        let rounds = self.history(move |store| pages.lock().after(Position { applied, settled }, store)).await?;
         if rounds.is_empty() {
             return Err(Status::out_of_range(format!("history no longer has round {}", settled.next())));
         }
@@ -244,21 +243,4 @@ impl StatementsService {
         }
         Ok(Response::new(pb::AuditReportAnswer { behind }))
     }
-}
-
-fn read_rounds(store: &Store, mut applied: LogIndex, mut settled: RoundId) -> Result<Vec<pb::AuditRound>, StoreError> {
-    let mut rounds = Vec::new();
-    let mut bytes = 0;
-    // An incomplete round has reached the limit of bytes, so it is the last one.
-    while bytes < PAGE_BYTES
-        && rounds.len() < PAGE_ROUNDS
-        && let Some(round) = store.packed_round(applied, settled.next(), PAGE_BYTES)?
-        && let Some(settlement) = round.settlement
-    {
-        bytes += round.commands.iter().chain([&settlement]).map(|(_, row)| row.len()).sum::<usize>();
-        (applied, settled) = (settlement.0, settled.next());
-        let commands = round.commands.into_iter().map(write_row).collect();
-        rounds.push(pb::AuditRound { settlement: Some(write_row(settlement)), commands, complete: round.is_complete });
-    }
-    Ok(rounds)
 }

@@ -30,8 +30,8 @@ pub struct PackedRound {
 }
 
 /// Decodes a stored command.
-pub fn unpack_command((index, row): &PackedCommand) -> Result<Command, StoreError> {
-    entry::unpack(index.0, row)
+pub fn unpack_command((index, row): &(LogIndex, impl AsRef<[u8]>)) -> Result<Command, StoreError> {
+    entry::unpack(index.0, row.as_ref())
 }
 
 /// Decodes the result of [`Store::packed_state`]. The state lists its components without their bytes.

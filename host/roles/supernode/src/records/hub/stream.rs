@@ -1,6 +1,7 @@
 //! Sends a validator the setup, policies, batches and seals that it has not received from this leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use kernel::policies::decide::Slot;
 use kernel::policies::upload::is_large;
@@ -12,10 +13,13 @@ use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::Validators;
 use kernel::{Digest, Feature, FeatureLevel, LogIndex, State};
 use tokio::sync::mpsc;
-use wire::records::{SigningSetup, ToValidator};
+use wire::records::{OpenBatch, SigningSetup, ToValidator};
 
 /// Maximum number of seals sent to a validator that reconnects. It fetches older ones from other validators.
 const MAX_SENT_SEALS: usize = 512;
+
+/// The batches that streams have sent from one state, by their numbers. Further streams share them.
+pub(super) type SharedBatches = BTreeMap<u64, Arc<OpenBatch>>;
 
 /// The stream of one validator.
 pub(super) struct ValidatorStream {
@@ -52,7 +56,7 @@ pub(super) struct SentState {
 
 impl ValidatorStream {
     /// Sends everything that the validator lacks. Returns `false` if its queue is full.
-    pub(super) fn send_updates(&mut self, state: &State, leads: bool) -> bool {
+    pub(super) fn send_updates(&mut self, state: &State, leads: bool, batches: &mut SharedBatches) -> bool {
         if self.sent.leading != leads {
             // Another leader may have sent other updates meanwhile, so send everything again.
             self.sent = SentState { leading: leads, sealed: self.stored_to, ..SentState::default() };
@@ -62,7 +66,10 @@ impl ValidatorStream {
         }
 
         !leads
-            || self.send_setup(state) && self.send_policies(state) && self.send_batches(state) && self.send_seals(state)
+            || self.send_setup(state)
+                && self.send_policies(state)
+                && self.send_batches(state, batches)
+                && self.send_seals(state)
     }
 
     /// Includes a policy in the next updates. A validator reports its readiness only when it receives the policy.
@@ -146,7 +153,7 @@ impl ValidatorStream {
         true
     }
 
-    fn send_batches(&mut self, state: &State) -> bool {
+    fn send_batches(&mut self, state: &State, shared: &mut SharedBatches) -> bool {
         self.sent.batches.retain(|(batch, _)| state.record_index.pending.contains(batch));
         for batch in state.open_batches() {
             if self.sent.batches.contains(&(batch.number, batch.attempt)) {
@@ -154,8 +161,9 @@ impl ValidatorStream {
             }
 
             let Some(contents) = state.contents_to_judge(batch) else { continue };
-            let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new(contents));
-            if !self.send(message) {
+            let open =
+                shared.entry(batch.number).or_insert_with(|| Arc::new(OpenBatch::new(Batch::clone(batch), contents)));
+            if !self.send(ToValidator::Batch(Arc::clone(open))) {
                 return false;
             }
             self.sent.batches.insert((batch.number, batch.attempt));

@@ -132,7 +132,7 @@ pub(super) fn with_plain_rest(row: &[u8]) -> Result<Vec<u8>, StoreError> {
     let Some(bytes) = row.strip_prefix(&[COLUMNAR]) else { return Ok(row.to_vec()) };
     let mut row: Row = decode(TABLE, "(new)", bytes)?;
 
-    row.rest = [&[PLAIN], pack::unpack(TABLE, "(new)", &row.rest)?.as_slice()].concat().into();
+    row.rest = [&[PLAIN], pack::unpack(TABLE, "(new)", &row.rest)?.as_ref()].concat().into();
     Ok([&[COLUMNAR], encode(TABLE, &row)?.as_slice()].concat())
 }
 

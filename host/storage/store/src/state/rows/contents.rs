@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use kernel::RowWrite;
+use kernel::base::cbor::Codec as _;
 use kernel::records::order::BatchContents;
 use redb::{ReadTransaction, WriteTransaction};
 
-use crate::disk::encoding::{decode, each_u64_row, encode};
+use crate::disk::encoding::{decode, each_u64_row};
 use crate::disk::tables::CONTENTS;
 use crate::error::StoreError;
 
@@ -26,7 +27,7 @@ pub(crate) fn write(
 ) -> Result<(), StoreError> {
     let mut table = transaction.open_table(CONTENTS)?;
     match row {
-        Some(row) => table.insert(number, encode(TABLE, row)?.as_slice())?,
+        Some(row) => table.insert(number, row.to_cbor().as_slice())?,
         None => table.remove(number)?,
     };
     Ok(())
@@ -40,11 +41,6 @@ mod tests {
 
     #[test]
     fn contents_round_trip() {
-        check::round_trip(
-            Draw::contents,
-            |row| encode(TABLE, row),
-            |bytes| decode(TABLE, 0, bytes),
-            "fdea0841907c6390",
-        );
+        check::round_trip(Draw::contents, |row| Ok(row.to_cbor()), |bytes| decode(TABLE, 0, bytes), "fdea0841907c6390");
     }
 }

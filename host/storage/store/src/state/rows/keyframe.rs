@@ -126,7 +126,8 @@ fn join_blocks(reader: &ReadTransaction, list: &BlockList) -> Result<Rows, Store
     let mut size = 0;
 
     for digest in &list.digests {
-        let bytes = pack::unpack(TABLE, digest, &blocks::read(reader, digest)?)?;
+        let block = blocks::read(reader, digest)?;
+        let bytes = pack::unpack(TABLE, digest, &block)?;
         size += bytes.len();
         if size > 2 * BYTES_MAX {
             return Err(StoreError::damaged(TABLE, digest, "its blocks are too large"));

@@ -1,5 +1,6 @@
 //! Deflates the large rows of history.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use miniz_oxide::deflate::core::{
@@ -138,12 +139,16 @@ fn finish(compressor: &mut CompressorOxide, bytes: &[u8], mut row: Vec<u8>) -> O
 }
 
 /// Decodes the bytes of a row.
-pub(crate) fn unpack(table: &'static str, key: impl fmt::Display, row: &[u8]) -> Result<Vec<u8>, StoreError> {
+pub(crate) fn unpack<'a>(
+    table: &'static str,
+    key: impl fmt::Display,
+    row: &'a [u8],
+) -> Result<Cow<'a, [u8]>, StoreError> {
     match row.split_first() {
-        Some((&PLAIN, bytes)) => Ok(bytes.to_vec()),
-        Some((&DEFLATED, bytes)) => {
-            decompress_to_vec_with_limit(bytes, INFLATED_MAX).map_err(|error| StoreError::damaged(table, key, error))
-        }
+        Some((&PLAIN, bytes)) => Ok(bytes.into()),
+        Some((&DEFLATED, bytes)) => decompress_to_vec_with_limit(bytes, INFLATED_MAX)
+            .map(Cow::Owned)
+            .map_err(|error| StoreError::damaged(table, key, error)),
         Some(_) | None => Err(StoreError::damaged(table, key, "its first byte is unknown")),
     }
 }

@@ -39,7 +39,7 @@ impl Numbers {
             let plane = pack::unpack(super::TABLE, "", plane).ok().filter(|plane| plane.len() == len)?;
             let weight = 1_i64.checked_shl(lowest_bit)?;
             numbers.resize(len, self.min);
-            for (number, byte) in numbers.iter_mut().zip(plane) {
+            for (number, &byte) in numbers.iter_mut().zip(plane.iter()) {
                 *number = number.wrapping_add(weight.wrapping_mul(byte.into()));
             }
             lowest_bit += 8;

@@ -1,0 +1,128 @@
+//! Reads history in pages for validators.
+//!
+//! All validators that are up to date ask for the same pages at about the same time. Settled history never changes, so
+//! they share the latest ones, and the leader reads each page once.
+
+use std::collections::VecDeque;
+
+use kernel::{LogIndex, RoundId};
+use store::{Store, StoreError};
+use wire::pb;
+use wire::statements::write_row;
+
+/// A page ends after the round or command that reaches this size, in bytes.
+const PAGE_BYTES: usize = 1 << 20;
+/// Most rounds in a page.
+const PAGE_ROUNDS: usize = 64;
+/// Most pages that are kept. Each round adds one, so the large pages of a burst soon make room for small ones.
+const KEPT_PAGES: usize = 16;
+/// Most bytes in all kept pages.
+const KEPT_BYTES: usize = 16 << 20;
+
+/// The point of history that a validator has reached.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Position {
+    pub(super) applied: LogIndex,
+    pub(super) settled: RoundId,
+}
+
+/// Clones share the bytes of the rows.
+type Page = Vec<pb::AuditRound>;
+
+/// The pages that were read last, oldest first.
+#[derive(Default)]
+pub(super) struct RecentPages(VecDeque<(Position, Page)>);
+
+impl RecentPages {
+    /// The page that follows a position; empty if history has no round there.
+    pub(super) fn after(&mut self, position: Position, store: &Store) -> Result<Page, StoreError> {
+        if let Some(page) = self.find(position) {
+            return Ok(page.clone());
+        }
+
+        let page = read_page(store, position)?;
+        self.keep(position, &page);
+        Ok(page)
+    }
+
+    fn find(&self, position: Position) -> Option<&Page> {
+        self.0.iter().find(|(start, _)| *start == position).map(|(_, page)| page)
+    }
+
+    fn keep(&mut self, position: Position, page: &Page) {
+        if page.is_empty() || size(page) > KEPT_BYTES {
+            return;
+        }
+
+        self.0.push_back((position, page.clone()));
+        while self.0.len() > KEPT_PAGES || self.0.iter().map(|(_, page)| size(page)).sum::<usize>() > KEPT_BYTES {
+            self.0.pop_front();
+        }
+    }
+}
+
+/// The memory that the rows of these rounds take, in bytes.
+fn size(rounds: &[pb::AuditRound]) -> usize {
+    let rows = rounds.iter().flat_map(|round| round.commands.iter().chain(&round.settlement));
+    rows.map(|stored| size_of_val(stored) + stored.row.len()).sum()
+}
+
+fn read_page(store: &Store, mut position: Position) -> Result<Page, StoreError> {
+    let mut page = Vec::new();
+    // An incomplete round has reached the limit of bytes, so it is the last one.
+    while size(&page) < PAGE_BYTES
+        && page.len() < PAGE_ROUNDS
+        && let Some(round) = store.packed_round(position.applied, position.settled.next(), PAGE_BYTES)?
+        && let Some(settlement) = round.settlement
+    {
+        position = Position { applied: settlement.0, settled: position.settled.next() };
+        let commands = round.commands.into_iter().map(write_row).collect();
+        page.push(pb::AuditRound { settlement: Some(write_row(settlement)), commands, complete: round.is_complete });
+    }
+    Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn position(applied: usize) -> Position {
+        Position { applied: LogIndex(applied as u64), settled: RoundId(1) }
+    }
+
+    fn page(bytes: usize) -> Page {
+        vec![pb::AuditRound { commands: vec![write_row((LogIndex(1), vec![0; bytes]))], ..pb::AuditRound::default() }]
+    }
+
+    /// Keeps pages of these sizes, and returns the numbers of those that remain.
+    fn remaining(sizes: &[usize]) -> Vec<usize> {
+        let mut recent = RecentPages::default();
+        for (number, bytes) in sizes.iter().enumerate() {
+            recent.keep(position(number), &page(*bytes));
+        }
+        (0..sizes.len()).filter(|number| recent.find(position(*number)).is_some()).collect()
+    }
+
+    #[test]
+    fn a_kept_page_is_shared_only_at_its_own_position() {
+        let store = Store::open(&store::Disk::memory(), u64::MAX).unwrap();
+        let kept = page(100);
+        let mut recent = RecentPages::default();
+        recent.keep(position(5), &kept);
+
+        let shared = recent.after(position(5), &store).unwrap();
+        assert_eq!(shared[0].commands[0].row.as_ptr(), kept[0].commands[0].row.as_ptr());
+
+        for other in [position(6), Position { settled: RoundId(2), ..position(5) }] {
+            assert_eq!(recent.after(other, &store).unwrap(), []);
+            assert_eq!(recent.find(other), None, "history may still get this round");
+        }
+    }
+
+    #[test]
+    fn the_kept_pages_are_limited_in_number_and_size() {
+        assert_eq!(remaining(&[1; KEPT_PAGES + 2]), Vec::from_iter(2..KEPT_PAGES + 2));
+        assert_eq!(remaining(&[1, KEPT_BYTES / 2, 1, KEPT_BYTES / 2]), [2, 3]);
+        assert_eq!(remaining(&[1, KEPT_BYTES + 1]), [0]);
+    }
+}
