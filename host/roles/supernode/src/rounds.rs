@@ -10,4 +10,5 @@ pub mod leader;
 pub mod main_loop;
 pub mod peers;
 mod services;
+mod unprepared;
 mod walks;

@@ -168,7 +168,7 @@ impl Supernode {
         }
 
         self.process_hellos(now_us, is_open);
-        if self.unprepared_us.is_some() {
+        if self.unprepared.is_some() {
             self.run_leader_steps();
         }
     }

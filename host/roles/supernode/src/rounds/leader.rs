@@ -44,11 +44,10 @@ use crate::group::{Group, GroupError};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 use crate::rounds::main_loop::{PendingSettlement, Supernode, TaskResult};
+use crate::rounds::unprepared::UnpreparedLeader;
 
 /// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
 pub(crate) const STACK_BYTES: usize = 8 << 20;
-/// How long a leader that has not compiled the active policies waits for another super to take leadership, in rounds.
-const UNPREPARED_INTERVALS: u64 = 2;
 /// Wait before a rejected settlement is retried, µs.
 const RETRY_US: u64 = 50_000;
 
@@ -97,7 +96,7 @@ impl Supernode {
     }
 
     /// Whether this leader may open a round. If a policy of the next round is not compiled here, it first tries to
-    /// transfer leadership. If it still leads after `UNPREPARED_INTERVALS` and the compilation has failed, rounds continue,
+    /// transfer leadership. If it still leads after a wait and the compilation has failed, rounds continue,
     /// and the policy's slot is neutral. See `protocol.md#policy-changes`.
     fn prepare_to_open(&mut self, now_us: u64) -> bool {
         let needed = self.group.read(needed_policies);
@@ -105,18 +104,18 @@ impl Supernode {
         // A late round is better than one without pay.
         let is_compiling = needed.iter().any(|policy| self.policies.is_compiling(policy));
         if is_prepared || self.peers.others(self.node).is_empty() {
-            self.unprepared_us = None;
+            self.unprepared = None;
             return !is_compiling;
         }
 
-        let first = self.unprepared_us.is_none();
-        let since_us = *self.unprepared_us.get_or_insert(now_us);
-        if first {
+        let unprepared = self.unprepared.get_or_insert_with(|| UnpreparedLeader::new(now_us));
+        let has_waited = unprepared.has_waited(now_us, self.timing.interval_us);
+        if unprepared.begin_transfer(now_us, is_compiling) {
             tracing::warn!("an active policy is not compiled here; transferring leadership to another super");
             self.transfer_leadership(None);
         }
 
-        !is_compiling && now_us.saturating_sub(since_us) >= self.timing.interval_us.saturating_mul(UNPREPARED_INTERVALS)
+        !is_compiling && has_waited
     }
 
     /// Transfers leadership to a given super or to any other, in a separate task.

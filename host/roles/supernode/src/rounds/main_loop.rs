@@ -46,6 +46,7 @@ use wire::message::Ping;
 use super::availability::{WaitingHello, WaitingRound};
 use super::follower_links::FollowerLinks;
 use super::peers::Peers;
+use super::unprepared::UnpreparedLeader;
 use super::walks::OpenWalk;
 use crate::alerts::{LinkWatch, LoadWatch};
 use crate::checks::Checker;
@@ -192,8 +193,8 @@ pub struct Supernode {
     /// The ping orders of the last walks. Each is published when its round is settled.
     pub(super) orders: VecDeque<PingOrder>,
     pub(super) leader_rounds: Option<LeaderRounds>,
-    /// Since when this super leads although a policy of the next round is not compiled here, µs.
-    pub(super) unprepared_us: Option<u64>,
+    /// Set while this super leads although a policy of the next round is not compiled here.
+    pub(super) unprepared: Option<UnpreparedLeader>,
     /// When the leader must act next if no message arrives, µs.
     pub(super) leader_due_us: Option<u64>,
     pub(super) settling: Option<PendingSettlement>,
@@ -296,7 +297,7 @@ impl Supernode {
             walks: VecDeque::new(),
             orders: VecDeque::new(),
             leader_rounds: None,
-            unprepared_us: None,
+            unprepared: None,
             leader_due_us: None,
             settling: None,
             excluded_members: 0,
@@ -529,7 +530,7 @@ impl Supernode {
             _ => {
                 self.leader_rounds = None;
                 self.metrics.diverged.set(0);
-                self.unprepared_us = None;
+                self.unprepared = None;
                 self.leader_due_us = None;
             }
         }
