@@ -237,7 +237,15 @@ fn a_new_cluster_on_an_empty_disk_raises_an_alert_and_deletes_no_backup() {
     }
     assert_eq!(count(), 2);
 
+    site.run_ok(&words("cluster backup second"));
     running.stop();
-    let output = run(&site.folder, &words("cluster restore real --replace --no-previous"));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("of another cluster than the data folder"));
+    fs::remove_dir_all(site.folder.join("data.old")).unwrap();
+    fs::rename(site.folder.join("data"), site.folder.join("data.old")).unwrap();
+    let warns = |file| {
+        let output = run(&site.folder, &["cluster", "restore", file, "--replace", "--no-previous"]);
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("of another cluster than the data folder")
+    };
+    assert!(warns("real"), "the folder was moved by hand");
+    assert!(!warns("second"), "the operator has followed the warning");
 }

@@ -62,10 +62,11 @@ pub(super) fn read_previous(
 ) -> Result<Option<SurvivingFiles>, RestoreError> {
     match previous {
         Previous::None => {
-            // The operator may reject the folder because it is unreadable.
-            if let Ok(rejected) = read_files(data_dir, &mut Vec::new()) {
-                warnings.extend(rejection_warning(backup, &rejected.state));
-            }
+            // The operator may reject a folder because it is unreadable.
+            let readable =
+                old_folders::candidates(data_dir).filter_map(|folder| read_files(&folder, &mut Vec::new()).ok());
+            let rejected: Vec<State> = readable.map(|files| files.state).collect();
+            warnings.extend(rejection_warning(backup, &rejected));
             Ok(None)
         }
         Previous::Folder(folder) => {
@@ -94,19 +95,23 @@ pub(super) fn read_previous(
     }
 }
 
-/// What an operator may overlook when rejecting a state.
-fn rejection_warning(backup: &State, rejected: &State) -> Option<String> {
+/// What an operator may overlook when rejecting these states, of which the first is the newest.
+fn rejection_warning(backup: &State, rejected: &[State]) -> Option<String> {
+    let newest = rejected.first()?;
     let incarnations = |state: &State| [state.ancestors(), &[state.meta.cluster.genesis]].concat();
     let of_backup = incarnations(backup);
-    if !incarnations(rejected).iter().any(|genesis| of_backup.contains(genesis)) {
+
+    // After the restore of a wrong file, the cluster's own state is in the folder before.
+    let is_related = |state: &&State| incarnations(state).iter().any(|genesis| of_backup.contains(genesis));
+    let Some(related) = rejected.iter().find(is_related) else {
         return Some(format!(
             "the backup is of another cluster than the data folder, which has {}; if it is the wrong file, do not start \
              this super, and restore the right one",
-            rejected.meta.cluster
+            newest.meta.cluster
         ));
-    }
+    };
 
-    let lost = rejected.payouts.values().filter(|payout| backup.same_payout(payout).is_none());
+    let lost = related.payouts.values().filter(|payout| backup.same_payout(payout).is_none());
     let names: Vec<&str> = lost.map(|payout| payout.name.as_str()).collect();
     (!names.is_empty())
         .then(|| format!("these payouts are undone, so their points can be paid again: {}", names.join(", ")))
