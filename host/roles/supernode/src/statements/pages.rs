@@ -84,7 +84,11 @@ fn read_page(store: &Store, mut position: Position) -> Result<Page, StoreError> 
 
 #[cfg(test)]
 mod tests {
+    use kernel::Settings;
+    use store::Disk;
+
     use super::*;
+    use crate::test_cluster::TestCluster;
 
     fn position(applied: usize) -> Position {
         Position { applied: LogIndex(applied as u64), settled: RoundId(1) }
@@ -103,20 +107,29 @@ mod tests {
         (0..sizes.len()).filter(|number| recent.find(position(*number)).is_some()).collect()
     }
 
-    #[test]
-    fn a_kept_page_is_shared_only_at_its_own_position() {
-        let store = Store::open(&store::Disk::memory(), u64::MAX).unwrap();
-        let kept = page(100);
-        let mut recent = RecentPages::default();
-        recent.keep(position(5), &kept);
-
-        let shared = recent.after(position(5), &store).unwrap();
-        assert_eq!(shared[0].commands[0].row.as_ptr(), kept[0].commands[0].row.as_ptr());
-
-        for other in [position(6), Position { settled: RoundId(2), ..position(5) }] {
-            assert_eq!(recent.after(other, &store).unwrap(), []);
-            assert_eq!(recent.find(other), None, "history may still get this round");
+    fn store_log(cluster: &mut TestCluster, store: &Store) {
+        for (entry, outcome) in cluster.log.drain(..) {
+            store.commit(&[entry], &outcome.writes).unwrap();
         }
+    }
+
+    #[test]
+    fn validators_share_a_page_and_get_later_rounds_on_the_next() {
+        let store = Store::open(&Disk::memory(), u64::MAX).unwrap();
+        let mut cluster = TestCluster::new(Settings::default(), 3);
+        store_log(&mut cluster, &store);
+
+        let mut recent = RecentPages::default();
+        let start = Position { applied: LogIndex(0), settled: RoundId(0) };
+        let end = Position { applied: cluster.state.meta.applied, settled: cluster.state.meta.settled };
+        let first = recent.after(start, &store).unwrap();
+        assert_eq!(recent.after(end, &store).unwrap(), []);
+
+        cluster.settle(0);
+        store_log(&mut cluster, &store);
+        let shared = recent.after(start, &store).unwrap();
+        assert_eq!(shared[0].commands[0].row.as_ptr(), first[0].commands[0].row.as_ptr());
+        assert_eq!([shared, recent.after(end, &store).unwrap()].concat(), read_page(&store, start).unwrap());
     }
 
     #[test]
