@@ -241,11 +241,16 @@ fn a_new_cluster_on_an_empty_disk_raises_an_alert_and_deletes_no_backup() {
     running.stop();
     fs::remove_dir_all(site.folder.join("data.old")).unwrap();
     fs::rename(site.folder.join("data"), site.folder.join("data.old")).unwrap();
-    let warns = |file| {
+    let restore = |file| {
         let output = run(&site.folder, &["cluster", "restore", file, "--replace", "--no-previous"]);
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stderr).contains("of another cluster than the data folder")
+        String::from_utf8_lossy(&output.stderr).into_owned()
     };
-    assert!(warns("real"), "the folder was moved by hand");
-    assert!(!warns("second"), "the operator has followed the warning");
+    assert!(restore("real").contains("of another cluster than the data folder"), "the folder was moved by hand");
+
+    let corrected = restore("second");
+    assert!(corrected.contains("of an older data folder") && !corrected.contains("the wrong file"), "{corrected}");
+
+    fs::write(site.folder.join("data.old/super.redb"), "damaged").unwrap();
+    assert!(restore("second").contains("cannot list the undone payouts"));
 }

@@ -62,11 +62,15 @@ pub(super) fn read_previous(
 ) -> Result<Option<SurvivingFiles>, RestoreError> {
     match previous {
         Previous::None => {
-            // The operator may reject a folder because it is unreadable.
-            let readable =
-                old_folders::candidates(data_dir).filter_map(|folder| read_files(&folder, &mut Vec::new()).ok());
-            let rejected: Vec<State> = readable.map(|files| files.state).collect();
-            warnings.extend(rejection_warning(backup, &rejected));
+            let mut rejected = Vec::new();
+            for folder in old_folders::candidates(data_dir) {
+                match read_files(&folder, warnings) {
+                    Ok(files) => rejected.push(files.state),
+                    // The operator may reject the folder for this very reason.
+                    Err(why) => warnings.push(format!("cannot list the undone payouts of {}: {why}", folder.display())),
+                }
+            }
+            warn_about_rejection(backup, &rejected, warnings);
             Ok(None)
         }
         Previous::Folder(folder) => {
@@ -95,26 +99,30 @@ pub(super) fn read_previous(
     }
 }
 
-/// What an operator may overlook when rejecting these states, of which the first is the newest.
-fn rejection_warning(backup: &State, rejected: &[State]) -> Option<String> {
-    let newest = rejected.first()?;
+/// Says what an operator may overlook when rejecting these states, of which the first is the newest.
+fn warn_about_rejection(backup: &State, rejected: &[State], warnings: &mut Vec<String>) {
+    let Some(newest) = rejected.first() else { return };
     let incarnations = |state: &State| [state.ancestors(), &[state.meta.cluster.genesis]].concat();
     let of_backup = incarnations(backup);
 
     // After the restore of a wrong file, the cluster's own state is in the folder before.
     let is_related = |state: &&State| incarnations(state).iter().any(|genesis| of_backup.contains(genesis));
     let Some(related) = rejected.iter().find(is_related) else {
-        return Some(format!(
+        return warnings.push(format!(
             "the backup is of another cluster than the data folder, which has {}; if it is the wrong file, do not start \
              this super, and restore the right one",
             newest.meta.cluster
         ));
     };
+    if !is_related(&newest) {
+        warnings.push(format!("this replaces {} with the cluster of an older data folder", newest.meta.cluster));
+    }
 
     let lost = related.payouts.values().filter(|payout| backup.same_payout(payout).is_none());
     let names: Vec<&str> = lost.map(|payout| payout.name.as_str()).collect();
-    (!names.is_empty())
-        .then(|| format!("these payouts are undone, so their points can be paid again: {}", names.join(", ")))
+    if !names.is_empty() {
+        warnings.push(format!("these payouts are undone, so their points can be paid again: {}", names.join(", ")));
+    }
 }
 
 fn read_files(folder: &Path, warnings: &mut Vec<String>) -> Result<StoppedSuper, String> {
