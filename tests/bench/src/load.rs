@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use kernel::policies::decide::{LimitSettings, Slot};
-use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineOptions};
+use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineOptions, Environment, Purpose};
 
 use crate::figures::{Samples, print_head};
 
@@ -59,8 +59,8 @@ fn time(slot: Slot, bytes: &[u8], config: &str, options: impl Fn() -> EngineOpti
 
 fn prepare(slot: Slot, bytes: &[u8], config: &str, options: EngineOptions, samples: &mut Samples) -> Result<()> {
     let engine = Engine::with(options)?;
-    let limits = LimitSettings::default();
-    let prepared = samples.time(|| policy::prepare(&engine, slot, bytes, config, &limits));
+    let environment = Environment::unstaged(LimitSettings::default());
+    let prepared = samples.time(|| policy::prepare(&engine, slot, bytes, config, Purpose::Live, environment));
     black_box(prepared.map_err(|findings| anyhow::anyhow!("{findings}"))?);
     Ok(())
 }

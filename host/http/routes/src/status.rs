@@ -126,7 +126,7 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
     });
     let slots = slots.await?.body;
     let unprepared = slots.iter().filter_map(|(slot, active, _)| {
-        let digest = active.filter(|digest| part.policies.prepared(digest).is_none())?;
+        let digest = active.filter(|digest| !part.policies.is_prepared(digest))?;
         let failed = health.unready_policies.iter().find(|unready| unready.is_here && unready.policy == digest);
         Some(match failed {
             Some(unready) => format!("the {slot} policy {digest} cannot run here: {}", unready.reason),
@@ -179,7 +179,7 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
 
     let policies = part.policies.clone();
     let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {
-        StateFigures::of(state, |policy| policies.prepared(policy).is_some())
+        StateFigures::of(state, |policy| policies.is_prepared(policy))
     });
     if let Some(figures) = read.await?.body {
         figures.add_to(series);

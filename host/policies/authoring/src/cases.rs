@@ -11,7 +11,7 @@
 use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Fault, FaultKind, LogLine, Slot};
 use kernel::{Settings, Standing};
-use policy::{Engine, Findings, admit, prepare};
+use policy::{Engine, Environment, Findings, Purpose, admit, prepare};
 use serde_json::Value as Json;
 use toml::Spanned;
 
@@ -348,19 +348,20 @@ impl Case {
             findings,
         };
         let limits = settings.policy_limits();
+        let environment = Environment { wasi_answers: self.wasi_answers, limits };
 
         if self.has_replies() {
-            let check = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
+            let check = prepare(engine, slot, component, &config, Purpose::Live, environment).map_err(refused)?;
             return self.run_replies(&config, &check);
         }
         if self.is_batch() {
-            let policy = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
+            let policy = prepare(engine, slot, component, &config, Purpose::Live, environment).map_err(refused)?;
             return Ok(self.run_records(&config, &policy));
         }
         if self.is_call() {
             // `prepare` skips the self-test of `admit`: a case with one call may show why the policy fails that test.
-            let policy = prepare(engine, slot, component, &config, &limits).map_err(refused)?;
-            return self.run_call(slot, &config, settings, &policy.with_wasi_answers(self.wasi_answers));
+            let policy = prepare(engine, slot, component, &config, Purpose::Live, environment).map_err(refused)?;
+            return self.run_call(slot, &config, settings, &policy);
         }
 
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;

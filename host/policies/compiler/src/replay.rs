@@ -1,20 +1,14 @@
-//! Compiles the policies that re-execution needs.
+//! Finds the components that re-execution needs, and gives them to the loader.
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
-use kernel::policies::decide::{LimitSettings, Policy};
+use kernel::policies::decide::Policy;
 use kernel::policies::upload::is_large;
 use kernel::replay::audit::Policies;
 use kernel::{Digest, State};
-use policy::{Engine, Findings, PreparedPolicy};
-
-/// Time limit of a call, ms. The cluster's limit does not apply, because this machine may be slower than the leader.
-const DEADLINE_MS: u64 = 60_000;
-
-/// A call gets this multiple of the cluster's fuel, because another version of the engine may count differently.
-const FUEL_FACTOR: u64 = 4;
+use policy::{Engine, Environment, LoadError, LoadStatus, Loader, Purpose};
 
 /// Why a policy of the history cannot run on this machine.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -24,22 +18,21 @@ pub enum ReplayError {
     #[error("history does not contain its component {0}")]
     MissingComponent(Digest),
     #[error(transparent)]
-    Rejected(#[from] Findings),
+    Load(#[from] LoadError),
 }
 
 /// Compiles each policy at its first call.
 pub struct ReplayPolicies {
-    engine: Engine,
+    loader: Loader,
     /// Components whose bytes the state lacks, because it came from a keyframe.
     components: BTreeMap<Digest, Arc<[u8]>>,
-    compiled: BTreeMap<Digest, Result<PreparedPolicy, ReplayError>>,
     missing: Option<Digest>,
     keeps_components: bool,
 }
 
 impl ReplayPolicies {
-    pub const fn new(engine: Engine) -> Self {
-        Self { engine, components: BTreeMap::new(), compiled: BTreeMap::new(), missing: None, keeps_components: false }
+    pub fn new(engine: Engine) -> Self {
+        Self { loader: Loader::new(engine), components: BTreeMap::new(), missing: None, keeps_components: false }
     }
 
     /// Keeps large components in the engine's cache and finds them there, for a node that would download them again.
@@ -61,41 +54,38 @@ impl ReplayPolicies {
         self.missing.take()
     }
 
-    fn compile(&mut self, state: &State, digest: Digest) -> Result<PreparedPolicy, ReplayError> {
+    fn load(&mut self, state: &State, digest: Digest) -> Result<(), ReplayError> {
+        match self.loader.status(&digest) {
+            Some(LoadStatus::Ready) => return Ok(()),
+            // Otherwise each round of the policy would wait for the compiler again.
+            Some(LoadStatus::Failed(error)) => return Err(error.into()),
+            Some(LoadStatus::Compiling) | None => {}
+        }
+
         let row = state.policies.get(&digest);
         let row = row.filter(|row| Digest::of_policy(row.component, Digest::of(row.config.as_bytes())) == digest);
         let row = row.ok_or(ReplayError::DigestMismatch(digest))?;
 
         let uploaded = state.components.get(&row.component).filter(|bytes| !bytes.is_empty());
         let received = uploaded.or_else(|| self.components.get(&row.component)).map(AsRef::as_ref);
-        let stored = self.keeps_components.then(|| self.engine.stored_component(row.component)).flatten();
+        let stored = self.keeps_components.then(|| self.loader.engine().stored_component(row.component)).flatten();
         let Some(bytes) = stored.as_deref().or(received) else {
             self.missing = Some(row.component);
             return Err(ReplayError::MissingComponent(row.component));
         };
         if self.keeps_components && stored.is_none() && is_large(bytes.len()) {
-            self.engine.store_component(bytes);
+            self.loader.engine().store_component(bytes);
         }
 
-        let prepared = policy::prepare(&self.engine, row.slot, bytes, &row.config, &LimitSettings::default());
-        let prepared = prepared.map_err(ReplayError::Rejected);
-        self.compiled.retain(|known, _| state.policies.contains_key(known));
-        self.compiled.insert(digest, prepared.clone());
-        prepared
+        self.loader.retain(|known| state.policies.contains_key(known));
+        Ok(self.loader.load(digest, row.slot, bytes, &row.config)?)
     }
 }
 
 impl Policies for ReplayPolicies {
     fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, Box<dyn Error>> {
-        let prepared = self.compiled.get(&policy).cloned().unwrap_or_else(|| self.compile(state, policy))?;
-        let prepared = prepared.with_wasi_answers(state.wasi_answers(&policy));
-
-        let limits = state.meta.settings.policy_limits();
-        Ok(Box::new(prepared.with_limits(LimitSettings {
-            deadline_ms: limits.deadline_ms.max(DEADLINE_MS),
-            fuel_base: limits.fuel_base.saturating_mul(FUEL_FACTOR),
-            fuel_member: limits.fuel_member.saturating_mul(FUEL_FACTOR),
-            ..limits
-        })))
+        self.load(state, policy)?;
+        let prepared = self.loader.get(&policy, Purpose::Replay, Environment::of(state, &policy));
+        Ok(Box::new(prepared.expect("nothing else uses this loader, so the policy is still loaded")))
     }
 }

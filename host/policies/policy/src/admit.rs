@@ -15,7 +15,7 @@
 //! ```
 //!
 //! Passing does not prove that a policy works for every input, so its later calls have limits too. A policy that has
-//! passed before is loaded with [`prepare`], which checks less.
+//! passed before is loaded by the [`Loader`](crate::Loader), which checks less.
 
 use std::sync::Arc;
 
@@ -33,6 +33,7 @@ use crate::contract;
 use crate::engine::Engine;
 use crate::finding::{Finding, Findings};
 use crate::prepared::{PreparedPolicy, Program};
+use crate::purpose::REPLAY_DEADLINE_MS;
 use crate::sandbox::{MEMORIES, TABLE_ELEMENTS, TABLES};
 
 pub(crate) mod rehearsal;
@@ -126,25 +127,21 @@ pub fn admit_for_cluster(
     Ok(Admitted { policy, digest, component, config_digest, description, imports_wasi })
 }
 
-/// Loads a policy that passed [`admit`] before. Skips the self-test and the checks against the cluster's limits: an
+/// Compiles a policy that passed [`admit`] before. Skips the self-test and the checks against the cluster's limits: an
 /// operator may have lowered the limits since, and the self-test can time out on a busy machine. Neither may disable an
 /// active policy when a node restarts. If the policy exceeds a limit, its calls fail, as they would without a restart.
 ///
-/// For a policy of a cluster, call [`PreparedPolicy::with_wasi_answers`] next.
-///
-/// # Errors
-/// The findings of the first check that fails, for example because this release does not run the contract version.
-pub fn prepare(
+/// The result has neither the cluster's limits nor its answers of WASI, so only the loader may use it.
+pub(crate) fn compile_admitted(
     engine: &Engine,
     slot: Slot,
     bytes: &[u8],
     config: &str,
-    limits: &LimitSettings,
 ) -> Result<PreparedPolicy, Findings> {
     let component = check_contract(engine, slot, bytes)?;
     let program = check_start(engine, slot, &component, &PERMISSIVE_LIMITS, WasiAnswers::NEWEST)?;
     let description = check_config(&program, config, &PERMISSIVE_LIMITS)?;
-    Ok(PreparedPolicy::new(Arc::new(program), description, *limits))
+    Ok(PreparedPolicy::new(Arc::new(program), description, PERMISSIVE_LIMITS))
 }
 
 /// Limits for starting a policy that was admitted before. All except the timeout are at least as high as any settings
@@ -155,7 +152,7 @@ const PERMISSIVE_LIMITS: LimitSettings = LimitSettings {
     memory_base_bytes: 1 << 32,
     memory_member_bytes: 0,
     output_base_bytes: 1 << 30,
-    deadline_ms: 60_000,
+    deadline_ms: REPLAY_DEADLINE_MS,
     log_bytes: 1 << 20,
     state_bytes: 4_096,
 };

@@ -58,6 +58,16 @@ pub enum Compiler {
     ForUser(UserCompiler),
 }
 
+impl Compiler {
+    /// `None` if this process compiles.
+    pub(crate) const fn child(&self) -> Option<&Child> {
+        match self {
+            Self::InProcess => None,
+            Self::Child(child) | Self::ForUser(UserCompiler { child, .. }) => Some(child),
+        }
+    }
+}
+
 /// Compiles a slow component once for all commands of a user.
 #[derive(Clone, Debug)]
 pub struct UserCompiler {

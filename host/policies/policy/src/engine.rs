@@ -1,29 +1,26 @@
-//! The engine: sets up wasmtime once, and loads components.
+//! The engine: sets up wasmtime once, and compiles components to machine code.
 //!
-//! Loading tries the last loaded component, then the [`Cache`] of this node, then the compiler. All three return native
-//! code that runs without further checks, so it must be trustworthy: the cache authenticates its files, and the
-//! compiler is this program. Untrusted components are compiled in a separate process (`compile`).
-//!
-//! Invariant: only one component is compiled at a time, so that the costs of hostile components do not add up.
+//! Untrusted components are compiled in a separate process (`compile`). `caches` avoids compiling a component twice.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+mod caches;
+#[cfg(debug_assertions)]
+mod test_cache;
+
 use std::hash::{Hash as _, Hasher};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::thread;
 
 use kernel::Digest;
-use kernel::policies::upload::is_large;
-use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
 use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, WasmFeatures};
 
+use self::caches::Caches;
 use crate::cache::Cache;
 use crate::compile::child::{self, panic_message};
-use crate::compile::{Child, CompileError, Compiler, UserCompiler, check_build_can_compile, compiles_quickly};
+use crate::compile::{Child, CompileError, Compiler};
 use crate::sandbox::{
     EVALUATIONS, EvaluationGate, INSTANCES, MEMORIES, RESIDENT_BYTES, STACK_BYTES, TABLE_ELEMENTS, TABLES,
 };
@@ -44,12 +41,7 @@ struct Inner {
     pooled: bool,
     options: EngineOptions,
     fingerprint: Fingerprint,
-    /// The component that was loaded last, so that it is not loaded again: tools inspect, admit and test the same
-    /// component one after the other.
-    last: Mutex<Option<(Digest, Component)>>,
-    compiling_small: Mutex<()>,
-    /// Large components wait only for each other, because one can take minutes.
-    compiling_large: Mutex<()>,
+    caches: Caches,
 }
 
 /// Options for how an engine compiles and caches components.
@@ -122,16 +114,7 @@ impl Engine {
             .map_err(|error| engine_error(error.to_string()))?;
 
         let fingerprint = fingerprint(&engine);
-        let inner = Inner {
-            engine,
-            gate,
-            pooled,
-            options,
-            fingerprint,
-            last: Mutex::default(),
-            compiling_small: Mutex::default(),
-            compiling_large: Mutex::default(),
-        };
+        let inner = Inner { engine, gate, pooled, options, fingerprint, caches: Caches::default() };
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -164,108 +147,12 @@ impl Engine {
         self.inner.options.cache.as_ref()?.component(digest)
     }
 
-    /// Loads a component. If it must be compiled, this blocks while another thread compiles one of its size.
-    pub(crate) fn load(&self, bytes: &[u8]) -> Result<Component, CompileError> {
-        let digest = Digest::of(bytes);
-        if let Some(component) = self.load_compiled(digest) {
-            return Ok(component);
+    /// Compiles without any cache: in `child`, or else in this process.
+    fn compile(&self, bytes: &[u8], child: Option<&Child>) -> Result<Vec<u8>, CompileError> {
+        match child {
+            Some(child) => child.compile(bytes, if self.inner.pooled { Reservation::Full } else { Reservation::Small }),
+            None => self.compile_in_thread(bytes),
         }
-
-        let turn = if is_large(bytes.len()) { &self.inner.compiling_large } else { &self.inner.compiling_small };
-        let _compiling = turn.lock();
-        // The thread that held the lock may have compiled the same component.
-        if let Some(component) = self.load_compiled(digest) {
-            return Ok(component);
-        }
-
-        let component = self.compile(digest, bytes)?;
-        *self.inner.last.lock() = Some((digest, component.clone()));
-        Ok(component)
-    }
-
-    fn load_compiled(&self, digest: Digest) -> Option<Component> {
-        let mut last = self.inner.last.lock();
-        if last.as_ref().is_none_or(|(known, _)| *known != digest) {
-            *last = Some((digest, self.load_cached(digest)?));
-        }
-        last.as_ref().map(|(_, component)| component.clone())
-    }
-
-    fn load_cached(&self, digest: Digest) -> Option<Component> {
-        let cache = self.inner.options.cache.as_ref()?;
-        let code = cache.get(digest, &self.inner.fingerprint)?;
-        match self.load_machine_code(&code) {
-            Ok(component) => Some(component),
-            Err(error) => {
-                cache.discard(digest, &self.inner.fingerprint, &format!("{error:#}"));
-                None
-            }
-        }
-    }
-
-    fn compile(&self, digest: Digest, bytes: &[u8]) -> Result<Component, CompileError> {
-        check_build_can_compile(bytes)?;
-
-        let options = &self.inner.options;
-        let code = match &options.compiler {
-            _ if options.trusted.contains(&bytes) => self.trusted_code(digest, bytes)?,
-            Compiler::Child(child) => self.compile_in_child(child, bytes)?,
-            Compiler::ForUser(user) => self.compile_for_user(user, digest, bytes)?,
-            Compiler::InProcess => self.compile_in_process(bytes)?,
-        };
-        let component = self.load_machine_code(&code).map_err(|error| CompileError::Refused(format!("{error:#}")))?;
-
-        if let Some(cache) = &options.cache {
-            cache.put(digest, &self.inner.fingerprint, &code);
-        }
-        Ok(component)
-    }
-
-    /// Compiles a trusted component once for all engines of this process: the demo has one for each super and validator.
-    fn trusted_code(&self, digest: Digest, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
-        static COMPILED: Mutex<BTreeMap<Digest, Vec<u8>>> = Mutex::new(BTreeMap::new());
-        match COMPILED.lock().entry(digest) {
-            Entry::Occupied(code) => Ok(code.get().clone()),
-            Entry::Vacant(place) => Ok(place.insert(self.compile_in_process(bytes)?).clone()),
-        }
-    }
-
-    fn compile_for_user(&self, user: &UserCompiler, digest: Digest, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
-        /// The demo has an engine for each node, and all need the same component at once.
-        static COMPILING: Mutex<()> = Mutex::new(());
-
-        if compiles_quickly(bytes.len()) {
-            return self.compile_in_child(&user.child, bytes);
-        }
-
-        let _compiling = COMPILING.lock();
-        let cache = (user.open_cache)();
-        let cached = cache.as_ref().and_then(|cache| cache.get(digest, &self.inner.fingerprint));
-        if let Some(code) = cached.filter(|code| self.load_machine_code(code).is_ok()) {
-            return Ok(code);
-        }
-
-        (user.announce)(bytes.len());
-        let code = self.compile_in_child(&user.child, bytes)?;
-        if let Some(cache) = cache {
-            cache.put(digest, &self.inner.fingerprint, &code);
-        }
-        Ok(code)
-    }
-
-    fn compile_in_child(&self, child: &Child, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
-        let compile = || child.compile(bytes, if self.inner.pooled { Reservation::Full } else { Reservation::Small });
-        #[cfg(debug_assertions)]
-        return crate::test_cache::get_or_compile_in_child(bytes, &self.inner.fingerprint, child, compile);
-        #[cfg(not(debug_assertions))]
-        compile()
-    }
-
-    fn compile_in_process(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
-        #[cfg(debug_assertions)]
-        return crate::test_cache::get_or_compile(bytes, &self.inner.fingerprint, || self.compile_in_thread(bytes));
-        #[cfg(not(debug_assertions))]
-        self.compile_in_thread(bytes)
     }
 
     fn compile_in_thread(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
@@ -418,18 +305,6 @@ fn pool() -> PoolingAllocationConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_trusted_component_is_compiled_once_for_all_engines() {
-        let bytes: &[u8] =
-            wat::parse_str("(component (core module (func (export \"only-in-this-test\"))))").unwrap().leak();
-        let digest = Digest::of(bytes);
-        let engine = |trusted| Engine::with(EngineOptions { trusted, ..EngineOptions::default() }).unwrap();
-        engine(vec![bytes]).compile(digest, bytes).unwrap();
-        // These bytes cannot be compiled, so a success shows that the earlier code was used.
-        assert!(engine(vec![b"invalid".as_slice()]).compile(digest, b"invalid").is_ok());
-        assert!(engine(Vec::new()).compile(digest, b"invalid").is_err());
-    }
 
     #[test]
     fn a_limit_on_the_address_space_that_is_too_low_is_named() {

@@ -1,9 +1,23 @@
-//! Policies as WebAssembly components: admission and execution. The tools for authors are in `authoring`.
+//! Policies as WebAssembly components: admission, loading and execution. The tools for authors are in `authoring`.
 //!
-//! - Admission: [`admit()`] runs a checklist over untrusted bytes. It returns a [`PreparedPolicy`], or findings that
-//!   say what is wrong and how to fix it. [`prepare`] loads a policy that was admitted before.
-//! - Execution: each call gets a fresh instance, with all limits set before guest code runs (`sandbox`). Every failure
-//!   becomes a fault with its kind.
+//! A component takes these steps from its file to a call. Names in parentheses are modules of this crate.
+//!
+//! 1. **Read.** A route of `routes` receives the file, or `node.toml` names it. The built-in components are in
+//!    `config::builtin`. All of them reach `supernode::policy_manager`.
+//! 2. **Admit.** [`admit()`] runs a checklist over the untrusted bytes. It returns the compiled policy, or findings
+//!    that say what is wrong and how to fix it (`admit`).
+//! 3. **Compile.** The checklist asks the [`Engine`] for machine code. One function looks into all caches
+//!    (`engine::caches`). If none has the code, a child process compiles it (`compile`). The crate `compiler` sets up
+//!    that child and the cache of a node.
+//! 4. **Stage and activate.** The super proposes the bytes and the config to the log. `kernel::policies` stores them
+//!    under their digest, fixes their answers of WASI, and schedules the first round.
+//! 5. **Load.** Each super, validator, audit and backtest keeps its compiled policies in a [`Loader`]. A command that
+//!    runs one policy calls [`prepare`] (`loader`).
+//! 6. **Choose the limits.** [`Loader::get`] and [`prepare`] take a [`Purpose`] and the cluster's [`Environment`]. They
+//!    return a [`PreparedPolicy`] with the right limits and answers of WASI (`purpose`).
+//! 7. **Call.** The kernel calls it through its trait `Policy` (`prepared`), and the arguments become the contract's
+//!    types (`convert`). Each call gets a fresh instance, with all limits set before guest code runs (`sandbox`,
+//!    `wasi`). Every failure becomes a fault with its kind.
 //!
 //! Invariants: no import reveals anything about the machine; no guest state survives an evaluation; no wasmtime
 //! type is public in this crate; only native code that this program compiled is loaded (in `engine`, nowhere else).
@@ -18,10 +32,10 @@ pub mod samples;
 mod cache;
 mod compile;
 mod engine;
+mod loader;
 mod prepared;
+mod purpose;
 mod sandbox;
-#[cfg(debug_assertions)]
-mod test_cache;
 mod wasi;
 
 pub mod contract;
@@ -29,7 +43,7 @@ mod convert;
 
 pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, RehearsalResult, SyntheticRehearsal};
 pub use admit::self_test::round_calls;
-pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster, prepare};
+pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster};
 pub use annotations::annotation;
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};
 pub use compile::child::compile_for_parent;
@@ -37,5 +51,7 @@ pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler, UserCompiler, 
 pub use engine::{Engine, EngineError, EngineOptions, engine_name};
 pub use finding::{Finding, Findings};
 pub use inspect::{DescribeError, Inspection, inspect};
+pub use loader::{LoadError, LoadStatus, Loader, prepare};
 pub use prepared::PreparedPolicy;
+pub use purpose::{Environment, Purpose};
 pub use sandbox::STACK_BYTES;

@@ -19,6 +19,7 @@ use crate::admit::{exports, imports};
 use crate::contract::{AUTHORS_INTERFACE, is_wasi};
 use crate::convert::{self, worlds};
 use crate::engine::Engine;
+use crate::purpose::{Environment, Purpose};
 use crate::sandbox::Guest;
 use crate::wasi::{self, Calls};
 
@@ -272,11 +273,11 @@ impl PreparedPolicy {
         Self { limits, ..self.clone() }
     }
 
-    /// The same policy, with the [`Description::wasi_answers`] that a cluster has stored for it.
-    pub fn with_wasi_answers(&self, answers: WasiAnswers) -> Self {
-        let program = self.program.with_wasi_answers(answers);
+    /// The same compiled code, with the limits of `purpose` and the answers of WASI that the cluster has stored.
+    pub(crate) fn for_purpose(&self, purpose: Purpose, environment: Environment) -> Self {
+        let program = self.program.with_wasi_answers(environment.wasi_answers);
         let description = self.description.clone().with_wasi_answers(program.linked().0);
-        Self::new(Arc::new(program), description, self.limits)
+        Self::new(Arc::new(program), description, purpose.limits(environment.limits))
     }
 
     fn limits_for_call(&self, call: &Call<'_>) -> PolicyLimits {

@@ -193,7 +193,7 @@ impl Checker {
             return Some(stand_in);
         }
         let policies = &self.inner.context.policies;
-        Some(Arc::new(policies.prepared(policy)?.with_limits(policies.limits(state.meta.settings.policy_limits()))))
+        Some(Arc::new(policies.prepared(state, policy, policy::Purpose::Live)?))
     }
 }
 

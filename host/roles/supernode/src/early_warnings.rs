@@ -9,9 +9,9 @@ use api::view::name_of;
 use kernel::members::Member;
 use kernel::members::unpaid::UnpaidMembers;
 use kernel::members::warning::Warning;
-use kernel::policies::decide::LimitSettings;
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use kernel::{NodeId, RoundId, State};
+use policy::Purpose;
 use rest::bus::Events;
 use store::Store;
 use tokio::sync::watch;
@@ -60,17 +60,15 @@ fn look_ahead(
     time_ms: u64,
     stays_away: impl Fn(&State, &NodeId, &Member) -> bool,
 ) -> EarlyWarnings {
-    let (round, limits, projection) = group.read(|state| {
+    let (round, projection, policy) = group.read(|state| {
         let projection = Projection::gather(state, |node, member| stays_away(state, node, member));
-        (state.meta.settled, policies.limits(state.meta.settings.policy_limits()), projection)
+        let purpose = Purpose::Outlook { time_ms };
+        let policy = projection.as_ref().and_then(|projection| policies.prepared(state, &projection.policy, purpose));
+        (state.meta.settled, projection, policy)
     });
 
     let end = Instant::now() + Duration::from_millis(time_ms);
-    let limits = LimitSettings { deadline_ms: limits.deadline_ms.min(time_ms), ..limits };
-    let outlooks = projection.and_then(|projection| {
-        let policy = policies.prepared(&projection.policy)?.with_limits(limits);
-        Some(projection.run(&policy, || Instant::now() < end))
-    });
+    let outlooks = projection.zip(policy).map(|(projection, policy)| projection.run(&policy, || Instant::now() < end));
     EarlyWarnings::new(round, outlooks.unwrap_or_default())
 }
 

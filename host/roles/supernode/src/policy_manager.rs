@@ -33,14 +33,13 @@ mod waiting;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use api::problem::{Code, Problem};
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::policies::upload::is_large;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat, State};
-use parking_lot::RwLock;
-use policy::{Engine, Findings, PreparedPolicy};
+use parking_lot::Mutex;
+use policy::{Engine, Environment, Findings, Loader, PreparedPolicy, Purpose};
 use tokio::task::JoinError;
 
 use crate::group::{Group, GroupError};
@@ -60,8 +59,9 @@ pub struct PolicyManager {
 struct Inner {
     group: Group,
     node: NodeId,
-    engine: Engine,
-    prepared: RwLock<BTreeMap<Digest, Preparation>>,
+    loader: Loader,
+    /// The policies whose compilation has failed. An entry has no effect once `loader` has the policy.
+    failures: Mutex<BTreeMap<Digest, compiling::Retry>>,
     /// Keeps two reloads from mixing their activations. Requests do not take it, and nothing slow happens under it.
     change_lock: tokio::sync::Mutex<()>,
     /// One upload at a time for small components, and one for large ones, which must not delay an urgent correction.
@@ -72,19 +72,10 @@ struct Inner {
     /// Makes [`PolicyManager::run`] try failed compilations again.
     retry: tokio::sync::watch::Sender<()>,
     /// `None` until the start has loaded the config. Code that also reads the state takes this lock first.
-    file: parking_lot::Mutex<Option<config_file::LoadedFile>>,
+    file: Mutex<Option<config_file::LoadedFile>>,
     /// The time limit of policies that a test has set.
     #[cfg(any(test, feature = "testing"))]
-    deadline_ms: RwLock<Option<u64>>,
-}
-
-/// The result of compiling a policy on this super.
-enum Preparation {
-    /// The policy can run.
-    Ready(PreparedPolicy),
-    /// The compilation failed. It is retried, because the cause may be temporary, such as a busy machine or too little
-    /// memory.
-    Failed { tries: u32, retry_at: Instant },
+    deadline_ms: Mutex<Option<u64>>,
 }
 
 /// Why a policy or a setting could not be changed, apart from mistakes in the policy itself.
@@ -125,16 +116,16 @@ impl PolicyManager {
         let inner = Inner {
             group,
             node,
-            engine,
-            prepared: RwLock::default(),
+            loader: Loader::new(engine),
+            failures: Mutex::default(),
             change_lock: tokio::sync::Mutex::new(()),
             small_upload_lock: tokio::sync::Mutex::new(()),
             large_upload_lock: tokio::sync::Mutex::new(()),
             compiles_missing: AtomicBool::new(false),
             retry: tokio::sync::watch::Sender::new(()),
-            file: parking_lot::Mutex::default(),
+            file: Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
-            deadline_ms: RwLock::new(None),
+            deadline_ms: Mutex::new(None),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -142,7 +133,7 @@ impl PolicyManager {
     /// The limits with which policies run on this super: those of the cluster, unless a test sets the time limit.
     pub fn limits(&self, cluster: LimitSettings) -> LimitSettings {
         #[cfg(any(test, feature = "testing"))]
-        if let Some(deadline_ms) = *self.inner.deadline_ms.read() {
+        if let Some(deadline_ms) = *self.inner.deadline_ms.lock() {
             return LimitSettings { deadline_ms, ..cluster };
         }
         cluster
@@ -151,20 +142,25 @@ impl PolicyManager {
     /// Simulates a slow or a fast machine: each policy gets this much wall-clock time.
     #[cfg(any(test, feature = "testing"))]
     pub fn set_deadline_ms(&self, deadline_ms: u64) {
-        *self.inner.deadline_ms.write() = Some(deadline_ms);
+        *self.inner.deadline_ms.lock() = Some(deadline_ms);
     }
 
-    /// The compiled policy, if it can run on this super now.
-    pub fn prepared(&self, policy: &Digest) -> Option<PreparedPolicy> {
-        self.read_prepared(|all| match all.get(policy) {
-            Some(Preparation::Ready(prepared)) => Some(prepared.clone()),
-            Some(Preparation::Failed { .. }) | None => None,
-        })
+    /// A policy of `state`, if it can run on this super now.
+    pub fn prepared(&self, state: &State, policy: &Digest, purpose: Purpose) -> Option<PreparedPolicy> {
+        let mut environment = Environment::of(state, policy);
+        environment.limits = self.limits(environment.limits);
+        self.inner.loader.get(policy, purpose, environment)
+    }
+
+    /// Whether a policy can run on this super now.
+    pub fn is_prepared(&self, policy: &Digest) -> bool {
+        self.inner.loader.is_ready(policy)
     }
 
     /// Whether a policy of the state still waits for its first compilation since this super has started.
     pub fn is_compiling(&self, policy: &Digest) -> bool {
-        self.inner.compiles_missing.load(Ordering::Relaxed) && !self.read_prepared(|all| all.contains_key(policy))
+        let has_failed = self.inner.failures.lock().contains_key(policy);
+        self.inner.compiles_missing.load(Ordering::Relaxed) && !has_failed && !self.is_prepared(policy)
     }
 
     /// Whether this super cannot settle a round yet, because it is compiling an active policy.
@@ -181,10 +177,10 @@ impl PolicyManager {
     }
 
     /// Runs work that may compile a component of this size, on a thread that may block.
-    async fn with_engine<T: Send + 'static>(
+    async fn with_loader<T: Send + 'static>(
         &self,
         size: usize,
-        work: impl FnOnce(&Engine) -> T + Send + 'static,
+        work: impl FnOnce(&Loader) -> T + Send + 'static,
     ) -> Result<T, JoinError> {
         if is_large(size) {
             tracing::info!(
@@ -193,21 +189,13 @@ impl PolicyManager {
             );
         }
 
-        let engine = self.inner.engine.clone();
+        let loader = self.inner.loader.clone();
         let essential = self.essential_components();
         let run = move || {
-            engine.keep_cached(&essential);
-            work(&engine)
+            loader.engine().keep_cached(&essential);
+            work(&loader)
         };
         tokio::task::spawn_blocking(run).await
-    }
-
-    fn read_prepared<T>(&self, f: impl FnOnce(&BTreeMap<Digest, Preparation>) -> T) -> T {
-        f(&self.inner.prepared.read())
-    }
-
-    fn update_prepared<T>(&self, f: impl FnOnce(&mut BTreeMap<Digest, Preparation>) -> T) -> T {
-        f(&mut self.inner.prepared.write())
     }
 
     /// Reports to the group that a policy can run on this super, unless the state already contains this

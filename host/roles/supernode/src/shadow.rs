@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 
 use api::view::ShadowStatus;
 use kernel::policies::columns::DecisionInputs;
-use kernel::policies::decide::{LimitSettings, Policy, Slot};
+use kernel::policies::decide::{Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
 use kernel::replay::shadow::{RoundDifference, Shadow};
 use kernel::{Command, Digest, LogIndex, RoundId, Settle, State};
 use parking_lot::Mutex;
-use policy::PreparedPolicy;
+use policy::{PreparedPolicy, Purpose};
 use rest::bus::Events;
 use store::{Store, StoreError};
 use tokio_util::sync::CancellationToken;
@@ -182,16 +182,15 @@ impl ShadowRunner {
             return Ok(false);
         }
 
-        let limits = self.group.read(|state| state.meta.settings.policy_limits());
         let until = Instant::now() + STEP_TIMEOUT;
         let slot = running.shadow.slot();
-        let find = |policy: Digest| self.policies.prepared(&policy).map(|prepared| prepared.with_limits(limits));
+        let find = |policy: Digest| self.group.read(|state| self.policies.prepared(state, &policy, Purpose::Live));
         let RunningShadow { shadow, recent, is_waiting, .. } = running;
         let mut is_out_of_time = false;
 
         let is_complete = self.store.for_each_command(shadow.applied(), last, |index, command| {
-            *is_waiting =
-                matches!(command, Command::Settle(_)) && !shadow.policies().all(|policy| find(policy).is_some());
+            *is_waiting = matches!(command, Command::Settle(_))
+                && !shadow.policies().all(|policy| self.policies.is_prepared(&policy));
             if *is_waiting {
                 return false;
             }
@@ -273,11 +272,12 @@ pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settl
 /// # Errors
 /// [`StoreError`] when the history cannot be read.
 pub fn dry_run(
+    group: &Group,
     store: &Store,
     policies: &PolicyManager,
     slot: Slot,
     admitted: &policy::Admitted,
-    (config, limits): (&str, LimitSettings),
+    config: &str,
     (settled, last): (RoundId, LogIndex),
 ) -> Result<Option<Shadow>, StoreError> {
     let oldest = store.oldest_round()?.unwrap_or(settled);
@@ -297,9 +297,10 @@ pub fn dry_run(
     let row = unstaged_row(slot, admitted, config, settled);
     let mut shadow = Shadow::begin(state, slot, admitted.digest, &row);
     let find = |policy: Digest| {
-        let prepared =
-            if policy == admitted.digest { Some(admitted.policy.clone()) } else { policies.prepared(&policy) };
-        prepared.map(|prepared| prepared.with_limits(limits))
+        if policy == admitted.digest {
+            return Some(admitted.policy.clone());
+        }
+        group.read(|state| policies.prepared(state, &policy, Purpose::Live))
     };
 
     let until = Instant::now() + DRY_TIME;

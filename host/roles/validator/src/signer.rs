@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::view::SigningPolicyView;
-pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
+pub use error::{Abstention, AttestError, GatherError, PendingReason, SignatureError};
 use futures_util::future::BoxFuture;
 use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
@@ -39,7 +39,7 @@ use kernel::{ClusterId, Digest, LogIndex, NodeId};
 use net::keys::NodeKey;
 use parking_lot::{Mutex, MutexGuard};
 use persist::{PendingWrite, write_all};
-use policy::{Engine, PreparedPolicy, prepare};
+use policy::{Engine, Environment, LoadError, Loader, PreparedPolicy, Purpose};
 use policy_log::LogLimiter;
 use records::feed::SealedFeed;
 use store::Records;
@@ -93,14 +93,15 @@ struct Inner {
     key: NodeKey,
     cluster: ClusterId,
     store: Arc<Records>,
-    engine: Engine,
+    loader: Loader,
     peers: Box<dyn SignatureClient>,
     #[cfg_attr(not(feature = "testing"), expect(dead_code, reason = "it is empty outside of tests"))]
     faults: Arc<ValidatorFaults>,
     state: Mutex<SignerState>,
     /// Changes whenever a batch is added or removed, and when a new signing setup arrives.
     changed: watch::Sender<u64>,
-    policies: watch::Sender<BTreeMap<Digest, Preparation>>,
+    /// What the leader sent with each policy that `loader` has compiled.
+    policies: watch::Sender<BTreeMap<Digest, SigningPolicy>>,
     feed: SealedFeed,
     evaluation_permits: Semaphore,
     writes: mpsc::Sender<PendingWrite>,
@@ -111,20 +112,10 @@ struct Inner {
 }
 
 #[derive(Clone)]
-enum Preparation {
-    Ready(Box<Ready>),
-    /// The policy cannot run on this validator, with the reason.
-    Failed(PrepareError),
-    Compiling,
-}
-
-/// A compiled signing policy with its config.
-#[derive(Clone)]
-struct Ready {
-    policy: PreparedPolicy,
-    component: Digest,
+struct SigningPolicy {
     /// The canonical config.
     config: Arc<str>,
+    wasi_answers: WasiAnswers,
 }
 
 #[derive(Default)]
@@ -196,7 +187,7 @@ impl Signer {
             key,
             cluster,
             store: Arc::clone(&store),
-            engine,
+            loader: Loader::new(engine),
             peers: Box::new(peers),
             faults,
             state: Mutex::default(),
@@ -254,10 +245,7 @@ impl Signer {
 
     /// Figures about the work of this validator, for its metrics.
     pub fn figures(&self) -> SignerFigures {
-        let failed = |policies: &BTreeMap<Digest, Preparation>| {
-            policies.values().filter(|preparation| matches!(preparation, Preparation::Failed(_))).count()
-        };
-        let failed_policies = failed(&self.inner.policies.borrow());
+        let failed_policies = self.inner.loader.failed_count();
         let stored_to = *self.feed().complete_to().borrow();
 
         let state = self.lock();
@@ -291,6 +279,7 @@ impl Signer {
         equivocations.retain(|node, _| validators.get(node).is_some());
         drop(state);
 
+        self.inner.loader.retain(|digest| setup.policies.contains(digest));
         self.inner.policies.send_if_modified(|all| {
             let before = all.len();
             all.retain(|digest, _| setup.policies.contains(digest));
@@ -302,35 +291,32 @@ impl Signer {
     /// The policy of new batches; `None` until a leader has named one.
     pub fn active_policy(&self) -> Option<SigningPolicyView> {
         let digest = self.lock().active_policy?;
-        let name = match self.inner.policies.borrow().get(&digest) {
-            Some(Preparation::Ready(ready)) => {
-                let description = ready.policy.description();
-                Some(format!("{} {}", description.name, description.version))
-            }
-            Some(Preparation::Failed(_) | Preparation::Compiling) | None => None,
-        };
+        let name = self.prepared(&digest).map(|(policy, _)| {
+            let description = policy.description();
+            format!("{} {}", description.name, description.version)
+        });
         Some(SigningPolicyView { digest: digest.to_string(), name })
+    }
+
+    /// A compiled policy and its config; `None` if it cannot run on this validator now.
+    fn prepared(&self, digest: &Digest) -> Option<(PreparedPolicy, Arc<str>)> {
+        let SigningPolicy { config, wasi_answers } = self.inner.policies.borrow().get(digest)?.clone();
+        let environment = Environment { wasi_answers, limits: self.lock().limits };
+        Some((self.inner.loader.get(digest, Purpose::Live, environment)?, config))
     }
 
     /// Whether a signing policy can run on this validator.
     pub fn is_prepared(&self, digest: &Digest, wasi_answers: WasiAnswers) -> bool {
-        let policies = self.inner.policies.borrow();
-        let Some(Preparation::Ready(ready)) = policies.get(digest) else { return false };
-        ready.policy.description().wasi_answers() == wasi_answers
+        let known_answers = self.inner.policies.borrow().get(digest).map(|policy| policy.wasi_answers);
+        known_answers == Some(wasi_answers) && self.inner.loader.is_ready(digest)
     }
 
     pub(crate) fn engine(&self) -> Engine {
-        self.inner.engine.clone()
+        self.inner.loader.engine().clone()
     }
 
     pub(crate) fn prepared_components(&self) -> Vec<Digest> {
-        let mut components = Vec::new();
-        for preparation in self.inner.policies.borrow().values() {
-            if let Preparation::Ready(ready) = preparation {
-                components.push(ready.component);
-            }
-        }
-        components
+        self.inner.loader.components()
     }
 
     /// Compiles a signing policy.
@@ -340,32 +326,23 @@ impl Signer {
         component: Vec<u8>,
         config: String,
         wasi_answers: WasiAnswers,
-    ) -> Result<(), PrepareError> {
+    ) -> Result<(), LoadError> {
         if self.is_prepared(&digest, wasi_answers) {
             return Ok(());
         }
 
-        let component_digest = Digest::of(&component);
-        let actual = Digest::of_policy(component_digest, Digest::of(config.as_bytes()));
-        if actual != digest {
-            return Err(PrepareError::DigestMismatch { expected: digest, actual });
-        }
-        self.inner.policies.send_modify(|all| _ = all.insert(digest, Preparation::Compiling));
+        // The policy may have been staged again with other answers of WASI. No batch may get the earlier ones.
+        self.inner.policies.send_modify(|all| _ = all.remove(&digest));
 
-        let engine = self.inner.engine.clone();
-        let limits = self.lock().limits;
-        let in_use = self.prepared_components();
-        let compiled = tokio::task::spawn_blocking(move || {
-            engine.keep_cached(&in_use);
-            let policy = prepare(&engine, Slot::Signing, &component, &config, &limits)?.with_wasi_answers(wasi_answers);
-            Ok(Ready { policy, component: component_digest, config: config.into() })
+        let policy = SigningPolicy { config: config.as_str().into(), wasi_answers };
+        let loader = self.inner.loader.clone();
+        let loaded = tokio::task::spawn_blocking(move || {
+            loader.engine().keep_cached(&loader.components());
+            loader.load(digest, Slot::Signing, &component, &config)
         });
+        loaded.await.map_err(|_| LoadError::Panicked)??;
 
-        let (preparation, result) = match compiled.await.unwrap_or(Err(PrepareError::Panicked)) {
-            Ok(ready) => (Preparation::Ready(Box::new(ready)), Ok(())),
-            Err(error) => (Preparation::Failed(error.clone()), Err(error)),
-        };
-        self.inner.policies.send_modify(|all| _ = all.insert(digest, preparation));
-        result
+        self.inner.policies.send_modify(|all| _ = all.insert(digest, policy));
+        Ok(())
     }
 }

@@ -71,7 +71,7 @@ impl Bench {
 
         // The usual deadline would stop a slow policy, but only a call that finishes can be measured.
         let settings = self.under.settings()?;
-        let limits = kernel::policies::decide::LimitSettings { deadline_ms: 60_000, ..settings.policy_limits() };
+        let limits = policy::Purpose::Simulation.limits(settings.policy_limits());
         let admit = |bytes: &[u8], config: &str| {
             policy::admit(&engine, slot, bytes, config, &limits).map_err(|findings| {
                 rejected(&format!("nodes would reject this component for the {slot} slot"), &findings)

@@ -255,9 +255,9 @@ impl CapturedCase {
         let inputs = self.inputs.clone();
         let names = self.names.clone();
         let limits = inputs.settings.policy_limits();
-        let policy = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits)
-            .map_err(|findings| Failure::plain(findings.to_string()))?
-            .with_wasi_answers(self.wasi_answers(bytes));
+        let environment = policy::Environment { wasi_answers: self.wasi_answers(bytes), limits };
+        let policy = policy::prepare(engine, inputs.slot, bytes, &inputs.config, policy::Purpose::Live, environment)
+            .map_err(|findings| Failure::plain(findings.to_string()))?;
         let Some(smallest) = (FailedCall { inputs, names, fault }).minimize(&policy) else { return Ok(()) };
 
         self.fault_text = smallest_text(&smallest);

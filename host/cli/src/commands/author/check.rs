@@ -124,7 +124,10 @@ pub fn explain_self_test_fault(
         return Ok(());
     }
 
-    let Ok(policy) = policy::prepare(engine, slot, bytes, config, &settings.policy_limits()) else { return Ok(()) };
+    let environment = policy::Environment::unstaged(settings.policy_limits());
+    let Ok(policy) = policy::prepare(engine, slot, bytes, config, policy::Purpose::Live, environment) else {
+        return Ok(());
+    };
     match FailedCall::from_self_test(&policy, slot, config, settings) {
         Some(failing) => {
             output.explain("FAULT in the self-test\n")?;

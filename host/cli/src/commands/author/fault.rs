@@ -9,7 +9,7 @@ use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::text::{Columns, NONE};
-use policy::Engine;
+use policy::{Engine, Environment, Purpose};
 
 /// Maximum number of members that are shown.
 const MAX_SHOWN: usize = 8;
@@ -27,8 +27,10 @@ pub fn explain_fault(
     output.explain(&format!("      {}\n", printable(&failing.fault.to_string())))?;
 
     let inputs = &failing.inputs;
-    let limits = inputs.settings.policy_limits();
-    let Ok(policy) = policy::prepare(engine, inputs.slot, bytes, &inputs.config, &limits) else { return Ok(()) };
+    let environment = Environment::unstaged(inputs.settings.policy_limits());
+    let Ok(policy) = policy::prepare(engine, inputs.slot, bytes, &inputs.config, Purpose::Live, environment) else {
+        return Ok(());
+    };
     let Some(smallest) = failing.minimize(&policy) else {
         return output
             .explain("      the same call does not fail again: the cause was the time limit or this machine\n");

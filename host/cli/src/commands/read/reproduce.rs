@@ -15,8 +15,9 @@ use commands::options::output::OutputOptions;
 use commands::text::pluralize;
 use kernel::base::format::hex;
 use kernel::policies::columns::Inputs;
-use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
+use kernel::policies::decide::{Fault, FaultKind, Policy, Slot};
 use kernel::{Digest, Standing};
+use policy::{Environment, Purpose};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -25,8 +26,6 @@ use crate::commands::author::component::create_engine;
 
 /// Largest file: enough for a million members under the default policies.
 const MAX_BYTES: u64 = 1 << 30;
-/// Time limit of a call, ms. Fuel is the limit that counts; this machine may be slower than the super.
-const DEADLINE_MS: u64 = 60_000;
 const FILE_HINT: &str = "name a file that `pingward explain NODE --reproduce` wrote";
 
 #[derive(Serialize, Deserialize)]
@@ -167,10 +166,11 @@ impl RecordedCall {
             }
         }
 
-        let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..inputs.settings.policy_limits() };
-        let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
-            .map_err(|findings| findings.to_string())?
-            .with_wasi_answers(view.wasi_answers());
+        // With the extra fuel of a replay, a call that ran out of fuel in the round would answer here.
+        let purpose = if view.fault.is_some() { Purpose::Simulation } else { Purpose::Replay };
+        let environment = Environment { wasi_answers: view.wasi_answers(), limits: inputs.settings.policy_limits() };
+        let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, purpose, environment)
+            .map_err(|findings| findings.to_string())?;
         let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its rows")?;
 
         // Whether a call ends in time depends on the machine.

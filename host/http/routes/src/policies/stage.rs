@@ -220,9 +220,10 @@ async fn preview(
     }
 
     let store = Arc::clone(&part.store);
+    let group = part.group.clone();
     let policies = part.policies.clone();
     let run = move || {
-        let run = shadow::dry_run(&store, &policies, slot, &admitted, (&config, limits), at)?;
+        let run = shadow::dry_run(&group, &store, &policies, slot, &admitted, &config, at)?;
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
     };
     let differences = app.capacity.dry_runs.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;

@@ -11,7 +11,7 @@ use kernel::records::fee::FeeChange;
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, Rehearsal};
 use kernel::{Command, Digest};
-use policy::{PreparedPolicy, REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
+use policy::{PreparedPolicy, Purpose, REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
@@ -60,7 +60,9 @@ pub async fn warnings(
 
 /// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
 pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<PolicyWarnings, Problem> {
-    let Some(policy) = app.part.policies.prepared(&digest) else { return Ok(PolicyWarnings::default()) };
+    let policies = app.part.policies.clone();
+    let prepared = app.read(Freshness::LOCAL, move |state| policies.prepared(state, &digest, Purpose::Live));
+    let Some(policy) = prepared.await?.body else { return Ok(PolicyWarnings::default()) };
     if slot == Slot::Check {
         return Ok(PolicyWarnings { warnings: app.part.checks.secret_warnings(policy, config).await, rehearsed: None });
     }
@@ -133,7 +135,6 @@ fn of_signing(
     }
 
     let rehearsal = group.read(|state| SigningRehearsal::gather(state, records));
-    let policy = policy.with_limits(group.read(|state| state.call_settings().policy_limits()));
     let started = Instant::now();
     let mut tried = 0;
     let after_record = || {
@@ -141,7 +142,7 @@ fn of_signing(
         started.elapsed() < REHEARSAL_TIME
     };
 
-    let concerns = rehearsal.run(&policy, config, after_record);
+    let concerns = rehearsal.run(policy, config, after_record);
     Ok(result(concerns.iter().map(ToString::to_string).collect(), tried))
 }
 

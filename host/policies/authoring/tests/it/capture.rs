@@ -5,7 +5,7 @@ use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measu
 use kernel::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Policy, Slot, sample};
-use policy::{admit, prepare};
+use policy::{Environment, Purpose, admit, prepare};
 
 use crate::guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};
 
@@ -54,7 +54,8 @@ fn fault_in_a_case_is_reduced_to_one_member_and_reproduced() {
     assert_eq!((failing.inputs.members.len(), failing.fault.kind.name()), (4, "trap"));
     assert_eq!(failing.inputs.round.number, 2, "the message names another round than the policy saw");
 
-    let policy = prepare(engine(), Slot::Ban, &component, "{}", &limits()).unwrap();
+    let policy =
+        prepare(engine(), Slot::Ban, &component, "{}", Purpose::Live, Environment::unstaged(limits())).unwrap();
     let minimal = failing.minimize(&policy).unwrap();
     assert_eq!((minimal.positions.as_slice(), minimal.population), ([2].as_slice(), 4));
     assert_eq!(minimal.call.names, ["member-3"]);
@@ -89,7 +90,8 @@ fn fault_of_the_self_test_is_reduced_after_admission_fails() {
     let findings = admit(engine(), Slot::Ban, &component, "{}", &limits()).unwrap_err();
     assert_eq!(findings.0[0].check, "self-test");
 
-    let policy = prepare(engine(), Slot::Ban, &component, "{}", &limits()).unwrap();
+    let policy =
+        prepare(engine(), Slot::Ban, &component, "{}", Purpose::Live, Environment::unstaged(limits())).unwrap();
     let failing = FailedCall::from_self_test(&policy, Slot::Ban, "{}", &Settings::default()).unwrap();
     let minimal = failing.minimize(&policy).unwrap();
     assert_eq!(

@@ -1,6 +1,6 @@
 use kernel::Digest;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
-use policy::{CHECKS, Findings, admit, inspect, prepare};
+use policy::{CHECKS, Environment, Findings, Purpose, admit, inspect, prepare};
 use test_support::seeds;
 
 use crate::guests::{BAN_STRIKES, REWARD_FLAT, SIGN_BASIC, WIT, admit_ban, engine, judge, logging_guest, valid_guest};
@@ -41,11 +41,11 @@ fn admitted_policy_is_prepared_again_with_lowered_limits() {
         let before = admit(engine(), slot, bytes, "{}", &limits).unwrap().description;
         let lowered = LimitSettings { state_bytes: 0, fuel_base: 1, memory_base_bytes: 1, ..limits };
         assert!(admit(engine(), slot, bytes, "{}", &lowered).is_err());
-        let again = prepare(engine(), slot, bytes, "{}", &lowered).unwrap();
+        let again = prepare(engine(), slot, bytes, "{}", Purpose::Live, Environment::unstaged(lowered)).unwrap();
         assert_eq!(*again.description(), before);
     }
 
-    let other = prepare(engine(), Slot::Ban, REWARD_FLAT, "{}", &limits);
+    let other = prepare(engine(), Slot::Ban, REWARD_FLAT, "{}", Purpose::Live, Environment::unstaged(limits));
     assert_rejected(other, "world", &["reward-policy"]);
 }
 

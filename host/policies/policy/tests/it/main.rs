@@ -20,6 +20,7 @@ mod determinism;
 mod hostile;
 mod hostile_checks;
 mod limits;
+mod loader;
 mod misbehave;
 mod native;
 mod signing;

@@ -1,9 +1,9 @@
 //! The constant answers of WASI, their limits, and policies that get none.
 
-use kernel::Feature;
 use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
-use policy::{PreparedPolicy, admit_for_cluster, prepare};
+use kernel::{Digest, Feature};
+use policy::{Environment, Loader, PreparedPolicy, Purpose, admit_for_cluster, prepare};
 
 use crate::guests::{Guest, assert_rejected, engine, limits, valid_guest};
 
@@ -37,8 +37,12 @@ fn guest(code: &str) -> Guest {
 }
 
 fn prepared(guest: &Guest) -> PreparedPolicy {
+    staged_with(guest, WasiAnswers::NEWEST)
+}
+
+fn staged_with(guest: &Guest, wasi_answers: WasiAnswers) -> PreparedPolicy {
     let limits = LimitSettings { fuel_base: 1_000_000, ..limits() };
-    prepare(engine(), Slot::Ban, &guest.build(), "{}", &limits).unwrap()
+    prepare(engine(), Slot::Ban, &guest.build(), "{}", Purpose::Live, Environment { wasi_answers, limits }).unwrap()
 }
 
 fn run(policy: &PreparedPolicy) -> Evaluation<Judgement> {
@@ -91,13 +95,18 @@ fn open_resources_are_limited() {
 #[test]
 fn a_policy_that_was_staged_without_answers_fails_at_every_call_of_wasi() {
     let guest = guest("(drop (call $now))");
-    let policy = prepared(&guest);
-    assert_eq!(policy.with_wasi_answers(WasiAnswers::Runtime).description().feature(), Feature::WasiAnswers);
+    let component = guest.build();
+    let digest = Digest::of_policy(Digest::of(&component), Digest::of(b"{}"));
+    let loader = Loader::new(engine().clone());
+    loader.load(digest, Slot::Ban, &component, "{}").unwrap();
 
-    let earlier = policy.with_wasi_answers(WasiAnswers::None);
-    assert_eq!(earlier.description().feature(), Feature::Original);
-    assert_eq!(run(&earlier.with_limits(limits())).result.unwrap_err().kind, FaultKind::Trap);
-    assert!(run(&earlier.with_wasi_answers(WasiAnswers::NEWEST)).result.is_ok());
+    for purpose in [Purpose::Live, Purpose::Outlook { time_ms: 60_000 }, Purpose::Simulation, Purpose::Replay] {
+        let get = |wasi_answers| loader.get(&digest, purpose, Environment { wasi_answers, limits: limits() }).unwrap();
+        assert_eq!(get(WasiAnswers::Runtime).description().feature(), Feature::WasiAnswers);
+        assert_eq!(get(WasiAnswers::None).description().feature(), Feature::Original);
+        assert_eq!(run(&get(WasiAnswers::None)).result.unwrap_err().kind, FaultKind::Trap);
+        assert!(run(&get(WasiAnswers::NEWEST)).result.is_ok());
+    }
 
     let admitted = admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &limits(), WasiAnswers::None);
     assert_rejected(admitted, "self-test", &["monotonic-clock@0.2.6#now", "Upgrade all supers"]);
@@ -106,30 +115,28 @@ fn a_policy_that_was_staged_without_answers_fails_at_every_call_of_wasi() {
 #[test]
 fn the_wall_clock_shows_the_time_of_the_round_unless_the_policy_was_staged_before_it_did() {
     let now_ms = sample(prepared(&valid_guest()).description()).0.now_ms;
-    let policy = prepared(&guest(&format!(
+    let reader = guest(&format!(
         "(call $date (i32.const 256))
          (call $date (i32.const 256))
          (call $expect (i64.load (i32.const 256)) (i64.const {}))
          (call $expect (i64.load32_u (i32.const 264)) (i64.const {}))",
         now_ms / 1_000,
         now_ms % 1_000 * 1_000_000
-    )));
+    ));
+    let policy = prepared(&reader);
     assert_eq!(policy.description().feature(), Feature::WallClock);
     run(&policy).result.unwrap();
 
-    let fault = run(&policy.with_wasi_answers(WasiAnswers::Runtime)).result.unwrap_err();
+    let fault = run(&staged_with(&reader, WasiAnswers::Runtime)).result.unwrap_err();
     assert!(fault.kind == FaultKind::Trap && fault.message.contains("has no wall clock"), "{fault}");
 
-    let collector = prepared(&guest("(call $runtime.gcMarkTermination)"));
-    run(&collector.with_wasi_answers(WasiAnswers::Runtime)).result.unwrap();
+    let collector = guest("(call $runtime.gcMarkTermination)");
+    run(&staged_with(&collector, WasiAnswers::Runtime)).result.unwrap();
 }
 
 #[test]
 fn a_policy_without_wasi_needs_no_feature() {
-    assert_eq!(
-        prepared(&valid_guest()).with_wasi_answers(WasiAnswers::NEWEST).description().feature(),
-        Feature::Original
-    );
+    assert_eq!(prepared(&valid_guest()).description().feature(), Feature::Original);
 }
 
 #[test]

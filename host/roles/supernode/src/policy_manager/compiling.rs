@@ -1,7 +1,7 @@
 //! Keeps the policies of the state compiled on this super.
 //!
-//! Compiled policies are cached by digest as long as the `State` contains them. The log only shows that a super has
-//! acknowledged a policy at some time; this cache shows whether the policy can run now. A failed compilation is retried
+//! The loader keeps a compiled policy as long as the `State` contains it. The log only shows that a super has
+//! acknowledged a policy at some time; the loader shows whether the policy can run now. A failed compilation is retried
 //! after increasing waits. Until it succeeds, the slot may be neutral in the rounds that this super leads.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,17 +10,16 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kernel::policies::SlotRow;
-use kernel::policies::decide::WasiAnswers;
-use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
+use kernel::policies::decide::Slot;
 use kernel::policies::upload::is_large;
-use kernel::{ClusterEvent, Command, Digest, State, Unready};
+use kernel::{ClusterEvent, Command, Digest, Seat, State, Unready};
 use net::retry::doubled;
-use policy::{Engine, Findings, PreparedPolicy, admit, compiles_quickly, prepare};
+use policy::{Environment, LoadError, Loader, admit_for_cluster, compiles_quickly};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
 use super::config_file::LoadedFile;
-use super::{PolicyError, PolicyManager, Preparation, ignore_retryable, lines};
+use super::{PolicyError, PolicyManager, ignore_retryable, lines};
 
 /// Wait before the first retry of a failed compilation. It doubles with each retry.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
@@ -29,13 +28,36 @@ const LONGEST_WAIT: Duration = Duration::from_secs(300);
 /// How often a start looks whether the active policies are compiled.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Why a policy of the state cannot run on this super. The message is reported to the group.
-#[derive(Debug, thiserror::Error)]
-enum CompileError {
-    #[error("{}", lines(.0).join("; "))]
-    Rejected(#[source] Findings),
-    #[error("{}", PolicyError::Compiler)]
-    Panicked,
+/// The next attempt after a failed compilation. The cause may be temporary, such as too little memory.
+pub(super) struct Retry {
+    tries: u32,
+    due: Instant,
+}
+
+/// A policy of the state that this super must compile.
+struct MissingPolicy {
+    digest: Digest,
+    slot: Slot,
+    bytes: Arc<[u8]>,
+    config: String,
+    environment: Environment,
+    /// Whether this super has acknowledged the policy before.
+    was_admitted: bool,
+}
+
+impl MissingPolicy {
+    /// `None` if the state lacks the policy or its component.
+    fn of(state: &State, digest: Digest, seat: Option<Seat>) -> Option<Self> {
+        let row = state.policies.get(&digest)?;
+        Some(Self {
+            digest,
+            slot: row.slot,
+            bytes: Arc::clone(state.components.get(&row.component)?),
+            config: row.config.clone(),
+            environment: Environment::of(state, &digest),
+            was_admitted: seat.is_some_and(|seat| row.ready_seats.contains(&seat)),
+        })
+    }
 }
 
 /// Says whether a caller is responsible for a policy.
@@ -89,60 +111,45 @@ impl PolicyManager {
     ) -> Result<Option<Digest>, PolicyError> {
         let now = Instant::now();
         let seat = self.seat();
-        let needs_no_work = |preparation: &Preparation| match preparation {
-            Preparation::Ready(_) => true,
-            Preparation::Failed { retry_at, .. } => *retry_at > now,
-        };
-        let up_to_date: BTreeSet<Digest> = self.read_prepared(|all| {
-            all.iter().filter(|(_, preparation)| needs_no_work(preparation)).map(|(digest, _)| *digest).collect()
-        });
+        let is_waiting = |digest: &Digest| self.inner.failures.lock().get(digest).is_some_and(|retry| retry.due > now);
+        let needs_work = |digest: &Digest| !self.is_prepared(digest) && !is_waiting(digest) && !tried.contains(digest);
 
-        let (all, next, limits) = self.inner.group.read(|state| {
+        let (all, next) = self.inner.group.read(|state| {
             let all: BTreeSet<Digest> = state.policies.keys().copied().collect();
-            let missing = state
-                .policies
-                .iter()
-                .filter(|(digest, _)| {
-                    !up_to_date.contains(digest) && !tried.contains(digest) && selects(state, **digest)
-                })
-                .filter_map(|(digest, row)| {
-                    let bytes = state.components.get(&row.component)?;
-                    let was_admitted = seat.is_some_and(|seat| row.ready_seats.contains(&seat));
-                    Some((*digest, row.slot, Arc::clone(bytes), row.config.clone(), was_admitted))
-                });
+            // The retry of a policy that the state no longer contains would stay due forever.
+            self.inner.failures.lock().retain(|digest, _| all.contains(digest));
+
+            let digests = all.iter().filter(|digest| needs_work(digest) && selects(state, **digest));
+            let missing = digests.filter_map(|digest| MissingPolicy::of(state, *digest, seat));
 
             // Compile active policies first, then scheduled ones, then those of a rollback, then candidates. A leader
             // whose active policies are not compiled delays its rounds.
-            let next = missing.min_by_key(|(digest, slot, ..)| {
-                let row = &state.slot(*slot).row;
-                [row.active, row.target(), row.previous].map(|urgent| urgent != Some(*digest))
+            let next = missing.min_by_key(|policy| {
+                let row = &state.slot(policy.slot).row;
+                [row.active, row.target(), row.previous].map(|urgent| urgent != Some(policy.digest))
             });
-            (all, next, state.meta.settings.policy_limits())
+            (all, next)
         });
 
-        for removed in known.difference(&all) {
-            self.update_prepared(|prepared| prepared.remove(removed));
-        }
+        // A policy that is being staged is in the loader before it is in the state, and must stay there.
+        let was_removed = |digest: &Digest| known.contains(digest) && !all.contains(digest);
+        self.inner.loader.retain(|digest| !was_removed(digest));
         *known = all;
-        self.follow_wasi_answers();
 
-        // Remove failed policies that are not compiled again, because the state no longer contains them. Otherwise
-        // their retry would stay due forever.
-        self.update_prepared(|prepared| {
-            prepared.retain(|digest, preparation| needs_no_work(preparation) || known.contains(digest))
-        });
-
-        let Some((digest, slot, bytes, config, was_admitted)) = next else { return Ok(None) };
-        match self.compile(slot, bytes, config, limits, was_admitted).await {
-            Ok(policy) => {
-                let policy = policy.with_wasi_answers(self.inner.group.read(|state| state.wasi_answers(&digest)));
-                self.update_prepared(|all| all.insert(digest, Preparation::Ready(policy)));
+        let Some(next) = next else { return Ok(None) };
+        let digest = next.digest;
+        let slot = next.slot;
+        match self.compile(next).await {
+            Ok(()) => {
                 tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
                 ignore_retryable(self.acknowledge(digest).await)?;
             }
             Err(error) => {
-                let why = error.to_string();
-                let wait = self.update_prepared(|all| record_failure(all, digest));
+                let why = match &error {
+                    LoadError::Rejected(findings) => lines(findings).join("; "),
+                    LoadError::DigestMismatch { .. } | LoadError::Panicked => error.to_string(),
+                };
+                let wait = record_failure(&mut self.inner.failures.lock(), digest);
                 tracing::error!(
                     slot = slot.name(), policy = %digest, why, again_ms = wait.as_millis() as u64,
                     "a policy of the cluster cannot run on this super; retrying later, or at once on SIGHUP"
@@ -152,23 +159,6 @@ impl PolicyManager {
             }
         }
         Ok(Some(digest))
-    }
-
-    /// A super that lags may not notice that a policy was removed, and staged again at a higher feature level.
-    pub(super) fn follow_wasi_answers(&self) {
-        let stored: Vec<(Digest, WasiAnswers)> = self.inner.group.read(|state| {
-            state.policies.iter().map(|(digest, row)| (*digest, row.description.wasi_answers())).collect()
-        });
-
-        for (digest, wasi_answers) in stored {
-            if let Some(policy) = self.prepared(&digest)
-                && policy.description().wasi_answers() != wasi_answers
-            {
-                self.update_prepared(|all| {
-                    all.insert(digest, Preparation::Ready(policy.with_wasi_answers(wasi_answers)))
-                });
-            }
-        }
     }
 
     /// Reports to the group that a policy cannot run on this super, unless the state already contains this report.
@@ -189,36 +179,30 @@ impl PolicyManager {
             let unacknowledged = state.policies.iter().filter(|(_, row)| !row.ready_seats.contains(&seat));
             unacknowledged
                 .map(|(digest, _)| *digest)
-                .filter(|digest| selects(state, *digest) && self.prepared(digest).is_some())
+                .filter(|digest| selects(state, *digest) && self.is_prepared(digest))
                 .collect()
         })
     }
 
     /// Compiles a policy. If this super admitted it before, admission is skipped: a limit that was lowered since then
     /// must not stop an active policy.
-    async fn compile(
-        &self,
-        slot: Slot,
-        bytes: Arc<[u8]>,
-        config: String,
-        limits: LimitSettings,
-        was_admitted: bool,
-    ) -> Result<PreparedPolicy, CompileError> {
+    async fn compile(&self, policy: MissingPolicy) -> Result<(), LoadError> {
+        let MissingPolicy { digest, slot, bytes, config, environment, was_admitted } = policy;
         let size = bytes.len();
-        let run = move |engine: &Engine| match was_admitted {
-            true => prepare(engine, slot, &bytes, &config, &limits),
-            false => admit(engine, slot, &bytes, &config, &limits).map(|admitted| admitted.policy),
+        let run = move |loader: &Loader| {
+            if was_admitted {
+                return loader.load(digest, slot, &bytes, &config);
+            }
+            let Environment { wasi_answers, limits } = environment;
+            loader.insert(&admit_for_cluster(loader.engine(), slot, &bytes, &config, &limits, wasi_answers)?);
+            Ok(())
         };
-
-        match self.with_engine(size, run).await {
-            Ok(prepared) => prepared.map_err(CompileError::Rejected),
-            Err(_) => Err(CompileError::Panicked),
-        }
+        self.with_loader(size, run).await.map_err(|_| LoadError::Panicked)?
     }
 
     /// Retries all failed compilations at once, and waits for the quick ones.
     pub async fn retry_failed(&self) -> Result<(), PolicyError> {
-        self.update_prepared(|all| all.retain(|_, preparation| matches!(preparation, Preparation::Ready(_))));
+        self.inner.failures.lock().clear();
         let compiled = self.compile_selected(&mut BTreeSet::new(), &is_quick).await;
         self.inner.retry.send_replace(());
         compiled
@@ -227,16 +211,13 @@ impl PolicyManager {
     /// When the next retry of a compilation or an acknowledgement is due; `None` = nothing must be retried.
     fn next_retry(&self, selects: Selection<'_>) -> Option<Instant> {
         let unacknowledged = (!self.unacknowledged(selects).is_empty()).then(|| Instant::now() + FIRST_WAIT);
-        let mut failed: Vec<(Digest, Instant)> = self.read_prepared(|all| {
-            let failed = all.iter().filter_map(|(digest, preparation)| match preparation {
-                Preparation::Ready(_) => None,
-                Preparation::Failed { retry_at, .. } => Some((*digest, *retry_at)),
-            });
-            failed.collect()
-        });
+        let mut failed: Vec<(Digest, Instant)> =
+            self.inner.failures.lock().iter().map(|(digest, retry)| (*digest, retry.due)).collect();
 
-        self.inner.group.read(|state| failed.retain(|(digest, _)| selects(state, *digest)));
-        failed.into_iter().map(|(_, retry_at)| retry_at).chain(unacknowledged).min()
+        self.inner
+            .group
+            .read(|state| failed.retain(|(digest, _)| selects(state, *digest) && !self.is_prepared(digest)));
+        failed.into_iter().map(|(_, due)| due).chain(unacknowledged).min()
     }
 
     /// Keeps the compiled policies up to date with the state until the node drains.
@@ -261,7 +242,7 @@ impl PolicyManager {
     fn has_compiled_component(&self, state: &State, policy: Digest) -> bool {
         let Some(wanted) = state.policies.get(&policy) else { return false };
         let mut others = state.policies.iter().filter(|(digest, _)| **digest != policy);
-        others.any(|(digest, row)| row.component == wanted.component && self.prepared(digest).is_some())
+        others.any(|(digest, row)| row.component == wanted.component && self.is_prepared(digest))
     }
 
     async fn keep_compiled(&self, selects: Selection<'_>, draining: &CancellationToken) -> Result<(), PolicyError> {
@@ -339,16 +320,10 @@ pub(super) fn essential_policies(slot: &SlotRow) -> Vec<Digest> {
 }
 
 /// Records a failed compilation, and returns the wait until the next retry.
-fn record_failure(all: &mut BTreeMap<Digest, Preparation>, policy: Digest) -> Duration {
-    let before = match all.get(&policy) {
-        // The policy was staged on this super meanwhile, and is therefore already compiled.
-        Some(Preparation::Ready(_)) => return Duration::ZERO,
-        Some(Preparation::Failed { tries, .. }) => *tries,
-        None => 0,
-    };
-
+fn record_failure(failures: &mut BTreeMap<Digest, Retry>, policy: Digest) -> Duration {
+    let before = failures.get(&policy).map_or(0, |retry| retry.tries);
     let wait = doubled(FIRST_WAIT, before, LONGEST_WAIT);
-    all.insert(policy, Preparation::Failed { tries: before.saturating_add(1), retry_at: Instant::now() + wait });
+    failures.insert(policy, Retry { tries: before.saturating_add(1), due: Instant::now() + wait });
     wait
 }
 

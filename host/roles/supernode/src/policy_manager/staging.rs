@@ -14,7 +14,7 @@ use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, R
 use policy::{Admitted, Findings, admit_for_cluster};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
-use super::{Obstacle, PolicyError, PolicyManager, Preparation, Waiting, ignore_retryable};
+use super::{Obstacle, PolicyError, PolicyManager, Waiting, ignore_retryable};
 use crate::checks::secret::sample_request;
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
@@ -163,14 +163,13 @@ impl PolicyManager {
 
         // Cache the compiled policy before the state contains it. Otherwise the task that watches the state would
         // compile it again.
-        self.update_prepared(|all| all.insert(policy, Preparation::Ready(admitted.policy)));
+        self.inner.loader.insert(&admitted);
         let reply = match self.propose("staging", Command::Stage(stage)).await {
             Ok(reply) => reply,
             Err(error) => {
                 if !self.inner.group.read(|state| state.policies.contains_key(&policy)) {
-                    self.update_prepared(|all| all.remove(&policy));
+                    self.inner.loader.retain(|digest| *digest != policy);
                 }
-                self.follow_wasi_answers();
                 return Err(error);
             }
         };
@@ -205,10 +204,10 @@ impl PolicyManager {
         limits: LimitSettings,
     ) -> Result<Result<Admitted, Findings>, PolicyError> {
         let group = self.inner.group.clone();
-        self.with_engine(bytes.len(), move |engine| {
+        self.with_loader(bytes.len(), move |loader| {
             let policy = Digest::of_policy(Digest::of(&bytes), Digest::of(config.as_bytes()));
             let wasi_answers = group.read(|state| state.wasi_answers(&policy));
-            admit_for_cluster(engine, slot, &bytes, &config, &limits, wasi_answers)
+            admit_for_cluster(loader.engine(), slot, &bytes, &config, &limits, wasi_answers)
         })
         .await
         .map_err(|_| PolicyError::Compiler)

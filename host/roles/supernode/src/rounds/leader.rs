@@ -28,14 +28,14 @@ use std::time::Instant;
 use compiler::policy_log::log;
 use kernel::machine::divergence::Comparison;
 use kernel::policies::columns::DecisionInputs;
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, LimitSettings, Policy, Reward, Slot};
+use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
 use kernel::round::SignedPartialReport;
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::merge::PartialError;
 use kernel::round::opening::needed_policies;
 use kernel::time::clock::Stamp;
-use kernel::{Command, Digest, NodeId, RaiseLevel, Rejection, Reply, RoundId, Settle};
-use policy::PreparedPolicy;
+use kernel::{Command, Digest, NodeId, RaiseLevel, Rejection, Reply, RoundId, Settle, State};
+use policy::{PreparedPolicy, Purpose};
 use rest::bus::Events;
 use tokio::sync::oneshot;
 
@@ -100,7 +100,7 @@ impl Supernode {
     /// and the policy's slot is neutral. See `protocol.md#policy-changes`.
     fn prepare_to_open(&mut self, now_us: u64) -> bool {
         let needed = self.group.read(needed_policies);
-        let is_prepared = needed.iter().all(|policy| self.policies.prepared(policy).is_some());
+        let is_prepared = needed.iter().all(|policy| self.policies.is_prepared(policy));
         // A late round is better than one without pay.
         let is_compiling = needed.iter().any(|policy| self.policies.is_compiling(policy));
         if is_prepared || self.peers.others(self.node).is_empty() {
@@ -298,18 +298,18 @@ fn build_settlement(
 ) -> Settle {
     // Copy the inputs, so that the state is not locked while the policies run. If another policy or other settings
     // become active meanwhile, the kernel rejects the settlement.
-    let (stamp, inputs, limits) = group.read(|state| {
+    let (stamp, inputs, ban, reward) = group.read(|state| {
         let stamp = group.stamp_in(state);
         let report = gathered.merge(state);
         let inputs =
             DecisionInputs::gather(state, report, gathered.signed.clone(), stamp.now_ms).without_points_limit();
-        (stamp, inputs, policies.limits(state.meta.settings.policy_limits()))
+        let (ban, reward) = inputs.policies();
+        let ban = prepared(policies, state, Slot::Ban, ban);
+        let reward = prepared(policies, state, Slot::Reward, reward);
+        (stamp, inputs, ban, reward)
     });
     check_clock(stamp, clock_was_off, events);
 
-    let (ban, reward) = inputs.policies();
-    let ban = prepared(policies, Slot::Ban, ban, &limits);
-    let reward = prepared(policies, Slot::Reward, reward, &limits);
     let ban = ban.map(|policy| TimedPolicy { policy, metrics });
     let reward = reward.map(|policy| TimedPolicy { policy, metrics });
     let ban = ban.as_ref().map(|policy| policy as &dyn Policy);
@@ -334,21 +334,16 @@ fn check_clock(stamp: Stamp, was_off: &AtomicBool, events: &Events) {
 }
 
 /// The policy of a slot, if it is compiled here. It may be missing although this super once reported it as ready.
-fn prepared(
-    policies: &PolicyManager,
-    slot: Slot,
-    policy: Option<Digest>,
-    limits: &LimitSettings,
-) -> Option<PreparedPolicy> {
+fn prepared(policies: &PolicyManager, state: &State, slot: Slot, policy: Option<Digest>) -> Option<PreparedPolicy> {
     let policy = policy?;
-    let prepared = policies.prepared(&policy);
+    let prepared = policies.prepared(state, &policy, Purpose::Live);
     if prepared.is_none() {
         tracing::error!(
             slot = slot.name(), policy = %policy,
             "the active policy is not compiled here; the slot is neutral"
         );
     }
-    prepared.map(|prepared| prepared.with_limits(*limits))
+    prepared
 }
 
 /// Measures how long a policy's calls take.

@@ -7,19 +7,8 @@ use api::header::BadRecord;
 use config::AddressError;
 use kernel::Digest;
 use net::call::CallError;
-use policy::Findings;
+use policy::LoadError;
 use store::StoreError;
-
-/// Why a signing policy cannot run on this validator.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum PrepareError {
-    #[error("digest mismatch: expected {expected}, got {actual}")]
-    DigestMismatch { expected: Digest, actual: Digest },
-    #[error(transparent)]
-    Rejected(#[from] Findings),
-    #[error("compiling ended without a result")]
-    Panicked,
-}
 
 /// Why this validator does not sign a batch.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -57,7 +46,7 @@ pub enum PendingReason {
     #[error("it is compiling the signing policy")]
     Compiling,
     #[error("the signing policy cannot run on it: {0}")]
-    PolicyFailed(#[source] PrepareError),
+    PolicyFailed(#[source] LoadError),
     #[error("it is evaluating the records")]
     Evaluating,
 }

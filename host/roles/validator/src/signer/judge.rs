@@ -11,12 +11,13 @@ use kernel::records::order::{Batch, BatchContents};
 use kernel::records::review::{Review, judge, verdicts};
 use kernel::records::tree;
 use kernel::{ClusterId, Digest};
+use policy::{LoadStatus, PreparedPolicy};
 use store::SignPermission;
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use super::persist::PendingWrite;
-use super::{Abstention, BatchEvaluation, JudgeResult, MAX_EVALUATIONS, PendingReason, Preparation, Ready, Signer};
+use super::{Abstention, BatchEvaluation, JudgeResult, MAX_EVALUATIONS, PendingReason, Signer};
 
 /// Wait before a failed evaluation is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -131,8 +132,7 @@ impl Signer {
         let mut is_checked = false;
         let mut is_logged = false;
         loop {
-            let Ready { policy, config, .. } = self.prepared(&batch.policy).await;
-            let policy = policy.with_limits(self.lock().limits);
+            let (policy, config) = self.wait_for_policy(&batch.policy).await;
             let signer = self.clone();
             let judged = Arc::clone(batch);
             let contents = Arc::clone(contents);
@@ -204,24 +204,20 @@ impl Signer {
     pub(super) fn pending_reason(&self, batch: u64, attempt: u32) -> PendingReason {
         let policy = self.lock().evaluation(batch, attempt).map(|evaluation| evaluation.batch.policy);
         let Some(policy) = policy else { return PendingReason::NoBatch };
-        match self.inner.policies.borrow().get(&policy) {
+        match self.inner.loader.status(&policy) {
             None => PendingReason::NoPolicy,
-            Some(Preparation::Compiling) => PendingReason::Compiling,
-            Some(Preparation::Failed(why)) => PendingReason::PolicyFailed(why.clone()),
-            Some(Preparation::Ready(_)) => PendingReason::Evaluating,
+            Some(LoadStatus::Compiling) => PendingReason::Compiling,
+            Some(LoadStatus::Failed(why)) => PendingReason::PolicyFailed(why),
+            Some(LoadStatus::Ready) => PendingReason::Evaluating,
         }
     }
 
-    /// Waits until a policy is compiled on this validator, and returns it.
-    async fn prepared(&self, digest: &Digest) -> Ready {
+    /// Waits until a policy is compiled on this validator, and returns it with its config.
+    async fn wait_for_policy(&self, digest: &Digest) -> (PreparedPolicy, Arc<str>) {
         let mut policies = self.inner.policies.subscribe();
         loop {
-            let ready = match policies.borrow_and_update().get(digest) {
-                Some(Preparation::Ready(ready)) => Some(Ready::clone(ready)),
-                Some(Preparation::Failed(_) | Preparation::Compiling) | None => None,
-            };
-            if let Some(ready) = ready {
-                return ready;
+            if let Some(prepared) = self.prepared(digest) {
+                return prepared;
             }
             if policies.changed().await.is_err() {
                 std::future::pending::<()>().await;

@@ -70,7 +70,9 @@ async fn lie(part: &SuperPart) -> bool {
         let open = OpenRound { round: state.meta.settled.next(), term: state.meta.term, base: state.meta.settled };
         DecisionInputs::gather(state, merge::merge(state, &open, &state.queue, &[]), Vec::new(), now_ms)
     });
-    let [reward, ban] = Slot::OF_ROUNDS.map(|slot| part.policies.prepared(&inputs.policy(slot)?));
+    let prepared =
+        |slot| part.group.read(|state| part.policies.prepared(state, &inputs.policy(slot)?, policy::Purpose::Live));
+    let [reward, ban] = Slot::OF_ROUNDS.map(prepared);
     let [reward, ban] = [&reward, &ban].map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
     let (mut settle, _) = inputs.run(ban, reward, policy::engine_name());
     let Answer::Columns(columns) = &mut settle.reward.answer else { return false };

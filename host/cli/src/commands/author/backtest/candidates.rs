@@ -1,6 +1,5 @@
 //! Loads and compiles the policies of a backtest: those on the command line, and those that history names.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use api::problem::Code;
@@ -13,14 +12,11 @@ use kernel::policies::columns::{Extra, Observed};
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::{Digest, RoundId, Settings, State};
 use parking_lot::Mutex;
-use policy::{Engine, PreparedPolicy};
+use policy::{Environment, Loader, PreparedPolicy, Purpose};
 use serde_json::{Value, json};
 
 use super::history::fetch;
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
-
-/// The time limit of a call. It is long, so that the result does not depend on this machine. Fuel still limits a call.
-const DEADLINE_MS: u64 = 60_000;
 
 /// A policy that the user has named.
 pub struct Candidate {
@@ -79,19 +75,21 @@ pub fn require_replayable(slot: Slot) -> Result<(), Failure> {
     if slot == Slot::Signing { Ok(()) } else { require_round_slot(slot) }
 }
 
-/// The compiled policies.
+/// Finds the components of a backtest, and gives them to the loader.
 pub struct Library {
-    engine: Engine,
+    loader: Loader,
+    /// The cluster's present limits, which apply to all rounds.
     limits: LimitSettings,
     /// The super that has the components of past policies.
     api: Option<ApiClient>,
-    prepared: Mutex<BTreeMap<Digest, PreparedPolicy>>,
+    /// Held while a past policy is fetched and compiled, because the other runs need the same policy.
+    loading: Mutex<()>,
 }
 
 impl Library {
     pub fn new(settings: &Settings, api: Option<ApiClient>) -> Result<Self, Failure> {
-        let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..settings.policy_limits() };
-        Ok(Self { engine: create_engine()?, limits, api, prepared: Mutex::default() })
+        let loader = Loader::new(create_engine()?);
+        Ok(Self { loader, limits: settings.policy_limits(), api, loading: Mutex::default() })
     }
 
     /// Loads `COMPONENT` or `COMPONENT=CONFIG`.
@@ -113,7 +111,8 @@ impl Library {
             self.admit(builtin.slot, builtin.component, config.as_deref().unwrap_or(builtin.config))
         } else {
             let bytes = read_component(Path::new(name))?;
-            self.admit(slot_of(&self.engine, &bytes, Path::new(name))?, &bytes, config.as_deref().unwrap_or("{}"))
+            let slot = slot_of(self.loader.engine(), &bytes, Path::new(name))?;
+            self.admit(slot, &bytes, config.as_deref().unwrap_or("{}"))
         };
         admitted.map_err(|failure| failure.at(text))
     }
@@ -127,11 +126,12 @@ impl Library {
     /// Checks a component as a super does.
     pub fn admit(&self, slot: Slot, bytes: &[u8], config: &str) -> Result<Candidate, Failure> {
         require_replayable(slot)?;
-        let admitted = policy::admit(&self.engine, slot, bytes, config, &self.limits).map_err(|findings| {
+        let limits = Purpose::Simulation.limits(self.limits);
+        let admitted = policy::admit(self.loader.engine(), slot, bytes, config, &limits).map_err(|findings| {
             let failure = rejected(&format!("nodes would reject this component for the {slot} slot"), &findings);
             failure.with_code(Code::NotAdmitted)
         })?;
-        self.prepared.lock().insert(admitted.digest, admitted.policy.clone());
+        self.loader.insert(&admitted);
 
         let row = supernode::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
         let label = if row.description.name.is_empty() { "unnamed".into() } else { row.description.name.clone() };
@@ -139,15 +139,20 @@ impl Library {
     }
 
     /// The active policy of a slot, which is fetched and compiled at its first use.
-    pub fn active(&self, state: &State, slot: Slot) -> Result<Option<PreparedPolicy>, Failure> {
+    pub fn active(&self, state: &State, slot: Slot, purpose: Purpose) -> Result<Option<PreparedPolicy>, Failure> {
         let Some((digest, row)) = state.active(slot) else { return Ok(None) };
 
-        // The lock is held while compiling, because the other runs need the same policy.
-        let mut prepared = self.prepared.lock();
-        if let Some(policy) = prepared.get(&digest) {
-            return Ok(Some(policy.with_wasi_answers(row.description.wasi_answers())));
+        let _loading = self.loading.lock();
+        if !self.loader.is_ready(&digest) {
+            self.load_past(state, digest, row)?;
         }
 
+        let environment = Environment { limits: self.limits, ..Environment::of(state, &digest) };
+        Ok(self.loader.get(&digest, purpose, environment))
+    }
+
+    fn load_past(&self, state: &State, digest: Digest, row: &PolicyRow) -> Result<(), Failure> {
+        let slot = row.slot;
         let unavailable = |why: String| {
             let round = state.meta.settled.next();
             Failure::new(
@@ -167,9 +172,6 @@ impl Library {
             (None, None) => return Err(unavailable("its component is missing".into())),
         };
 
-        let policy = policy::prepare(&self.engine, slot, &bytes, &row.config, &self.limits)
-            .map_err(|findings| unavailable(findings.to_string()))?;
-        prepared.insert(digest, policy.clone());
-        Ok(Some(policy.with_wasi_answers(row.description.wasi_answers())))
+        self.loader.load(digest, slot, &bytes, &row.config).map_err(|error| unavailable(error.to_string()))
     }
 }

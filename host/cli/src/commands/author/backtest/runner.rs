@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 use commands::failure::Failure;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::replay::backtest::{Run, Step};
+use kernel::{Command, State};
 use parking_lot::Mutex;
+use policy::Purpose;
 
 use super::candidates::Library;
 use crate::progress_bar::ProgressBar;
@@ -125,8 +127,12 @@ fn next_batch(steps: &mut dyn Iterator<Item = Result<Step, Failure>>) -> Result<
 }
 
 fn advance(run: &mut Run, step: &Step, library: &Library) -> Result<(), Failure> {
-    let active =
-        |slot| if step.is_round() && run.runs_policies() { library.active(run.state(), slot) } else { Ok(None) };
+    let active = |slot| {
+        if !step.is_round() || !run.runs_policies() {
+            return Ok(None);
+        }
+        library.active(run.state(), slot, purpose(step, run.state(), slot))
+    };
     let policies = [active(Slot::Ban)?, active(Slot::Reward)?];
     let [ban, reward] = policies.each_ref().map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
 
@@ -138,6 +144,19 @@ fn advance(run: &mut Run, step: &Step, library: &Library) -> Result<(), Failure>
         settle
     });
     failure.map_or(Ok(()), Err)
+}
+
+/// The purpose of the call of a slot's active policy. The rounds of a trace have no recorded answers.
+fn purpose(step: &Step, state: &State, slot: Slot) -> Purpose {
+    let Step::Entry(_, command) = step else { return Purpose::Simulation };
+    let Command::Settle(settle) = &**command else { return Purpose::Simulation };
+
+    let active = state.slot(slot).row.active;
+    if slot == Slot::Ban {
+        Purpose::in_recorded_round(active, &settle.ban)
+    } else {
+        Purpose::in_recorded_round(active, &settle.reward)
+    }
 }
 
 /// A fault that depends on this machine ends the backtest, because another run would give another result.

@@ -93,7 +93,9 @@ async fn lie(leader: &Node) -> RoundId {
         });
 
         let policies = &context.part::<SuperPart>().unwrap().policies;
-        let [reward, ban] = Slot::OF_ROUNDS.map(|slot| policies.prepared(&inputs.policy(slot)?));
+        let prepared =
+            |slot| group.read(|state| policies.prepared(state, &inputs.policy(slot)?, policy::Purpose::Live));
+        let [reward, ban] = Slot::OF_ROUNDS.map(prepared);
         let [reward, ban] = [&reward, &ban].map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
         let (mut settle, _) = inputs.run(ban, reward, policy::engine_name());
 

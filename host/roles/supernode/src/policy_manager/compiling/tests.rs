@@ -4,6 +4,7 @@ use std::path::Path;
 
 use config::Config;
 use futures_util::FutureExt as _;
+use kernel::policies::decide::LimitSettings;
 use kernel::{FeatureLevel, Settings, testing};
 use net::keys::NodeKey;
 use net::tasks::Tasks;
@@ -47,16 +48,19 @@ async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
     let (tasks, group, policies) = start_super(&Disks::memory()).await;
     policies.reload_file(&config()).await.unwrap();
     let active = active(&group);
-    let failed = |wait| Preparation::Failed { tries: 3, retry_at: Instant::now() + wait };
+    let fail = |policy: Digest, wait: Duration| {
+        policies.inner.failures.lock().insert(policy, Retry { tries: 3, due: Instant::now() + wait });
+        policies.inner.loader.retain(|digest| *digest != policy);
+    };
 
     // The state does not contain this policy, so its compilation is not retried.
-    policies.update_prepared(|all| all.insert(Digest::of(b"gone"), failed(Duration::ZERO)));
-    policies.update_prepared(|all| all.insert(active, failed(Duration::from_millis(500))));
-    assert!(policies.prepared(&active).is_none());
+    fail(Digest::of(b"gone"), Duration::ZERO);
+    fail(active, Duration::from_millis(500));
+    assert!(!policies.is_prepared(&active));
 
     tasks.spawn("preparing policies", policies.clone().run(tasks.draining()));
     timeout(HANG, async {
-        while policies.prepared(&active).is_none() {
+        while !policies.is_prepared(&active) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     })
@@ -64,11 +68,11 @@ async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
     .unwrap();
     assert_eq!(policies.next_retry(&|_, _| true), None);
 
-    policies.update_prepared(|all| all.insert(active, failed(HANG * 10)));
+    fail(active, HANG * 10);
     policies.compile_selected(&mut BTreeSet::new(), &|_, _| true).await.unwrap();
-    assert!(policies.prepared(&active).is_none(), "the retry is not due yet");
+    assert!(!policies.is_prepared(&active), "the retry is not due yet");
     policies.retry_failed().await.unwrap();
-    assert!(policies.prepared(&active).is_some());
+    assert!(policies.is_prepared(&active));
     end(&tasks, &group).await;
 }
 
@@ -91,16 +95,17 @@ async fn an_active_policy_runs_after_a_restart_even_if_a_limit_was_lowered() {
 
     let (tasks, group, policies) = start_super(&disk).await;
     let limits = LimitSettings { state_bytes: 0, memory_base_bytes: 1 << 20, ..LimitSettings::default() };
-    let (bytes, config) = group.read(|state| {
-        let row = &state.policies[&active];
-        (Arc::clone(&state.components[&row.component]), row.config.clone())
-    });
+    let missing = |was_admitted| {
+        let policy = group.read(|state| MissingPolicy::of(state, active, None)).unwrap();
+        MissingPolicy { environment: Environment::unstaged(limits), was_admitted, ..policy }
+    };
 
-    assert!(policies.compile(Slot::Ban, Arc::clone(&bytes), config.clone(), limits, false).await.is_err());
-    assert!(policies.compile(Slot::Ban, bytes, config, limits, true).await.is_ok());
+    assert!(policies.compile(missing(false)).await.is_err());
+    assert!(policies.compile(missing(true)).await.is_ok());
 
+    policies.inner.loader.retain(|_| false);
     policies.compile_selected(&mut BTreeSet::new(), &|_, _| true).await.unwrap();
-    assert!(policies.prepared(&active).is_some());
+    assert!(policies.is_prepared(&active));
     end(&tasks, &group).await;
 }
 
@@ -108,7 +113,7 @@ async fn an_active_policy_runs_after_a_restart_even_if_a_limit_was_lowered() {
 async fn draining_does_not_wait_for_the_compiler() {
     let (tasks, group, policies) = start_super(&Disks::memory()).await;
     policies.reload_file(&config()).await.unwrap();
-    policies.update_prepared(|all| all.clear());
+    policies.inner.loader.retain(|_| false);
 
     let draining = CancellationToken::new();
     let mut running = Box::pin(policies.run(draining.clone()));
@@ -134,13 +139,13 @@ async fn large_and_small_components_do_not_wait_for_each_other() {
     let large = timeout(HANG * 5, staging).await.unwrap().unwrap().unwrap().policy;
     drop(other_change);
 
-    policies.update_prepared(|all| all.clear());
+    policies.inner.loader.retain(|_| false);
     policies.compile_for_start().await.unwrap();
-    assert!(policies.prepared(&small).is_some() && policies.prepared(&large).is_none());
+    assert!(policies.is_prepared(&small) && !policies.is_prepared(&large));
 
-    policies.update_prepared(|all| all.clear());
+    policies.inner.loader.retain(|_| false);
     policies.compile_selected(&mut BTreeSet::new(), &has_large_component).await.unwrap();
-    assert!(policies.prepared(&small).is_none() && policies.prepared(&large).is_some());
+    assert!(!policies.is_prepared(&small) && policies.is_prepared(&large));
     end(&tasks, &group).await;
 }
 

@@ -76,7 +76,7 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
     until(&leader, |state| ready_supers(state, &policy) == 3).await;
     let restarted = group(cluster.supers[dies].node());
     until(&restarted, |state| is_active(state, policy)).await;
-    assert!(cluster.supers[dies].node().context().part::<SuperPart>().unwrap().policies.prepared(&policy).is_some());
+    assert!(cluster.supers[dies].node().context().part::<SuperPart>().unwrap().policies.is_prepared(&policy));
 
     // Each round was decided by one policy, the same on all supers.
     let last = cluster.rounds(2).await;

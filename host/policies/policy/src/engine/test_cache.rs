@@ -18,9 +18,10 @@ const FOLDER: &str = "PINGWARD_TEST_CACHE";
 const MIN_BYTES: usize = 16 << 10;
 
 /// The cached code of a component, or else the result of `compile`.
-pub(crate) fn get_or_compile(
+pub(super) fn get_or_compile(
     bytes: &[u8],
     engine: &Fingerprint,
+    child: Option<&Child>,
     compile: impl FnOnce() -> Result<Vec<u8>, CompileError>,
 ) -> Result<Vec<u8>, CompileError> {
     let Some(folder) = std::env::var_os(FOLDER).filter(|folder| !folder.is_empty() && bytes.len() >= MIN_BYTES) else {
@@ -34,20 +35,16 @@ pub(crate) fn get_or_compile(
     let Ok(_lock) = lock.and_then(|lock| lock.lock().map(|()| lock)) else { return compile() };
 
     let cache = Cache::new(folder, [0; 32], |_, _| {});
-    match cache.get(digest, engine) {
+    let compiler = child.map_or(*engine, |child| child_fingerprint(engine, child));
+    match cache.get(digest, &compiler) {
         Some(code) => Ok(code),
-        None => compile().inspect(|code| cache.put(digest, engine, code)),
+        None => compile().inspect(|code| cache.put(digest, &compiler, code)),
     }
 }
 
-/// Like [`get_or_compile`], but only for the same build of the same child with the same limits. So the cache cannot hide
-/// a child that fails.
-pub(crate) fn get_or_compile_in_child(
-    bytes: &[u8],
-    engine: &Fingerprint,
-    child: &Child,
-    compile: impl FnOnce() -> Result<Vec<u8>, CompileError>,
-) -> Result<Vec<u8>, CompileError> {
+/// The code of a child is valid only for the same build with the same limits. So the cache cannot hide a child that
+/// fails.
+fn child_fingerprint(engine: &Fingerprint, child: &Child) -> Fingerprint {
     let built = fs::metadata(&child.program).and_then(|program| program.modified()).ok();
-    get_or_compile(bytes, &Digest::of(format!("{engine:?} {child:?} {built:?}").as_bytes()).0, compile)
+    Digest::of(format!("{engine:?} {child:?} {built:?}").as_bytes()).0
 }
