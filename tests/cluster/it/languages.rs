@@ -1,4 +1,4 @@
-//! Checks `policy new` and `policy build` for C and JavaScript: errors for missing tools and invalid projects.
+//! Checks `policy new` and `policy build` without real compilers: errors for missing tools and invalid projects.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -36,6 +36,40 @@ fn build_error(folder: &Path, project: &str, programs: &[(&str, &str)]) -> Strin
     assert!(done.stdout.is_empty());
     let text = String::from_utf8(done.stderr).unwrap();
     text.strip_prefix(&format!("building {project}\n")).unwrap_or(&text).to_string()
+}
+
+#[test]
+fn tools_run_in_the_project() {
+    let folder = tempfile::tempdir().unwrap();
+    let calls = folder.path().join("calls");
+    let note = format!("pwd -P >>'{}'", calls.display());
+    // Each rustc names an existing folder as that of the target, so the build reaches cargo.
+    let rustc = format!("{note}; echo /");
+    let failing = format!("{note}; exit 1");
+    let tools = ["cargo", "clang", "node", "componentize-py", "python3"].map(|name| (name, failing.as_str()));
+    let programs = [&tools[..], &[("rustc", rustc.as_str())]].concat();
+
+    for language in ["rust", "c", "js", "python"] {
+        run_ok(folder.path(), &["policy", "new", language, "--slot", "ban", "--lang", language]);
+        fs::write(&calls, "").unwrap();
+        build_error(folder.path(), language, &programs);
+
+        let project = folder.path().join(language).canonicalize().unwrap();
+        let folders = fs::read_to_string(&calls).unwrap();
+        assert!(!folders.is_empty() && folders.lines().all(|line| Path::new(line) == project), "{folders}");
+    }
+}
+
+#[test]
+fn missing_toolchain_for_rust_is_not_reported_as_a_missing_target() {
+    let folder = tempfile::tempdir().unwrap();
+    run_ok(folder.path(), &["policy", "new", "rule", "--slot", "ban"]);
+    let error = |rustc| build_error(folder.path(), "rule", &[("rustc", rustc), ("rustup", "")]);
+
+    let stderr = error("echo 'toolchain 1.2.3 is not installed' >&2; exit 1");
+    assert!(stderr.contains("rustc failed: toolchain 1.2.3 is not installed"), "{stderr}");
+    let stderr = error("echo /no/such/folder");
+    assert!(stderr.contains("`rustup target add wasm32-unknown-unknown` in this folder"), "{stderr}");
 }
 
 #[test]

@@ -201,7 +201,7 @@ fn restart_uses_cached_code_but_rejects_changed_files() {
 fn component_can_be_checked_and_inspected_without_a_node() {
     let folder = tempfile::tempdir().unwrap();
     let stdout = run_ok(folder.path(), &["policy", "inspect", &misbehave()]);
-    for word in ["misbehave", "ban", "sha256:", "pingward:policy/log"] {
+    for word in ["misbehave", "ban", "sha256:", "pingward:policy/log", "rustc 1."] {
         assert!(stdout.contains(word), "{word}:\n{stdout}");
     }
     run_ok(folder.path(), &["policy", "check", &misbehave(), "--slot", "ban"]);

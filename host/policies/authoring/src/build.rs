@@ -4,6 +4,8 @@
 //! `pyproject.toml` Python. Builds in Rust and C are reproducible: the bytes depend on source and tools, not on the
 //! folder's path. The snapshot of an interpreter contains random seeds. Nothing is installed automatically: the error
 //! for a missing tool contains the command that installs it.
+//!
+//! Tools run inside the project's folder, because rustup and other version managers choose a version by the folder.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -95,12 +97,15 @@ pub struct BuiltComponent {
     pub size: usize,
     /// Its metadata.
     pub label: Label,
+    /// Name and version of the compiler; `None` if the compiler did not record them.
+    pub compiler: Option<String>,
 }
 
 /// Output of a language's build.
 struct CompilerOutput {
     label: Label,
     component: Vec<u8>,
+    compiler: Option<String>,
 }
 
 /// Why a build failed.
@@ -134,8 +139,14 @@ pub enum BuildError {
         source: io::Error,
     },
     /// The standard library for the target is not installed.
-    #[error("the toolchain lacks the target {TARGET}: run `rustup target add {TARGET}` and try again")]
-    NoTarget,
+    #[error(
+        "{}: the toolchain lacks the target {TARGET}: run `rustup target add {TARGET}` in this folder, and try again",
+        dir.display()
+    )]
+    NoTarget {
+        /// The folder, which may select its own toolchain.
+        dir: PathBuf,
+    },
     /// The standard library for the target is not installed, and neither is rustup, which could install it.
     #[error(
         "this Rust toolchain lacks the target {TARGET}, and rustup is not installed; install Rust from https://rustup.rs"
@@ -205,7 +216,7 @@ pub enum BuildError {
 
 /// Compiles the package in `dir` and writes the component to `out`, by default `NAME.wasm` in `dir`.
 pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<BuiltComponent, BuildError> {
-    let CompilerOutput { label, component } = match Language::of(dir)? {
+    let CompilerOutput { label, component, compiler } = match Language::of(dir)? {
         Language::Rust => rust::build(dir, options)?,
         Language::C => c::build(dir, options)?,
         Language::JavaScript => javascript::build(dir, options)?,
@@ -217,7 +228,7 @@ pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<B
 
     let path = out.map_or_else(|| dir.join(format!("{}.wasm", label.name)), Path::to_path_buf);
     write(&path, &component).map_err(|source| BuildError::File { path: path.clone(), source })?;
-    Ok(BuiltComponent { path, digest: Digest::of(&component), size: component.len(), label })
+    Ok(BuiltComponent { path, digest: Digest::of(&component), size: component.len(), label, compiler })
 }
 
 /// Writes to a temporary file and renames it, so that a node that watches the file never reads a partial component.

@@ -6,13 +6,16 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::files::{Destination, Existing};
 use commands::options::output::OutputOptions;
-use commands::text::{note, pairs};
+use commands::text::{field, note, pairs};
 
 /// Compile a policy into a component
 ///
 /// The folder must have the files that `policy new` creates. The language depends on the manifest: Cargo.toml for Rust,
 /// pingward.toml for C, package.json for JavaScript, pyproject.toml for Python. The component is written into the
 /// folder as NAME.wasm. This command installs nothing; it reports missing tools.
+///
+/// The tools run in the folder, so its rust-toolchain.toml applies. In Rust and C, the same source and compiler give the
+/// same component. In JavaScript and Python, every build gives another one.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy build my-ban-rule
@@ -48,8 +51,14 @@ impl Build {
 
         let file = built.path.display().to_string();
         let digest = built.digest.to_string();
-        let answer = serde_json::json!({ "file": file, "component": digest, "bytes": built.size });
-        self.output
-            .print(&answer, |_| pairs(&[("wrote", file), ("component", digest), ("bytes", built.size.to_string())]))
+        let answer =
+            serde_json::json!({ "file": file, "component": digest, "bytes": built.size, "compiler": built.compiler });
+        let rows = [
+            ("wrote", file),
+            ("component", digest),
+            ("bytes", built.size.to_string()),
+            ("compiler", field(&built.compiler)),
+        ];
+        self.output.print(&answer, |_| pairs(&rows))
     }
 }

@@ -33,14 +33,16 @@ impl Inspect {
         let config = read_config(&self.config)?;
         let location = self.file.display().to_string();
         let limits = Settings::default().policy_limits();
-        match policy::inspect(&create_engine()?, &bytes, &config, &limits) {
-            Ok(inspection) => self.output.print(&inspection_json(&inspection), |_| inspection_text(&inspection)),
-            Err(findings) => Err(rejected("this is not a component", &findings).at(location)),
-        }
+        let inspection = policy::inspect(&create_engine()?, &bytes, &config, &limits)
+            .map_err(|findings| rejected("this is not a component", &findings).at(location))?;
+
+        let compiler = authoring::compiler_of(&bytes);
+        let answer = inspection_json(&inspection, compiler.as_deref());
+        self.output.print(&answer, |_| inspection_text(&inspection, compiler.as_deref()))
     }
 }
 
-fn inspection_json(inspection: &policy::Inspection) -> Value {
+fn inspection_json(inspection: &policy::Inspection, compiler: Option<&str>) -> Value {
     let described = inspection.describe_result.as_ref();
     serde_json::json!({
         "component": inspection.digest.to_string(),
@@ -55,6 +57,7 @@ fn inspection_json(inspection: &policy::Inspection) -> Value {
         "description": inspection.description,
         "authors": inspection.authors,
         "revision": inspection.revision,
+        "compiler": compiler,
         "describes": described.ok().map(description_json),
         "describe_error": described.err().map(ToString::to_string),
     })
@@ -73,7 +76,7 @@ pub fn description_json(description: &Description) -> Value {
     })
 }
 
-fn inspection_text(inspection: &policy::Inspection) -> String {
+fn inspection_text(inspection: &policy::Inspection, compiler: Option<&str>) -> String {
     let known = |text: &Option<String>| text.clone().unwrap_or_else(|| NONE.into());
     let mut rows = vec![
         ("component", inspection.digest.to_string()),
@@ -87,6 +90,7 @@ fn inspection_text(inspection: &policy::Inspection) -> String {
         ("description", known(&inspection.description)),
         ("authors", known(&inspection.authors)),
         ("revision", known(&inspection.revision)),
+        ("compiler", compiler.unwrap_or(NONE).into()),
     ];
 
     match &inspection.describe_result {

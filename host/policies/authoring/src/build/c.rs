@@ -17,7 +17,7 @@ use super::{
     BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, parse_toml, read,
     read_world_wit,
 };
-use crate::pack::{Label, pack};
+use crate::pack::{Label, compiler_of, pack};
 
 /// Sources of the SDK that all slots use.
 const SDK_SOURCES: [&str; 4] = ["config.c", "libc.c", "rule.c", "text.c"];
@@ -85,7 +85,7 @@ impl Manifest {
 pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, BuildError> {
     let (manifest, slot) = Manifest::read(dir)?;
     let sources = sources(dir)?;
-    check_tools()?;
+    check_tools(dir)?;
 
     let folder = create_build_dir(dir, options, "c")?;
     for (name, bytes) in bindings(dir, &manifest, slot)?.iter() {
@@ -99,7 +99,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
 
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
     let component = pack(&bytes, &label).map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
-    Ok(CompilerOutput { label, component })
+    Ok(CompilerOutput { label, compiler: compiler_of(&component), component })
 }
 
 /// The C files directly in the folder, sorted by name.
@@ -141,10 +141,11 @@ fn bindings(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Files, BuildE
 }
 
 /// Checks that clang, its WebAssembly target and the linker are installed.
-fn check_tools() -> Result<(), BuildError> {
+fn check_tools(dir: &Path) -> Result<(), BuildError> {
     let missing = |message: &str| BuildError::NoTool { message: message.into(), hint: INSTALL.into() };
     let clang_output = |argument: &str| {
-        let output = Command::new("clang").arg(argument).stdin(Stdio::null()).stderr(Stdio::null()).output();
+        let output =
+            Command::new("clang").current_dir(dir).arg(argument).stdin(Stdio::null()).stderr(Stdio::null()).output();
         output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
     };
 

@@ -113,7 +113,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
     let component = label_component(&bytes, &label, Some(&revision(&tool.version, &sources)))
         .map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
-    Ok(CompilerOutput { label, component })
+    Ok(CompilerOutput { label, component, compiler: Some(format!("{TOOL} {}", tool.version)) })
 }
 
 /// All inputs of the tool, with their paths: the entry, the contract, the SDK and the policy's modules.
@@ -220,7 +220,8 @@ struct Tool {
 /// Finds the tool in the version that the package pins.
 fn tool(dir: &Path, manifest: &Manifest) -> Result<Tool, BuildError> {
     let missing = |message: String, hint: String| BuildError::NoTool { message, hint };
-    let node = Command::new("node").arg("--version").stdin(Stdio::null()).stderr(Stdio::null()).output();
+    let node =
+        Command::new("node").current_dir(dir).arg("--version").stdin(Stdio::null()).stderr(Stdio::null()).output();
     let node = node.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_string()).unwrap_or_default();
     let major = node.strip_prefix('v').and_then(|rest| rest.split('.').next()).and_then(|major| major.parse().ok());
     if major.is_none_or(|major: u64| major < MIN_NODE_VERSION) {

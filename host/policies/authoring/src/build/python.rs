@@ -22,6 +22,7 @@ const REQUIREMENTS: &str = "requirements.txt";
 const ENVIRONMENT: &str = ".venv";
 /// The oldest version of Python that can import the tool's bindings.
 const MIN_PYTHON_VERSION: (u32, u32) = (3, 11);
+const PURE_PYTHON: &str = "only packages in pure Python work";
 const ENTRY_MODULE: &str = "pingward_entry";
 const IMPORTS_MODULE: &str = "pingward_imports";
 const IMPORTS_SOURCE: &str = include_str!("python/pingward_imports.py");
@@ -131,7 +132,8 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let bytes = compile(dir, &project, &tool, &folder)?;
     let component = label_component(&bytes, &project.label, None)
         .map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
-    Ok(CompilerOutput { label: project.label, component })
+    let compiler = Some(format!("{TOOL} {}", project.tool_version));
+    Ok(CompilerOutput { label: project.label, component, compiler })
 }
 
 /// The module in which the tool looks for the slot's class. The rule comes first, because its imports determine which
@@ -170,19 +172,19 @@ impl Tool {
         };
         let program = environment.as_ref().map_or_else(|| TOOL.into(), |folder| folder.join("bin").join(TOOL));
 
-        let message = match version_of(&program)? {
+        let message = match version_of(dir, &program)? {
             Some(version) if version == pinned => return Ok(Self { program, environment }),
             Some(version) => format!("{TOOL} {version} is installed, but {REQUIREMENTS} pins {pinned}"),
             None if environment.is_some() => format!("{} has no working {TOOL}", path.display()),
             None => format!("{TOOL} {pinned} is not installed"),
         };
-        Err(missing_tool(dir, message, version_of(Path::new("python3"))?.as_deref()))
+        Err(missing_tool(dir, message, version_of(dir, Path::new("python3"))?.as_deref()))
     }
 }
 
 /// The last word that a program prints for `--version`. It is `None` if the program does not exist, or fails.
-fn version_of(program: &Path) -> Result<Option<String>, BuildError> {
-    match Command::new(program).arg("--version").stdin(Stdio::null()).output() {
+fn version_of(dir: &Path, program: &Path) -> Result<Option<String>, BuildError> {
+    match Command::new(program).current_dir(dir).arg("--version").stdin(Stdio::null()).output() {
         Ok(output) if output.status.success() => {
             Ok(String::from_utf8_lossy(&output.stdout).split_whitespace().next_back().map(str::to_owned))
         }
@@ -269,8 +271,10 @@ fn reason(stderr: &str, status: impl fmt::Display) -> String {
     } else if text.contains("ModuleNotFoundError: ") {
         reason.push_str(&format!(
             "\nif a package is missing, add it to {REQUIREMENTS}, and run `pip install -r {REQUIREMENTS}` in the \
-             environment of {TOOL}; only packages in pure Python work"
+             environment of {TOOL}; {PURE_PYTHON}"
         ));
+    } else if text.contains("ImportError: ") {
+        reason.push_str(&format!("\nif the error comes from a package, it may need native code; {PURE_PYTHON}"));
     }
     reason
 }
@@ -389,6 +393,7 @@ mod tests {
         assert_eq!(reason(stderr, 1), expected);
 
         assert!(reason(&stderr.replace("ValueError", "ModuleNotFoundError"), 1).contains("add it to requirements.txt"));
+        assert!(reason(&stderr.replace("ValueError", "ImportError"), 1).ends_with(PURE_PYTHON));
         assert!(reason("ModuleNotFoundError: No module named 'wit_world.exports.ban'", 1).contains("another slot"));
         assert!(reason("AssertionError: no world\n\nCaused by:\n    a typo", 1).ends_with("a typo"));
         assert_eq!(reason("", "signal: 9"), "no message (signal: 9)");

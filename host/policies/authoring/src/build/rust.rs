@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::{BuildError, BuildOptions, CompilerOutput, STACK_BYTES};
-use crate::pack::{Label, pack};
+use crate::pack::{Label, compiler_of, pack};
 
 /// Compilation target of policies in Rust. It has no system interface.
 pub const TARGET: &str = "wasm32-unknown-unknown";
@@ -44,26 +44,25 @@ const REMOVED_VARIABLES: &[&str] = &[
 ];
 /// Variables with these prefixes are removed too.
 const REMOVED_PREFIXES: &[&str] = &["CARGO_PROFILE_", "CARGO_FEATURE_", "CARGO_CFG_", "CARGO_TARGET_WASM32_"];
+/// Variables with a path, which is relative to the caller's folder and not to the project.
+const PATH_VARIABLES: &[&str] = &["CARGO_HOME", "CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"];
 
 /// Builds the package in `dir`.
 pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, BuildError> {
-    let manifest = dir.join("Cargo.toml");
     let toolchain = Toolchain::detect(dir)?;
-    let package = Package::read(dir, &manifest)?;
+    let package = Package::read(dir)?;
     let target_dir = options.target_dir.as_ref().unwrap_or(&package.target_dir).join("policies");
-    let target_dir =
-        std::path::absolute(&target_dir).map_err(|source| BuildError::File { path: target_dir, source })?;
-    compile(dir, &manifest, &toolchain, &package, &target_dir, options)?;
+    let target_dir = absolute(target_dir)?;
+    compile(dir, &toolchain, &package, &target_dir, options)?;
 
     let module = target_dir.join(TARGET).join("component").join(format!("{}.wasm", package.library));
     let bytes = fs::read(&module).map_err(|source| BuildError::File { path: module, source })?;
     let component =
         pack(&bytes, &package.label).map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
-    Ok(CompilerOutput { label: package.label, component })
+    Ok(CompilerOutput { label: package.label, compiler: compiler_of(&component), component })
 }
 
-/// Properties of rustc. `detect` runs it in the policy's folder, because a toolchain file there may select another
-/// version.
+/// Properties of the rustc that the project's folder selects.
 struct Toolchain {
     sysroot: PathBuf,
     commit: String,
@@ -74,13 +73,22 @@ impl Toolchain {
         let rustc = |args: &[&str]| {
             let output = Command::new("rustc").args(args).current_dir(dir).output();
             let output = output.map_err(|source| BuildError::NoRust { program: "rustc".into(), source })?;
-            Ok::<_, BuildError>(String::from_utf8_lossy(&output.stdout).trim().to_string())
+            // For example, the project pins a toolchain that is not installed.
+            if !output.status.success() {
+                let reason = String::from_utf8_lossy(&output.stderr).trim().to_string();
+                return Err(BuildError::Refused { dir: dir.to_path_buf(), tool: "rustc", reason });
+            }
+            Ok(String::from_utf8_lossy(&output.stdout).trim().to_string())
         };
 
         let libraries = rustc(&["--print", "target-libdir", "--target", TARGET])?;
-        if libraries.is_empty() || !Path::new(&libraries).is_dir() {
+        if !Path::new(&libraries).is_dir() {
             let has_rustup = Command::new("rustup").arg("--version").output().is_ok();
-            return Err(if has_rustup { BuildError::NoTarget } else { BuildError::NoRustup });
+            return Err(if has_rustup {
+                BuildError::NoTarget { dir: dir.to_path_buf() }
+            } else {
+                BuildError::NoRustup
+            });
         }
 
         let version = rustc(&["-vV"])?;
@@ -99,10 +107,9 @@ struct Package {
 }
 
 impl Package {
-    fn read(dir: &Path, manifest: &Path) -> Result<Self, BuildError> {
+    fn read(dir: &Path) -> Result<Self, BuildError> {
         let wrong = |reason: &str| BuildError::Manifest { dir: dir.to_path_buf(), reason: reason.to_string() };
-        let output = cargo(&["metadata", "--no-deps", "--format-version", "1", "--manifest-path"])
-            .arg(manifest)
+        let output = cargo(dir, &["metadata", "--no-deps", "--format-version", "1"])?
             .stderr(Stdio::piped())
             .output()
             .map_err(|source| BuildError::NoRust { program: "cargo".into(), source })?;
@@ -113,7 +120,7 @@ impl Package {
         let metadata: Value =
             serde_json::from_slice(&output.stdout).map_err(|_| wrong("`cargo metadata` did not print JSON"))?;
         let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_string();
-        let canonical_path = manifest.canonicalize().ok();
+        let canonical_path = dir.join("Cargo.toml").canonicalize().ok();
         let packages = metadata.get("packages").and_then(Value::as_array).into_iter().flatten();
         let package = packages
             .into_iter()
@@ -144,21 +151,20 @@ impl Package {
 
 fn compile(
     dir: &Path,
-    manifest: &Path,
     toolchain: &Toolchain,
     package: &Package,
     target_dir: &Path,
     options: &BuildOptions,
 ) -> Result<(), BuildError> {
-    let mut command = cargo(&["build", "--lib", "--profile", "component", "--target", TARGET, "--manifest-path"]);
-    command.arg(manifest).arg("--target-dir").arg(target_dir);
+    let mut command = cargo(dir, &["build", "--lib", "--profile", "component", "--target", TARGET])?;
+    command.arg("--target-dir").arg(target_dir);
     for setting in PROFILE {
         command.args(["--config", setting]);
     }
     if options.locked {
         command.arg("--locked");
     }
-    command.env("CARGO_ENCODED_RUSTFLAGS", flags(toolchain, package, target_dir));
+    command.env("CARGO_ENCODED_RUSTFLAGS", flags(toolchain, package, target_dir)?);
 
     let status = command.stdout(Stdio::null()).stderr(Stdio::inherit()).status();
     match status.map_err(|source| BuildError::NoRust { program: "cargo".into(), source })?.success() {
@@ -168,8 +174,8 @@ fn compile(
 }
 
 /// Sets the stack size, and removes local paths from panic messages, so that two machines build the same bytes.
-fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> OsString {
-    let cargo_home = env::var_os("CARGO_HOME").map(PathBuf::from);
+fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> Result<OsString, BuildError> {
+    let cargo_home = path_variable("CARGO_HOME")?;
     let home = env::var_os("HOME").or_else(|| env::var_os("USERPROFILE")).map(PathBuf::from);
     let cargo_home = cargo_home.or_else(|| home.map(|home| home.join(".cargo")));
 
@@ -190,13 +196,19 @@ fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> OsStrin
         flags.push("=");
         flags.push(to);
     }
-    flags
+    Ok(flags)
 }
 
-/// A cargo command without the environment variables that would affect the result.
-fn cargo(args: &[&str]) -> Command {
+/// A cargo command in the project's folder, without the environment variables that would affect the result.
+fn cargo(dir: &Path, args: &[&str]) -> Result<Command, BuildError> {
     let mut command = Command::new("cargo");
-    command.args(args);
+    command.current_dir(dir).args(args);
+
+    for name in PATH_VARIABLES {
+        if let Some(path) = path_variable(name)? {
+            command.env(name, path);
+        }
+    }
 
     let is_removed = |name: &OsStr| {
         let name = name.to_string_lossy();
@@ -205,5 +217,14 @@ fn cargo(args: &[&str]) -> Command {
     for (name, _) in env::vars_os().filter(|(name, _)| is_removed(name)) {
         command.env_remove(name);
     }
-    command
+    Ok(command)
+}
+
+/// The absolute path in an environment variable; `None` if the variable is missing or empty.
+fn path_variable(name: &str) -> Result<Option<PathBuf>, BuildError> {
+    env::var_os(name).filter(|path| !path.is_empty()).map(|path| absolute(path.into())).transpose()
+}
+
+fn absolute(path: PathBuf) -> Result<PathBuf, BuildError> {
+    std::path::absolute(&path).map_err(|source| BuildError::File { path, source })
 }
