@@ -173,7 +173,7 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
     let engine = create_engine()?;
     let location = file.display().to_string();
 
-    let mut different = 0;
+    let mut hint = None;
     for case in cases {
         let parsed_cases = authoring::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
         for parsed_case in parsed_cases {
@@ -182,7 +182,9 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
                 .run(&engine, case.inputs.slot, bytes)
                 .map_err(|error| Failure::plain(error.to_string()).at(&location))?;
 
-            different += usize::from(!result.passed());
+            if !result.passed() {
+                hint.get_or_insert_with(|| difference_hint(&case.view.component, Digest::of(bytes)));
+            }
             for line in &result.differences {
                 note(&format!("round {}: {}", case.view.round, commands::client::printable(line)));
             }
@@ -192,14 +194,20 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
         }
     }
 
-    Ok(match different {
-        0 => Ok(()),
-        _ => Err(Failure::new(
-            "the component's decisions differ from those of the round",
-            "compare the digests in `pingward policy list` and `pingward policy inspect`: the component may differ",
-        )
-        .at(location)),
+    Ok(match hint {
+        None => Ok(()),
+        Some(hint) => Err(Failure::new("the component's decisions differ from those of the round", hint).at(location)),
     })
+}
+
+/// Why the `given` component decides differently from the `recorded` one.
+fn difference_hint(recorded: &str, given: Digest) -> String {
+    if recorded == given.to_string() {
+        "this is the round's component; it may need the members that --nodes left out, or a call reached the time limit"
+            .into()
+    } else {
+        format!("the round ran the component {recorded}, but this one is {given}")
+    }
 }
 
 impl CapturedCase {
@@ -411,4 +419,21 @@ pub fn inputs(view: &InputsView) -> Result<Inputs, String> {
         memory,
         settings,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hint_says_whether_the_round_ran_this_component() {
+        let recorded = Digest::of(b"recorded");
+        let other = Digest::of(b"other");
+
+        assert!(difference_hint(&recorded.to_string(), recorded).starts_with("this is the round's component"));
+        assert_eq!(
+            difference_hint(&recorded.to_string(), other),
+            format!("the round ran the component {recorded}, but this one is {other}")
+        );
+    }
 }

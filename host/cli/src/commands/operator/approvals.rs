@@ -127,7 +127,8 @@ impl Subject {
             ),
             None => format!(
                 "an admin must first stage exactly this policy for the {slot} slot; `pingward policy list` shows the \
-                 staged ones"
+                 staged ones. If you built the file yourself, use the author's source and compiler, which `pingward \
+                 policy inspect` shows for the author's file; only builds in Rust and C can be reproduced"
             ),
         }
     }
