@@ -40,8 +40,6 @@ const MAX_MEMBERS: usize = 1_000;
 pub const MAX_CALL_MEMBERS: usize = 10_000;
 /// Default length of a round, ms.
 const INTERVAL_MS: u64 = 10_000;
-/// Maximum number of log lines in a case's result. Later lines replace earlier ones.
-const LOG_LINES: usize = 20;
 /// Value of `expect.fault` if no fault may happen.
 const NO_FAULT: &str = "none";
 
@@ -62,8 +60,10 @@ pub struct CaseResult {
     pub differences: Vec<String>,
     /// All faults, one per line.
     pub faults: Vec<String>,
-    /// Log lines of the policy, at most the last 20.
+    /// Log lines of the policy.
     pub log: Vec<String>,
+    /// Number of lines that came before `log`. Only a case with rounds leaves lines out.
+    pub omitted_log_lines: usize,
     /// The first unexpected fault, with the inputs of the call.
     pub failed_call: Option<Box<FailedCall>>,
 }
@@ -448,8 +448,8 @@ fn row_label(kind: &str, at: usize, name: &str) -> String {
     if name.is_empty() { format!("{kind} {}", at + 1) } else { format!("{kind} {} ({name})", at + 1) }
 }
 
-fn last_lines(log: Vec<LogLine>) -> Vec<String> {
-    log.into_iter().rev().take(LOG_LINES).rev().map(|line| line.message).collect()
+fn messages(log: Vec<LogLine>) -> Vec<String> {
+    log.into_iter().map(|line| line.message).collect()
 }
 
 /// Describes that an expected fault did not happen.

@@ -98,7 +98,7 @@ impl Test {
             failed_count += usize::from(!result.passed());
             rows.push(json!({
                 "name": result.name, "passed": result.passed(), "differences": result.differences,
-                "faults": result.faults, "log": result.log,
+                "faults": result.faults, "log": result.log, "omitted_log_lines": result.omitted_log_lines,
             }));
         }
 
@@ -140,8 +140,34 @@ fn result_text(result: &authoring::CaseResult) -> String {
     for line in &result.differences {
         text.push_str(&format!("      {}\n", printable(line)));
     }
+    if result.omitted_log_lines > 0 {
+        let lines = pluralize(&result.omitted_log_lines, "earlier log line", "earlier log lines");
+        text.push_str(&format!("      {lines} left out; to see an earlier round, end the case there\n"));
+    }
     for line in &result.log {
         text.push_str(&format!("      log: {}\n", printable(line)));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn omitted_log_lines_are_counted() {
+        let text = |omitted_log_lines| {
+            result_text(&authoring::CaseResult {
+                name: "a case".into(),
+                differences: Vec::new(),
+                faults: Vec::new(),
+                log: vec!["the last line".into()],
+                omitted_log_lines,
+                failed_call: None,
+            })
+        };
+
+        assert_eq!(text(0), "ok    a case\n      log: the last line\n");
+        assert!(text(80).contains("80 earlier log lines left out"));
+    }
 }

@@ -12,7 +12,7 @@ use policy::samples::NOW_MS;
 
 use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
 use super::invalid::InvalidValue;
-use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, last_lines, row_label};
+use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, messages, row_label};
 use crate::minimize::FailedCall;
 
 /// The parts of a policy's result that a case can check.
@@ -168,7 +168,8 @@ impl Case {
             name: self.name().into(),
             differences,
             faults: faults.iter().map(|(round, fault)| format!("round {round}: {fault}")).collect(),
-            log: last_lines(log),
+            log: messages(log),
+            omitted_log_lines: 0,
             failed_call: failing,
         })
     }

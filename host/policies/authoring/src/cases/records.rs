@@ -14,7 +14,7 @@ use policy::samples::NOW_MS;
 
 use super::file::{self, BatchKeys, Expect, RecordRow, body_bytes, unhex};
 use super::invalid::InvalidValue;
-use super::{Case, CaseError, CaseResult, last_lines, row_label};
+use super::{Case, CaseError, CaseResult, messages, row_label};
 
 /// Valid values of `expect.verdict`.
 const VERDICTS: [&str; 2] = ["sign", "refuse"];
@@ -95,7 +95,8 @@ impl Case {
             name: self.name().into(),
             differences,
             faults: faults.iter().map(|(input, fault)| format!("{input}: {fault}")).collect(),
-            log: last_lines(log),
+            log: messages(log),
+            omitted_log_lines: 0,
             // The search for the smallest failed call supports members only.
             failed_call: None,
         }

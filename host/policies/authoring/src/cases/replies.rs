@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use super::file::{self, Expect, body_bytes, unhex};
 use super::invalid::InvalidValue;
-use super::{Case, CaseError, CaseResult, last_lines, row_label};
+use super::{Case, CaseError, CaseResult, messages, row_label};
 
 const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
 
@@ -177,7 +177,8 @@ impl Case {
             name: self.name().into(),
             differences,
             faults: run.faults.iter().map(|(input, fault)| format!("{input}: {fault}")).collect(),
-            log: last_lines(run.log),
+            log: messages(run.log),
+            omitted_log_lines: 0,
             failed_call: None,
         })
     }

@@ -128,6 +128,7 @@ impl Case {
             faults: cluster.faults.iter().map(|(round, fault)| format!("round {round}: {fault}")).collect(),
             failed_call: cluster.failed_call.take().filter(|failing| !self.expects(failing.fault.kind)),
             log: cluster.log,
+            omitted_log_lines: cluster.omitted_log_lines,
         })
     }
 

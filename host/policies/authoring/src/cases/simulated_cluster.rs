@@ -18,12 +18,13 @@ use kernel::{
 use policy::samples::NOW_MS;
 use policy::{Admitted, engine_name};
 
-use super::LOG_LINES;
 use super::file::{PerMember, Start};
 use crate::minimize::FailedCall;
 
 /// The cluster's only super.
 const FOUNDER: NodeId = NodeId([0xff; 32]);
+/// Number of log lines that are kept, unless one round has more. A case can have too many rounds to show all lines.
+const LOG_LINES: usize = 20;
 
 /// The key of a member. Keys ascend, so that members are in the same order as the letters.
 pub(super) fn node(at: usize) -> NodeId {
@@ -42,6 +43,8 @@ pub(super) struct SimulatedCluster {
     now_ms: u64,
     /// The last log lines of the policy.
     pub(super) log: Vec<String>,
+    /// Number of lines that came before `log`.
+    pub(super) omitted_log_lines: usize,
     /// Faults of the policy, each with the number of its round as the policy saw it.
     pub(super) faults: Vec<(u64, Fault)>,
     /// The first failed call with members. If there is none, the first failed call without members.
@@ -55,6 +58,7 @@ impl SimulatedCluster {
             state: State::default(),
             now_ms: NOW_MS,
             log: Vec::new(),
+            omitted_log_lines: 0,
             faults: Vec::new(),
             failed_call: None,
             last_round: None,
@@ -199,10 +203,22 @@ impl SimulatedCluster {
             }
         }
 
-        self.log.extend(log.into_iter().map(|(_, line)| line.message));
-        let old = self.log.len().saturating_sub(LOG_LINES);
-        self.log.drain(..old);
+        self.append_log(log.into_iter().map(|(_, line)| line.message).collect());
         self.apply(&Command::Settle(Box::new(settle)))
+    }
+
+    /// Keeps all lines of the latest round that has any, so that no member's line is missing.
+    fn append_log(&mut self, lines: Vec<String>) {
+        if lines.is_empty() {
+            return;
+        }
+
+        let kept = lines.len().max(LOG_LINES);
+        self.log.extend(lines);
+
+        let omitted = self.log.len().saturating_sub(kept);
+        self.log.drain(..omitted);
+        self.omitted_log_lines += omitted;
     }
 
     /// Gives the members with the letter `m` a window for the next round only, and lets those with `o` say goodbye. A

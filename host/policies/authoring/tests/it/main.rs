@@ -15,4 +15,5 @@ mod checker;
 mod guests;
 
 mod capture;
+mod log;
 mod replies;
