@@ -9,13 +9,15 @@ use kernel::records::author_facts::AuthorFacts;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
 use kernel::{Digest, NodeId, Settings};
 use policy::PreparedPolicy;
-use policy::samples::{self, NOW_MS};
+use policy::samples::{self, NOW_MS, PAY_DAY_MS, PAY_DAY_ROUND};
 
 use crate::minimize::FailedCall;
 
 /// Fewest calls for a useful median.
 const MIN_CALLS: usize = 5;
 const MAX_CALLS: usize = 1_000;
+/// Length of a round, ms.
+const INTERVAL_MS: u64 = 10_000;
 
 /// The cost of a call for one population, or for one batch size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +26,7 @@ pub struct Measurement {
     pub population: u32,
     /// Median wall time of a call, including the creation of the instance.
     pub call: Duration,
-    /// Fuel that the last call used.
+    /// Fuel of the most expensive call. The limit applies to each call, so a median would hide a failure.
     pub fuel: u64,
     /// Number of measured calls.
     pub calls: usize,
@@ -44,7 +46,8 @@ impl Measurement {
     }
 }
 
-/// Calls a ban or reward policy for about `time`. Each round gets the memory that the previous one returned.
+/// Calls a ban or reward policy for about `time`, and then in the rounds around a pay day, which count only for the fuel.
+/// Each round gets the memory that the previous one returned.
 ///
 /// # Errors
 /// The failed call. Its `settings` are the defaults, although the call ran with the limits of `policy`.
@@ -57,43 +60,59 @@ pub fn measure(
 ) -> Result<Measurement, Box<FailedCall>> {
     let description = policy.description();
     let members = members(population, description);
-    let mut memory = vec![0; population as usize * description.memory_bytes as usize];
+    let empty_memory = vec![0; population as usize * description.memory_bytes as usize];
+
+    // Replaces the memory, and returns the time and the fuel of the call.
+    let decide = |round: RoundInput, memory: &mut Vec<u8>| {
+        let call = Call { config, round: &round, members: &members, memory };
+        let began = Instant::now();
+        let (after, fuel) = call_policy(policy, slot, &call);
+        let elapsed = began.elapsed();
+
+        *memory = after.map_err(|fault| {
+            let members = members.clone();
+            let memory = memory.clone();
+            let inputs = Inputs { slot, config: config.into(), round, members, memory, settings: Settings::default() };
+            Box::new(FailedCall { inputs, names: Vec::new(), fault })
+        })?;
+        Ok::<_, Box<FailedCall>>((elapsed, fuel))
+    };
 
     let mut times = Times::begin();
-    let mut number = 1;
+    let mut memory = empty_memory.clone();
     while times.should_continue(time) {
-        let round = round(number, population);
-        let call = Call { config, round: &round, members: &members, memory: &memory };
+        let number = times.calls.len() as u64 + 1;
+        let (elapsed, fuel) = decide(round(number, NOW_MS + number * INTERVAL_MS, population), &mut memory)?;
+        times.add(elapsed, fuel);
+    }
 
-        let began = Instant::now();
-        let (after, used) = match slot {
-            Slot::Ban => {
-                let run = policy.judge(&call);
-                (run.result.map(|judgement| judgement.memory), run.fuel)
-            }
-            Slot::Reward => {
-                let run = policy.reward(&call);
-                (run.result.map(|reward| reward.memory), run.fuel)
-            }
-            Slot::Signing | Slot::Check => {
-                (Err(Fault::new(FaultKind::NotPrepared, &format!("a {slot} policy decides no rounds"))), 0)
-            }
-        };
-        times.add(began.elapsed(), used);
-
-        match after {
-            Ok(after) => memory = after,
-            Err(fault) => {
-                let config = config.to_string();
-                let settings = Settings::default();
-                let inputs = Inputs { slot, config, round, members, memory, settings };
-                return Err(Box::new(FailedCall { inputs, names: Vec::new(), fault }));
-            }
-        }
-        number += 1;
+    // The memory starts again, because a jump of the clock would be an input that no cluster gives.
+    let mut memory = empty_memory;
+    for step in 0..3 {
+        let number = PAY_DAY_ROUND - 1 + step;
+        let now_ms = PAY_DAY_MS - INTERVAL_MS + step * INTERVAL_MS;
+        let (_, fuel) = decide(round(number, now_ms, population), &mut memory)?;
+        times.fuel = times.fuel.max(fuel);
     }
 
     Ok(times.finish(population))
+}
+
+/// Returns the memory after a round, and the fuel that the call used.
+fn call_policy(policy: &PreparedPolicy, slot: Slot, call: &Call<'_>) -> (Result<Vec<u8>, Fault>, u64) {
+    match slot {
+        Slot::Ban => {
+            let run = policy.judge(call);
+            (run.result.map(|judgement| judgement.memory), run.fuel)
+        }
+        Slot::Reward => {
+            let run = policy.reward(call);
+            (run.result.map(|reward| reward.memory), run.fuel)
+        }
+        Slot::Signing | Slot::Check => {
+            (Err(Fault::new(FaultKind::NotPrepared, &format!("a {slot} policy decides no rounds"))), 0)
+        }
+    }
 }
 
 /// Calls a signing policy for about `time`, each time with a batch of `records` records whose JSON bodies have `bytes`
@@ -173,7 +192,7 @@ pub fn measure_check(
 struct Times {
     began: Instant,
     calls: Vec<Duration>,
-    /// Fuel of the last call.
+    /// Fuel of the most expensive call.
     fuel: u64,
 }
 
@@ -188,7 +207,7 @@ impl Times {
 
     fn add(&mut self, call: Duration, fuel: u64) {
         self.calls.push(call);
-        self.fuel = fuel;
+        self.fuel = self.fuel.max(fuel);
     }
 
     fn finish(mut self, population: u32) -> Measurement {
@@ -198,12 +217,12 @@ impl Times {
     }
 }
 
-fn round(number: u64, population: u32) -> RoundInput {
+fn round(number: u64, now_ms: u64, population: u32) -> RoundInput {
     RoundInput {
         number,
-        now_ms: NOW_MS + number * 10_000,
-        elapsed_ms: 10_000,
-        interval_ms: 10_000,
+        now_ms,
+        elapsed_ms: INTERVAL_MS,
+        interval_ms: INTERVAL_MS,
         population,
         suspect: false,
         seed: Digest::of(b"measure"),

@@ -20,7 +20,8 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 /// Measure the cost of a policy, and compare it with the default policy of its slot
 ///
 /// Each call runs in a new instance, like a call for a round on a super, or for a batch on a validator. The same limits
-/// apply, except the time limit. Times are medians on this machine; fuel is the same on every machine.
+/// apply, except the time limit. Times are medians on this machine. Fuel is that of the most expensive call, and the
+/// rounds include the end of a day, a week and a month.
 ///
 /// For a check, a call builds the requests and judges replies that consist of the letter x. Nothing is sent, and there is
 /// no default policy to compare with.

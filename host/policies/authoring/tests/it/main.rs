@@ -16,4 +16,5 @@ mod guests;
 
 mod capture;
 mod log;
+mod measure;
 mod replies;

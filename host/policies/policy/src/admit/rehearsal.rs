@@ -11,14 +11,11 @@ use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
 use kernel::{Digest, Settings, Standing};
 
+use crate::samples::{PAY_DAY_MS, PAY_DAY_ROUND};
+
 /// The usual time limit of a rehearsal. Only reward policies with memory need all of it.
 pub const REHEARSAL_TIME: Duration = Duration::from_secs(1);
 
-/// The time of the last round of each run: midnight UTC on 1 July 2027. It begins a month, and it is a multiple of 7
-/// and of 30 days, so most periods end there.
-const PAY_DAY_MS: u64 = 21_000 * 86_400_000;
-/// The number of that round, a multiple of the usual periods in rounds.
-const PAY_DAY_ROUND: u64 = 45_360_000;
 /// Rounds of the run with all members.
 const FULL_ROUNDS: u64 = 3;
 /// Rounds of the runs with a few members. Each run starts again, because a jump of the clock would be an input that
