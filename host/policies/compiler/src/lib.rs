@@ -32,10 +32,12 @@ pub fn node_compiler() -> Compiler {
     Compiler::Child(child_with(CompileLimits::default()))
 }
 
-/// A compiler for commands. It uses more threads, because its user waits for the result. See [`UserCompiler`].
+/// A compiler for commands. It uses more threads and the normal priority, because its user waits for the result. See
+/// [`UserCompiler`].
 pub fn user_compiler(open_cache: fn() -> Option<Cache>, announce: fn(usize)) -> Compiler {
     let threads = std::thread::available_parallelism().map_or(1, |all| all.get().min(MAX_AUTHOR_THREADS));
-    let child = child_with(CompileLimits { threads: u8::try_from(threads).unwrap_or(1), ..CompileLimits::default() });
+    let threads = u8::try_from(threads).unwrap_or(1);
+    let child = child_with(CompileLimits { threads, has_low_priority: false, ..CompileLimits::default() });
     Compiler::ForUser(UserCompiler { child, open_cache, announce })
 }
 

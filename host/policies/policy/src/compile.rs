@@ -37,6 +37,8 @@ pub const ARTEFACT_BYTES: usize = 8 * COMPONENT_BYTES;
 pub(crate) const THREADS: &str = "RAYON_NUM_THREADS";
 /// The environment variable that makes the child compile for [`Reservation::Small`].
 const SMALL_RESERVATION: &str = "PINGWARD_SMALL_RESERVATION";
+/// The environment variable that makes the child keep the priority of its parent.
+const KEEP_PRIORITY: &str = "PINGWARD_KEEP_PRIORITY";
 /// Maximum number of bytes of a child's standard error that are kept for the error message.
 const STDERR_BYTES: u64 = 4 << 10;
 /// Maximum number of bytes of an error text that a finding contains.
@@ -101,11 +103,12 @@ pub struct CompileLimits {
     pub memory_bytes: u64,
     /// Processor time in seconds.
     pub cpu_s: u32,
-    /// Timeout for a compiler that hangs. The compiler has low priority, so on a busy machine it may need many times
-    /// its processor time.
+    /// Timeout for a compiler that hangs. On a busy machine it may need many times its processor time.
     pub wall: Duration,
     /// Number of threads. A node uses one, so that rounds are not delayed; the command line tools use more.
     pub threads: u8,
+    /// Whether the compiler runs at a lower priority than its parent, so that it does not delay a node's rounds.
+    pub has_low_priority: bool,
 }
 
 impl Default for CompileLimits {
@@ -113,7 +116,7 @@ impl Default for CompileLimits {
         // JavaScript with QuickJS (1.7 MB) takes 5 s and 256 MiB. A compiler that is not optimised needs many times as
         // long.
         let cpu_s = if cfg!(debug_assertions) { 200 } else { 20 };
-        Self { memory_bytes: 1 << 30, cpu_s, wall: Duration::from_secs(COMPILE_S), threads: 1 }
+        Self { memory_bytes: 1 << 30, cpu_s, wall: Duration::from_secs(COMPILE_S), threads: 1, has_low_priority: true }
     }
 }
 
@@ -127,7 +130,7 @@ impl CompileLimits {
             memory_bytes: self.memory_bytes + self.memory_bytes * 2 * u64::from(extra_mib) / u64::from(MAX_EXTRA_MIB),
             cpu_s: self.cpu_s * (1 + extra_mib),
             wall: self.wall + Duration::from_secs((self.wall * 2 * extra_mib / MAX_EXTRA_MIB).as_secs()),
-            threads: self.threads,
+            ..self
         }
     }
 }
@@ -244,6 +247,9 @@ impl Child {
         command.env(THREADS, self.limits.threads.to_string());
         if reservation == Reservation::Small {
             command.env(SMALL_RESERVATION, "1");
+        }
+        if !self.limits.has_low_priority {
+            command.env(KEEP_PRIORITY, "1");
         }
         // By default, the allocator mimalloc reserves as much address space as the child may have in total.
         command.env("MIMALLOC_ARENA_RESERVE", "32M");

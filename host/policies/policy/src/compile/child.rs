@@ -9,7 +9,7 @@ use std::thread;
 use kernel::base::limits::COMPONENT_BYTES;
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 
-use super::{AnswerKind, CompileLimits, SMALL_RESERVATION, THREADS, write_answer};
+use super::{AnswerKind, CompileLimits, KEEP_PRIORITY, SMALL_RESERVATION, THREADS, write_answer};
 use crate::engine::{self, Reservation};
 
 /// First bytes of a parent's request. Its header consists of magic, processor time, address space and component length.
@@ -74,7 +74,9 @@ fn apply_limits(cpu_s: u32, memory_bytes: u64) -> io::Result<()> {
         rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     }
 
-    nice(NICE)?;
+    if std::env::var_os(KEEP_PRIORITY).is_none() {
+        nice(NICE)?;
+    }
     lower_limit(Resource::Core, 0, 0)?;
     lower_limit(Resource::Fsize, 0, 0)?;
     // Standard input, output and error are open; no other file may be opened.

@@ -17,6 +17,7 @@ all![
     code_of_a_child_gives_the_same_results,
     child_reports_the_same_errors,
     limits_apply_before_the_component_is_read,
+    the_priority_is_lowered_only_on_request,
     compile_command_prints_an_error_when_a_user_runs_it,
     broken_compiler_causes_a_finding_and_leaves_no_process,
     expensive_components_stop_at_each_limit,
@@ -24,8 +25,13 @@ all![
 ];
 
 /// High limits, so that tests pass on slow machines. Tests of a limit lower it.
-const AMPLE: CompileLimits =
-    CompileLimits { memory_bytes: 1 << 30, cpu_s: 60, wall: Duration::from_secs(600), threads: 1 };
+const AMPLE: CompileLimits = CompileLimits {
+    memory_bytes: 1 << 30,
+    cpu_s: 60,
+    wall: Duration::from_secs(600),
+    threads: 1,
+    has_low_priority: true,
+};
 
 /// Builds a component. The large ones take seconds.
 type Build = fn() -> Vec<u8>;
@@ -140,6 +146,25 @@ fn limits_apply_before_the_component_is_read() {
 
     drop(pipe);
     process.wait().unwrap();
+}
+
+fn the_priority_is_lowered_only_on_request() {
+    // The shell notes the compiler's priority after the first byte of its answer, while the rest still fills the pipe.
+    let script = r#"exec 3<&0; mkfifo "$2"; "$0" "$1" <&3 >"$2" &
+        { dd bs=1 count=1 of="$2.first"; cut -d' ' -f19 /proc/$!/stat >"$2.nice"; cat "$2.first" -; } <"$2""#;
+    let own = rustix::process::getpriority_process(None).unwrap();
+
+    for (has_low_priority, expected) in [(true, (own + 10).min(19)), (false, own)] {
+        let folder = tempfile::tempdir().unwrap();
+        let program = std::env::current_exe().unwrap();
+        let answer = folder.path().join("answer");
+        let arguments = vec!["-c".into(), script.into(), program.into(), COMPILE.into(), answer.into()];
+        let limits = CompileLimits { has_low_priority, ..AMPLE };
+        admitted(&engine(Child { program: "/bin/sh".into(), arguments, limits }), BAN_STRIKES).unwrap();
+
+        let nice = std::fs::read_to_string(folder.path().join("answer.nice")).unwrap();
+        assert_eq!(nice.trim(), expected.to_string());
+    }
 }
 
 fn compile_command_prints_an_error_when_a_user_runs_it() {
