@@ -5,9 +5,12 @@ Change `judge_one`, and the expected results in test_rule.py and cases.toml.
 
 from codes import MAX_STRIKES, NO_REASON, Flag, Presence, Standing
 from config_reader import ConfigReader
+from manifest import read_name_and_version
 from wit_world import exports
 from wit_world.exports.ban import Judgement
 from wit_world.imports.types import Description, Members, Round
+
+NAME, VERSION = read_name_and_version(__file__)
 
 # Reason codes count the entries of `reasons` in `describe` from 1.
 MISSED = 1
@@ -45,7 +48,7 @@ def judge_one(config: Config, members: Members, index: int) -> tuple[int, int, i
 class Ban(exports.Ban):
     def describe(self, config: str) -> Description:
         reasons = [f"missed {Config(config).limit} rounds in a row"]
-        return Description("my-ban-rule", "0.1.0", memory_bytes=0, memory_schema="", reasons=reasons, extra=[])
+        return Description(NAME, VERSION, memory_bytes=0, memory_schema="", reasons=reasons, extra=[])
 
     def judge(self, config: str, this_round: Round, members: Members, memory: bytes) -> Judgement:
         parsed = Config(config)

@@ -6,8 +6,11 @@ Change `prepare_one`, `judge_reply`, and the expected results in test_rule.py an
 from codes import MAX_REPLY_BYTES, Outcome, Transport
 from componentize_py_types import Err
 from config_reader import ConfigReader
+from manifest import read_name_and_version
 from wit_world import exports
 from wit_world.exports.check import Description, Reply, Request, Verdict
+
+NAME, VERSION = read_name_and_version(__file__)
 
 # Reason codes count the entries of `reasons` in `describe` from 1.
 STATUS = 1
@@ -49,7 +52,7 @@ class Check(exports.Check):
 
         # The node's owner sees these texts, with the verdict's value in place of `{number}`.
         reasons = ["answered {number}", "the page lacks the expected text"]
-        return Description("my-check", "0.1.0", Transport.HTTP, reasons)
+        return Description(NAME, VERSION, Transport.HTTP, reasons)
 
     def prepare(self, config: str, now_ms: int, seeds: list[bytes]) -> list[Request]:
         parsed = Config(config)

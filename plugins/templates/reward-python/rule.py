@@ -5,9 +5,12 @@ Change `pay_one`, and the expected results in test_rule.py and cases.toml.
 
 from codes import NO_REASON, Presence
 from config_reader import ConfigReader
+from manifest import read_name_and_version
 from wit_world import exports
 from wit_world.exports.reward import Settlement, Tariff
 from wit_world.imports.types import Description, Members, Round
+
+NAME, VERSION = read_name_and_version(__file__)
 
 LOYAL_ROUNDS = 100
 
@@ -40,7 +43,7 @@ class Reward(exports.Reward):
         Config(config)
 
         reasons = ["answered", f"answered, and has been here for {LOYAL_ROUNDS} rounds"]
-        return Description("my-reward-rule", "0.1.0", memory_bytes=0, memory_schema="", reasons=reasons, extra=[])
+        return Description(NAME, VERSION, memory_bytes=0, memory_schema="", reasons=reasons, extra=[])
 
     def settle(self, config: str, this_round: Round, members: Members, memory: bytes) -> Settlement:
         parsed = Config(config)

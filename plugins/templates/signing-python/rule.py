@@ -5,9 +5,12 @@ Change `review_one`, and the expected results in test_rule.py and cases.toml.
 
 from codes import SIGN
 from config_reader import ConfigReader
+from manifest import read_name_and_version
 from wit_world import exports
 from wit_world.exports.signing import Context, Record
 from wit_world.imports.types import Description
+
+NAME, VERSION = read_name_and_version(__file__)
 
 # Reason codes count the entries of `reasons` in `describe` from 1.
 TOO_LONG = 1
@@ -36,7 +39,7 @@ def review_one(config: Config, record: Record) -> int:
 class Signing(exports.Signing):
     def describe(self, config: str) -> Description:
         reasons = [f"the body has more than {Config(config).limit} bytes", "the body is no text"]
-        return Description("my-signing-rule", "0.1.0", memory_bytes=0, memory_schema="", reasons=reasons, extra=[])
+        return Description(NAME, VERSION, memory_bytes=0, memory_schema="", reasons=reasons, extra=[])
 
     def review(self, config: str, records: list[Record], context: Context) -> list[int]:
         parsed = Config(config)

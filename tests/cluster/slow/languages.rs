@@ -77,6 +77,9 @@ fn sdk_carries_every_fact_of_an_author(folder: &Path, (file, source): (&str, &st
 fn check_in_rust_passes_its_cases() {
     let folder = tempfile::tempdir().unwrap();
     run_ok(folder.path(), &["policy", "new", "my-check", "--slot", "check"]);
+    let read_lock = || fs::read_to_string(folder.path().join("my-check/Cargo.lock")).unwrap();
+    let new_lock = read_lock();
+
     // This folder outlives the test, so the SDK's dependency is compiled only once.
     let done = run(folder.path(), &["policy", "build", "my-check", "--target-dir", env!("CARGO_TARGET_TMPDIR")]);
     let stderr = String::from_utf8_lossy(&done.stderr);
@@ -85,6 +88,9 @@ fn check_in_rust_passes_its_cases() {
         return;
     }
     assert!(done.status.success(), "{stderr}");
+    assert!(String::from_utf8_lossy(&done.stdout).contains("rustc 1."), "{done:?}");
+    assert_eq!(read_lock(), new_lock);
+
     let output = run_ok(folder.path(), &["policy", "test", "my-check/my-check.wasm"]);
     assert!(output.contains("all as expected"), "{output}");
 }

@@ -14,9 +14,8 @@ use toml::Table;
 
 use crate::build::Language;
 
-/// The lock file of a new project: the package versions that pingward was tested with. cargo removes the entries that
-/// the project does not use.
-const LOCK: &str = include_str!("../embedded/workspace.lock");
+mod lock;
+
 const WORKSPACE: &str = include_str!("../embedded/workspace.toml");
 /// Path of the SDK, in this repository and in a project.
 const SDK: &str = "plugins/sdk";
@@ -90,13 +89,15 @@ const JS_FILES: [(&str, &str); 3] =
     files!["plugins/sdk-js/pingward.d.ts", "plugins/sdk-js/pingward.js", "plugins/sdk-js/serve.js"];
 
 /// Files that all projects in Python have.
-const PYTHON_FILES: [(&str, &str); 3] = [
+const PYTHON_FILES: [(&str, &str); 4] = [
     ("codes.py", include_str!("../embedded/plugins/templates/python/codes.py")),
     ("config_reader.py", include_str!("../embedded/plugins/templates/python/config_reader.py")),
+    ("manifest.py", include_str!("../embedded/plugins/templates/python/manifest.py")),
     ("requirements.txt", include_str!("../embedded/plugins/templates/python/requirements.txt")),
 ];
-/// The last three entries are the bindings that componentize-py generates.
-const PYTHON_IGNORED: &str = "/.venv\n/target\n/*.wasm\n__pycache__\n/wit_world\n/componentize_py_*\n/poll_loop.py\n";
+/// The last three entries are the bindings that componentize-py generates. As in JavaScript, the component is not
+/// ignored, because no later build gives the same bytes.
+const PYTHON_IGNORED: &str = "/.venv\n/target\n__pycache__\n/wit_world\n/componentize_py_*\n/poll_loop.py\n";
 
 macro_rules! template {
     ($folder:literal, $manifest:literal, $source:literal) => {
@@ -215,7 +216,7 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
 
     let mut files = vec![
         ("Cargo.toml".into(), format!("{manifest}\n{workspace_table}")),
-        ("Cargo.lock".into(), LOCK.into()),
+        ("Cargo.lock".into(), lock::lock_file(cases(slot).0, name)?),
         (".gitignore".into(), "/target\n/*.wasm\n".into()),
         ("src/lib.rs".into(), template.source.into()),
         ("pingward/Cargo.toml".into(), sdk_workspace()?),
@@ -257,7 +258,7 @@ fn javascript(slot: Slot, name: &str) -> Files {
         ("rule.js".into(), template.source.into()),
         ("tsconfig.json".into(), include_str!("../embedded/plugins/templates/ban-js/tsconfig.json").into()),
         ("README.md".into(), readme([page!("ban-js"), page!("signing-js"), page!("check-js")], slot, name)),
-        (".gitignore".into(), "/node_modules\n/target\n/*.wasm\n".into()),
+        (".gitignore".into(), "/node_modules\n/target\n".into()),
     ];
     files.extend(sdk("plugins/sdk-js/", &JS_FILES));
     files
@@ -279,7 +280,7 @@ fn python(slot: Slot, name: &str) -> Files {
 
     let mut files: Files = vec![
         ("pyproject.toml".into(), template.manifest.replace(cases(slot).0, name)),
-        ("rule.py".into(), template.source.replace(cases(slot).0, name)),
+        ("rule.py".into(), template.source.into()),
         ("test_rule.py".into(), test.into()),
         ("README.md".into(), page),
         (".gitignore".into(), PYTHON_IGNORED.into()),
@@ -414,8 +415,10 @@ mod tests {
             assert!(WIT_FILES.iter().all(|(path, text)| read(&format!("wit/{path}")) == *text));
             assert!(PYTHON_FILES.iter().all(|(path, text)| read(path) == *text));
             assert!(read("test_rule.py").contains("from rule import"));
+            assert!(read("rule.py").contains("Description(NAME, VERSION, "));
+            assert!(!read(".gitignore").contains("wasm"));
 
-            for file in ["pyproject.toml", "rule.py", "README.md", "cases.toml"].map(read) {
+            for file in ["pyproject.toml", "README.md", "cases.toml"].map(read) {
                 assert!(file.contains("tempo-7") && !file.contains("my-"), "{file}");
             }
         }
