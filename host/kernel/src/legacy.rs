@@ -1,4 +1,4 @@
-//! The rules of judgement, of the pool and of the config file that only earlier
+//! The rules of judgement, of the pool, of memory and of the config file that only earlier
 //! [feature levels](crate::machine::features) use.
 //!
 //! Supers follow them during a rolling upgrade, and audits and backtests when they replay old rounds. To learn today's
@@ -11,6 +11,7 @@ mod config_file;
 pub(crate) mod facts;
 pub(crate) mod first_merge;
 pub(crate) mod guard;
+mod memory;
 pub(crate) mod pool;
 pub(crate) mod presence;
 pub(crate) mod results;

@@ -23,8 +23,8 @@
 //! The traps need not be consecutive: each one counts for [`FAULT_WINDOW_ROUNDS`] rounds. Timeouts are counted
 //! separately and only in a row, because the leader may be slow rather than the policy.
 //!
-//! A policy can store a few bytes for each member between rounds: its [`Memory`]. A new policy takes them over only if
-//! it declares the same schema and size.
+//! A policy can store a few bytes for each member between rounds: its [`Memory`]. The [`handover`] decides which memory a
+//! new policy gets.
 //!
 //! Invariant: the log alone determines which policy decides a round. A settlement by another policy is rejected.
 
@@ -47,17 +47,19 @@ pub mod change;
 pub mod columns;
 pub mod decide;
 mod failure;
+pub mod handover;
 mod memory;
 mod rollback;
+pub mod schema;
 pub mod stage;
 mod switch;
 pub mod upload;
 
 pub use failure::PolicyFailure;
+pub use handover::IncomingMemory;
 pub use memory::{Memory, encode_delta, inflate_delta};
 pub(crate) use memory::{deflate_delta, xor};
 pub use rollback::LastRollback;
-pub use switch::IncomingMemory;
 pub(crate) use switch::STRIKES_BYTES;
 
 /// Marks an activation without a notice period in the change log and in events.
@@ -180,6 +182,9 @@ pub struct SlotRow {
     /// See [`SlotRow::failures`]. `None` if there are none, and below feature level 7.
     #[n(17)]
     pub failures: Option<Vec<PolicyFailure>>,
+    /// Describes [`SlotState::saved_memory`]. `None` if nothing was saved, and below feature level 12.
+    #[n(18)]
+    pub saved: Option<handover::SavedMemoryRow>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -251,8 +256,7 @@ pub struct SlotState {
     pub row: SlotRow,
     /// Memory of the active policy.
     pub memory: Memory,
-    /// Memory of the previous policy, if the active policy did not take it over. In the ban slot, a row can end with
-    /// the member's strikes.
+    /// Memory of an earlier schema. In the ban slot, a row can end with the member's strikes.
     pub saved_memory: Memory,
 }
 
@@ -276,34 +280,9 @@ impl State {
         self.batches.get(&batch).is_some_and(|batch| batch.policy == *policy)
     }
 
-    /// Whether the policy `new` takes over the memory of `old`. From feature level 1 on, this includes the strikes.
-    /// Then two policies without a named schema share memory only if they have the same component.
-    pub(crate) fn inherits(&self, old: &PolicyRow, new: &PolicyRow) -> bool {
-        let is_same_kind = !new.description.memory_schema.is_empty() || old.component == new.component;
-        same_schema(&old.description, &new.description) && (is_same_kind || !self.has(Feature::StrikesPerPolicy))
-    }
-
-    /// Whether `policy` would take over the memory of the slot's active policy.
-    fn would_inherit(&self, slot: Slot, policy: Digest) -> bool {
-        match (self.active(slot), self.policies.get(&policy)) {
-            (Some((_, old)), Some(new)) => self.inherits(old, new),
-            _ => false,
-        }
-    }
-
-    /// Number of members whose strikes would start at 0, or be restored, if `policy` became active in the slot.
-    pub fn strikes_reset(&self, slot: Slot, policy: Digest) -> u64 {
-        if slot != Slot::Ban || !self.has(Feature::StrikesPerPolicy) || self.would_inherit(slot, policy) {
-            return 0;
-        }
-        self.members.values().filter(|member| member.hot.strikes > 0).count() as u64
-    }
-
-    /// Number of members whose memory would start empty, or be restored, if `policy` became active in the slot. 0 =
-    /// `policy` would take over the memory, or there is none.
-    pub fn memory_empty(&self, slot: Slot, policy: Digest) -> u64 {
-        let is_kept = self.would_inherit(slot, policy);
-        if is_kept || self.slot(slot).memory.blocks.is_empty() { 0 } else { self.members.len() as u64 }
+    /// The schema of a stored policy's memory.
+    pub(crate) fn schema_of(&self, policy: Option<Digest>) -> Option<schema::MemorySchema> {
+        self.policies.get(&policy?).map(PolicyRow::schema)
     }
 
     /// The earliest round from which an activation can apply.
@@ -538,10 +517,6 @@ impl SlotRow {
         let shadow = self.shadow.map(|s| s.policy);
         [self.active, self.previous, self.builtin, scheduled, shadow].into_iter().flatten()
     }
-}
-
-fn same_schema(a: &Description, b: &Description) -> bool {
-    a.memory_bytes == b.memory_bytes && a.memory_schema == b.memory_schema
 }
 
 pub(crate) fn name_of(policy: Option<Digest>) -> String {

@@ -8,6 +8,7 @@
 
 mod checked_rounds;
 mod encoding;
+mod memory_model;
 mod policy_rollback;
 mod previews;
 mod print;

@@ -42,6 +42,7 @@ mod languages;
 mod list_sync;
 mod listed;
 mod log_and_shutdown;
+mod memory;
 mod orchestration;
 mod outputs;
 mod owners;

@@ -121,9 +121,9 @@ fn the_words_about_memory_are_those_of_the_incoming_policy() {
     swap(&stage("tor-flags"), "on; its memory starts empty");
     swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; it takes over the memory");
     wait_until_paid(&site.api, "a");
-    swap(&stage("reward-flat"), "decides the reward slot");
+    swap(&stage("reward-flat"), "does not take over the present memory");
     swap("policy rollback reward", "its memory is restored");
     swap(&stage("reward-flat"), "decides the reward slot");
     swap(&stage("reward-table"), "decides the reward slot");
-    swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; its memory starts empty");
+    swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; its memory is restored as it was");
 }

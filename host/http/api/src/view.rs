@@ -24,6 +24,7 @@ mod keys;
 mod label_table;
 mod ledger;
 mod lists;
+mod memory;
 mod missing_records;
 mod node_detail;
 mod node_groups;
@@ -88,6 +89,7 @@ pub use lists::{
     FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows,
     SyncListBody, labels_of,
 };
+pub use memory::{HandoverView, MemoriesView};
 pub use missing_records::MissingRecords;
 pub use node_detail::{BanNow, NodeDetail};
 pub use node_groups::{GroupCount, GroupTallies, GroupTally, NodeGroup, OutageStart, since_clause};

@@ -153,8 +153,7 @@ impl State {
         }
     }
 
-    /// Clears a policy's memory of a member. `saved`: whether to clear the saved memory of the previous policy instead
-    /// of the active policy's memory.
+    /// Clears a policy's memory of a member. `saved`: whether to clear the saved memory instead of the present one.
     pub(crate) fn clear_memory(&mut self, slot: Slot, saved: bool, number: MemberNumber, fx: &mut Effects) {
         let block = number.0 / BLOCK_MEMBERS;
         let state = self.slot_mut(slot);

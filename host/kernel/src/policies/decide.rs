@@ -85,8 +85,7 @@ pub struct Description {
     /// Bytes of memory per member.
     #[n(2)]
     pub memory_bytes: u32,
-    /// Identifies the format of this memory. A policy takes over the memory of the policy that it replaces if schema
-    /// and size are the same.
+    /// Names the layout of this memory, and the older layouts that the policy takes over. See [`schema`](super::schema).
     #[n(3)]
     pub memory_schema: String,
     /// Texts of its reason codes; code *i* is entry *i* - 1, code 0 is "none".

@@ -52,6 +52,15 @@ impl Memory {
         self.block_mut(block).get_mut(range)
     }
 
+    /// Stores a row of a new memory. A row of zeros creates no block.
+    pub(crate) fn store(&mut self, number: MemberNumber, row: &[u8]) {
+        if row.iter().any(|byte| *byte != 0)
+            && let Some(to) = self.row_mut(number)
+        {
+            to.copy_from_slice(row);
+        }
+    }
+
     /// The rows of a block, for writing. Creates the block if necessary.
     pub(crate) fn block_mut(&mut self, block: u32) -> &mut [u8] {
         let size = self.row_bytes * BLOCK_MEMBERS as usize;

@@ -2,14 +2,14 @@
 //!
 //! It undoes one step: an activation that has not begun, or else the active policy.
 //!
-//! The policy that is rolled back becomes the previous one, so that an operator can activate it again with its memory.
+//! The policy that is rolled back becomes the previous one, so that an operator can activate it again.
 //! From feature level 5 on, only an activation brings it back: neither a second rollback nor an automatic one does.
 
 use alloc::boxed::Box;
 
 use minicbor::{Decode, Encode};
 
-use super::{ScheduledActivation, SlotRow};
+use super::{IncomingMemory, ScheduledActivation, SlotRow};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::policies::decide::Slot;
 use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
@@ -87,8 +87,8 @@ impl State {
                 Reply::From { round: back.round, memory_empty: 0, strikes_reset }
             }
             None => {
-                let has_saved_memory = !self.slot(slot).saved_memory.blocks.is_empty();
-                let memory_empty = if has_saved_memory { 0 } else { self.memory_empty(slot, previous) };
+                let is_restored = self.handover(slot, previous).is_some_and(|it| it.source == IncomingMemory::Restored);
+                let memory_empty = if is_restored { 0 } else { self.memory_empty(slot, previous) };
                 self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), fx);
                 Reply::From { round, memory_empty, strikes_reset }
             }

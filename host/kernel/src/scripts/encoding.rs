@@ -80,6 +80,7 @@ fn the_encoding_of_rows_does_not_change() {
         last_rollback: None,
         faults_in_a_row: None,
         failures: None,
+        saved: None,
     };
 
     let moved = Move {

@@ -302,26 +302,31 @@ impl State {
         Ok(Reply::Changed { count: all as u64 })
     }
 
-    /// Clears a ban policy's memory of a member. If `policy` is the active or the previous policy, and these two have
-    /// separate memories, the memory of the other one stays. Otherwise both are cleared.
+    /// Clears a member's row in each memory that a ban policy may have written to.
     fn clear_memory_of(&mut self, policy: Digest, node: NodeId, fx: &mut Effects) {
         let Some(number) = self.members.get(&node).map(|member| member.profile.number) else { return };
-        let row = &self.slot(Slot::Ban).row;
-        let is_active = row.active == Some(policy);
-        let is_previous = row.previous == Some(policy);
-
-        let row_of = |digest: Option<Digest>| digest.and_then(|d| self.policies.get(&d));
-        let has_separate_memory = match (row_of(row.active), row_of(row.previous)) {
-            (Some(active), Some(previous)) => !self.inherits(active, previous),
-            _ => !self.slot(Slot::Ban).saved_memory.blocks.is_empty(),
+        let (present, saved) = if self.has(Feature::MemoryBySchema) {
+            self.lifted_memories(policy)
+        } else {
+            self.legacy_lifted_memories(policy)
         };
 
-        if is_active || !(is_previous && has_separate_memory) {
+        if present {
             self.clear_memory(Slot::Ban, false, number, fx);
         }
-        if is_previous || !(is_active && has_separate_memory) {
+        if saved {
             self.clear_memory(Slot::Ban, true, number, fx);
         }
+    }
+
+    /// Whether the present memory, and the saved one, have a ban policy's schema or extend it.
+    fn lifted_memories(&self, policy: Digest) -> (bool, bool) {
+        // The schema of a dropped policy is unknown, so either memory may have its bytes.
+        let Some(lifted) = self.schema_of(Some(policy)) else { return (true, true) };
+        let row = &self.slot(Slot::Ban).row;
+        let present = self.schema_of(row.active).is_some_and(|schema| schema.fits(&lifted));
+        let saved = row.saved.as_ref().is_some_and(|saved| saved.schema.fits(&lifted));
+        (present, saved)
     }
 
     /// Sets a member's standing for an operator. The queue changes only at the next settlement.

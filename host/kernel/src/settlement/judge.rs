@@ -134,11 +134,15 @@ impl<'a> Settlement<'a> {
         before.iter().any(|byte| *byte != 0) && answer.memory_change.get(at * bytes..(at + 1) * bytes) == Some(&before)
     }
 
-    /// Clears the saved strikes of members that answered a ping, if the previous policy has no memory except strikes.
-    /// Such a policy may count consecutive misses, and an answer ends the series.
+    /// Clears the saved strikes of members that answered a ping, if the saved memory has nothing but strikes.
+    /// Their policy may count consecutive misses, and an answer ends the series.
     fn drop_answered_strikes(&mut self, fx: &mut Effects) {
         let previous = self.ban.row.previous.and_then(|digest| self.policies.get(&digest));
-        let only_strikes = previous.is_some_and(|row| row.description.memory_bytes == 0);
+        let only_strikes = match &self.ban.row.saved {
+            Some(saved) => saved.schema.bytes == 0,
+            // Below feature level 12, the saved memory is that of the previous policy.
+            None => previous.is_some_and(|row| row.description.memory_bytes == 0),
+        };
         if !only_strikes || self.ban.saved_memory.row_bytes != STRIKES_BYTES {
             return;
         }

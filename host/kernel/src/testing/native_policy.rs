@@ -25,7 +25,8 @@ type Ruling = (u16, Standing, i64, u16);
 
 impl NativePolicy {
     /// Two ban policies with the same schema take over each other's memory: `strikes` and `lenient`, and `keeps` and
-    /// `clears`. Of the reward policies, only `count` has memory.
+    /// `clears`. Of the reward policies, `count` and `tally` have memory. `count2` and `strikes2` are second versions,
+    /// which extend the layout of the first.
     pub fn parse(text: &str) -> Self {
         let (name, numbers) = text.split_once(':').unwrap_or((text, ""));
         let numbers = numbers.split(',').filter(|n| !n.is_empty()).map(|n| n.parse().unwrap()).collect();
@@ -40,6 +41,9 @@ impl NativePolicy {
             "quota" => (0, "", vec!["too many records"]),
             "check" => (0, "", vec!["answered {number}"]),
             "count" => (4, "count", vec!["counted"]),
+            "count2" => (6, "count2 extends count", vec!["counted"]),
+            "tally" => (1, "tally", vec!["counted"]),
+            "strikes2" => (3, "misses2 extends misses", vec!["missed", "too many misses", "not observed"]),
             _ => (0, "", vec!["paid"]),
         };
 
@@ -61,7 +65,7 @@ impl NativePolicy {
     pub fn slot(&self) -> Slot {
         match self.name.as_str() {
             "strikes" | "streak" | "careful-streak" | "tyrant" | "lenient" | "creep" | "broken-ban" | "odd-ban"
-            | "keeps" | "clears" | "row" | "score" => Slot::Ban,
+            | "keeps" | "clears" | "row" | "score" | "strikes2" => Slot::Ban,
             "sign" | "sign-all" | "quota" => Slot::Signing,
             "check" => Slot::Check,
             _ => Slot::Reward,
@@ -80,7 +84,7 @@ impl NativePolicy {
 
         Some(match self.name.as_str() {
             // `strikes:WARN,SUSPEND,BAN,ROUNDS` adds a strike for each miss, and removes one for each round up.
-            "strikes" => {
+            "strikes" | "strikes2" => {
                 let strikes = strikes.saturating_add(is_down.into()).saturating_sub((seen == presence::UP).into());
                 if let Some(misses) = memory.first_mut() {
                     *misses = misses.saturating_add(is_down.into());
@@ -208,7 +212,7 @@ impl Policy for NativePolicy {
                 "flat" => self.number(0, 10) * i64::from(is_up),
                 "all" => self.number(0, 10),
                 "tariff" => 10 * i64::from(is_up),
-                "count" => {
+                "count" | "count2" | "tally" => {
                     if let Some(paid) = memory_of(&mut reward.memory, call.members, at).first_mut() {
                         *paid = paid.wrapping_add(is_up.into());
                     }

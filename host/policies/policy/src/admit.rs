@@ -61,8 +61,10 @@ pub const WIT_VERSIONS: &str = "1.0.x";
 /// Prefix of the contract versions that are accepted. A component that uses additions of a later minor version has
 /// unknown imports, which are rejected by name.
 const WIT_MAJOR: &str = "1.";
-/// Longest name of a policy or of its memory format, characters.
+/// Longest name of a policy, characters.
 const NAME_CHARS: usize = 64;
+/// Longest `memory-schema`, characters. It may name several older layouts.
+const SCHEMA_CHARS: usize = 200;
 /// Longest version of a policy, characters.
 const VERSION_CHARS: usize = 32;
 /// Maximum number of reasons of a policy. The cluster's state contains their texts.
@@ -423,7 +425,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     for (field, text, max_chars, may_be_empty) in [
         ("name", &description.name, NAME_CHARS, false),
         ("version", &description.version, VERSION_CHARS, false),
-        ("memory-schema", &description.memory_schema, NAME_CHARS, description.memory_bytes == 0),
+        ("memory-schema", &description.memory_schema, SCHEMA_CHARS, description.memory_bytes == 0),
     ] {
         if text.is_empty() && !may_be_empty {
             finding(format!("`{field}` is empty"), "set a text");

@@ -46,7 +46,7 @@ use crate::group::{Group, GroupError};
 
 pub use config_file::ReloadResult;
 pub use file_alerts::FileAlerts;
-pub use staging::{ProposalResult, Scheduled, Staged, describe_handover};
+pub use staging::{ProposalResult, Scheduled, Staged};
 pub use waiting::{Obstacle, Waiting};
 
 /// Compiles the cluster's policies on one super, and proposes new policies to the group. Clones share the compiled

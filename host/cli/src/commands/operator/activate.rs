@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::problem::Code;
 use api::request::ActivateBody;
-use api::view::{AlertCode, EffectiveFrom, PoliciesView, PolicyView, PolicyWarnings, StagedView, Status};
+use api::view::{AlertCode, EffectiveFrom, HandoverView, PoliciesView, PolicyView, PolicyWarnings, StagedView, Status};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -12,13 +12,12 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
-use commands::text::{note, sentences};
+use commands::text::{field, note, pluralize, sentences};
 use http::Method;
 use kernel::checks::CheckMode;
 use kernel::policies::IncomingMemory;
 use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
-use supernode::policy_manager::describe_handover;
 
 use super::approvals::{signers_line, with_approve_hint};
 use super::change::diff_lines;
@@ -37,8 +36,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// majority of the supers must be ready. All nodes are notified in advance. If the cluster has approvers, enough of
 /// them must have signed the policy, also in an emergency.
 ///
-/// The super first tries the policy. If it would fail, pay nobody, exclude most nodes or refuse most records, the
-/// command warns and asks.
+/// The super first tries the policy. If it would fail, pay nobody, exclude most nodes, refuse most records or
+/// abandon the memory of an earlier policy, the command warns and asks.
 ///
 /// `pingward policy stage --activate` stages and activates in one command.
 #[derive(Debug, Args)]
@@ -189,8 +188,22 @@ fn ask_after(warnings: &[String], confirm: ConfirmOptions) -> Result<(), Failure
 
 /// The memory and strikes with which a policy begins, after a semicolon; empty if there is nothing to say.
 pub fn handover_text(policy: Option<&PolicyView>, answer: &EffectiveFrom) -> String {
-    let memory = policy.and_then(|policy| IncomingMemory::parse(policy.incoming_memory.as_deref()?));
-    describe_handover(memory, answer.strikes_reset).map(|text| format!("; {text}")).unwrap_or_default()
+    let handover = policy.and_then(|policy| policy.handover.as_ref());
+    let memory = policy.and_then(|policy| policy.incoming_memory.as_deref());
+    describe_handover(handover, memory, answer.strikes_reset).map(|text| format!("; {text}")).unwrap_or_default()
+}
+
+/// The super's summary of a handover. A super of an earlier release sends only the other two values.
+pub fn describe_handover(handover: Option<&HandoverView>, memory: Option<&str>, strikes_reset: u64) -> Option<String> {
+    if let Some(handover) = handover {
+        return handover.summary.as_ref().map(field);
+    }
+
+    let memory = memory.and_then(IncomingMemory::parse).map(|memory| memory.text().to_owned());
+    let strikes = (strikes_reset > 0).then(|| {
+        format!("strikes of {} start at 0, or as they were saved", pluralize(&strikes_reset, "node", "nodes"))
+    });
+    memory.into_iter().chain(strikes).reduce(|memory, strikes| format!("{memory}; {strikes}"))
 }
 
 /// What an active check does in the cluster's mode; `None` if the mode cannot be read.

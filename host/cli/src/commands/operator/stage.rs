@@ -1,5 +1,6 @@
 //! Stages a policy on a live network, and shows its state on the supers.
 
+mod kept_config;
 mod upload;
 
 use std::path::PathBuf;
@@ -17,12 +18,11 @@ use commands::options::values::{require_round_slot, slot};
 use commands::text::{Columns, field, note, pairs, pluralize, sentences, short};
 use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::IncomingMemory;
 use kernel::policies::decide::Slot;
 use serde_json::Value;
-use supernode::policy_manager::describe_handover;
 
-use super::activate::ActivationOptions;
+use self::kept_config::{DEFAULT_CONFIG, config_for};
+use super::activate::{ActivationOptions, describe_handover};
 use super::approvals::{approve_command, current_approvals, signers_line, signers_text};
 use super::change::diff_lines;
 use super::readiness::{Progress, node_name, nodes};
@@ -52,7 +52,7 @@ pub struct Stage {
     slot: Slot,
     /// The component file, or builtin:NAME; the default is the component of the active policy
     file: Option<PathBuf>,
-    /// The policy's whole config, which is public: JSON or TOML, or a file with it; the default is {}
+    /// The policy's whole config, which is public: JSON or TOML, or a file with it. The default is the active config if the component has the active policy's name, or else {}
     #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
     /// Stage nothing: run the policy on the stored history and show which decisions would differ
@@ -96,15 +96,19 @@ impl Stage {
             return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
         }
 
-        let config = config.unwrap_or_else(|| "{}".into());
         let component = self.file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
-        let began = Instant::now();
-        if config != "{}" {
+
+        if config.as_ref().is_some_and(|config| config != DEFAULT_CONFIG) {
             note(&publicity_note(self.slot));
         }
+        let config = match (config, &component) {
+            (None, Some(component)) => config_for(&api, self.slot, component).await?,
+            (config, _) => config.unwrap_or_else(|| DEFAULT_CONFIG.into()),
+        };
 
+        let began = Instant::now();
         let component = match component {
             Some(component) => component,
             None => {
@@ -215,8 +219,8 @@ fn staged_text(answer: &StagedView) -> String {
         ("digest", field(&answer.digest)),
     ];
 
-    let memory = answer.incoming_memory.as_deref().and_then(IncomingMemory::parse);
-    if let Some(text) = describe_handover(memory, answer.strikes_reset) {
+    let memory = answer.incoming_memory.as_deref();
+    if let Some(text) = describe_handover(answer.handover.as_ref(), memory, answer.strikes_reset) {
         let label = if memory.is_some() { "memory" } else { "strikes" };
         rows.push((label, format!("if it is activated now, {text}")));
     }
@@ -272,13 +276,20 @@ fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
     let policy = format!("{} {} ({}){signers}\n", field(&answer.name), field(&answer.version), field(&answer.digest));
     let policy = policy + &changes_text(&answer.diff);
 
-    let differences = answer.differences.as_ref();
-    match differences {
-        Some(_) => format!("{policy}{}nothing was staged\n", shadow_text(slot, differences)),
-        None => {
-            format!("{policy}the component is valid; there are no past rounds to compare yet\nnothing was staged\n")
+    let differences = match answer.differences.as_ref() {
+        Some(differences) => shadow_text(slot, Some(differences)),
+        None => "the component is valid; there are no past rounds to compare yet\n".into(),
+    };
+
+    // The past rounds let the policy build up its own memory, so they hide what an activation would lose.
+    let memory = match &answer.handover {
+        Some(handover) => {
+            let summary = handover.summary.iter().map(|text| format!("if it is activated now, {}", field(text)));
+            summary.map(|text| sentences(&text)).collect::<String>() + &warnings_text(&handover.warnings)
         }
-    }
+        None => "until all supers are upgraded, only staging shows which memory the policy gets\n".into(),
+    };
+    format!("{policy}{differences}{memory}nothing was staged\n")
 }
 
 /// Show each policy's state on every super, and on every validator for signing policies

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use config::{Component, PolicySource, builtin, json};
 use kernel::policies::decide::Slot;
-use supernode::policy_manager::{ProposalResult, describe_handover};
+use supernode::policy_manager::ProposalResult;
 
 use crate::demo::Options;
 use crate::failure::Failure;
@@ -60,11 +60,12 @@ pub(super) fn swap_text(slot: Slot, component: &str, outcome: ProposalResult) ->
         }
         ProposalResult::Waiting(waiting) => waiting.alert().summary,
         ProposalResult::Scheduled(new) => format!(
-            "the {slot} policy {} decides from round {} on ({}){}. No ping is lost, and no stream is closed",
+            "the {slot} policy {} decides from round {} on ({}){}. No ping is lost, and no stream is closed{}",
             new.name,
             new.first_round,
             new.policy,
-            describe_handover(new.memory, new.strikes_reset).map(|text| format!("; {text}")).unwrap_or_default()
+            new.handover.summary().map(|text| format!("; {text}")).unwrap_or_default(),
+            new.handover.warnings().iter().map(|warning| format!("\nwarning: {warning}")).collect::<String>()
         ),
         ProposalResult::Refused { component, findings } => {
             let message =

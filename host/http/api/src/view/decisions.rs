@@ -13,11 +13,11 @@ use super::Difference;
 pub struct EffectiveFrom {
     /// The first round to which the change applies.
     pub round: u64,
-    /// Number of members whose policy memory is not taken over from the active policy. It starts empty, or as this
-    /// policy left it.
+    /// Number of members whose policy memory is not taken over from the active policy. It starts empty, or as it
+    /// was saved.
     pub memory_empty: u64,
-    /// Number of members whose strikes are not taken over from the active policy. They start at 0, or as this policy
-    /// left them.
+    /// Number of members whose strikes are not taken over from the active policy. They start at 0, or as they were
+    /// saved.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub strikes_reset: u64,
     /// The digest of the scheduled policy that a rollback has cancelled; the active one stays. Absent otherwise.

@@ -4,14 +4,15 @@ use std::borrow::Cow;
 
 use kernel::base::format::format_utc;
 use kernel::policies::decide::{Fault, FaultKind, Slot};
+use kernel::policies::handover::Handover;
 use kernel::policies::{PolicyFailure, PolicyRow, SlotRow};
 use kernel::records::validators::Validator;
-use kernel::{Digest, RoundId, RoundRecord, State};
+use kernel::{Digest, Feature, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::{ApprovalsView, Difference, PolicyAbout, non_empty};
+use super::{ApprovalsView, Difference, HandoverView, MemoriesView, PolicyAbout, non_empty};
 use crate::kinds::{PolicyState, Readiness};
 
 /// The policies of all slots.
@@ -142,6 +143,9 @@ pub struct SlotView {
     pub faults_total: u64,
     /// Whether moves are paused until an operator accepts them, because they exceed the limit over time.
     pub held: bool,
+    /// What the slot's policies have stored. Absent in the slots `signing` and `check`, and until all supers are upgraded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemoriesView>,
 }
 
 /// A policy: a component with its config.
@@ -162,11 +166,14 @@ pub struct PolicyView {
     pub version: Option<String>,
     /// Bytes that it stores per member.
     pub memory_bytes: u32,
-    /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
+    /// Name of the memory's layout, followed by ` extends NAME` for each older layout that the policy takes over.
     pub memory_schema: Option<String>,
     /// The memory with which it would begin if it replaced the active policy now: `taken_over` from that policy,
-    /// `restored` as it left it, or `empty`. Null for the active policy, and for one without memory.
+    /// `restored` from the saved memory, or `empty`. Null for the active policy, and for one without memory.
     pub incoming_memory: Option<Cow<'static, str>>,
+    /// More about that memory, and about strikes. Absent for the active policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<HandoverView>,
     /// How a check reaches a service: `http`, `https`, `tcp`, `tls` or `udp`. Null in other slots.
     pub transport: Option<Cow<'static, str>>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
@@ -374,6 +381,7 @@ impl SlotView {
         let used = [row.active, row.previous, scheduled, shadow];
         let staged =
             state.policies.iter().filter(|(digest, policy)| policy.slot == slot && !used.contains(&Some(**digest)));
+        let has_memories = Slot::OF_ROUNDS.contains(&slot) && state.has(Feature::MemoryBySchema);
 
         Self {
             active: view(row.active, PolicyState::Active),
@@ -393,12 +401,14 @@ impl SlotView {
             failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, rounds)).collect(),
             faults_total: row.faults_total,
             held: row.has_held_moves,
+            memory: has_memories.then(|| state.memories(slot).into()),
         }
     }
 }
 
 impl PolicyView {
     fn of(digest: &Digest, row: &PolicyRow, place: PolicyState, state: &State) -> Self {
+        let handover = (place != PolicyState::Active).then(|| state.handover_to(row.slot, *digest, row.schema()));
         Self {
             digest: digest.to_string(),
             component: row.component.to_string(),
@@ -408,10 +418,8 @@ impl PolicyView {
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
-            incoming_memory: state
-                .incoming_memory(row.slot, *digest)
-                .filter(|_| place != PolicyState::Active)
-                .map(|memory| memory.name().into()),
+            incoming_memory: handover.as_ref().and_then(Handover::incoming_memory).map(|memory| memory.name().into()),
+            handover: handover.map(HandoverView::from),
             transport: row.description.transport.map(|transport| transport.name().into()),
             state: place.name().into(),
             builtin: state.slot(row.slot).row.builtin == Some(*digest),

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApprovalsView, CheckView, Difference, PolicyAbout, ReplicaView, ShadowView};
+use super::{ApprovalsView, CheckView, Difference, HandoverView, PolicyAbout, ReplicaView, ShadowView};
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -25,11 +25,13 @@ pub struct StagedView {
     pub version: Option<String>,
     /// Bytes that the policy stores per member.
     pub memory_bytes: u32,
-    /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
+    /// Name of the memory's layout, followed by ` extends NAME` for each older layout that the policy takes over.
     pub memory_schema: Option<String>,
-    /// The memory with which it would begin if it were activated now: `taken_over` from the active policy, `restored` as
-    /// it left it, or `empty`. Null if it has no memory.
+    /// The memory with which it would begin if it were activated now: `taken_over` from the active policy, `restored`
+    /// from the saved memory, or `empty`. Null if it has no memory.
     pub incoming_memory: Option<Cow<'static, str>>,
+    /// More about that memory, and about strikes. Its warnings are also in `warnings`.
+    pub handover: Option<HandoverView>,
     /// Number of members with memory of the active policy that this policy would not take over.
     pub memory_empty: u64,
     /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
@@ -135,6 +137,8 @@ pub struct DryRunView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
+    /// The memory that it would get if it were activated now. `differences` begins in the past, and does not show that.
+    pub handover: Option<HandoverView>,
     /// The result of `try_on`; absent without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<TrialView>,

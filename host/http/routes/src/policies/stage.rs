@@ -22,6 +22,7 @@ use kernel::base::plain::shortened;
 use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
 use kernel::policies::decide::Slot;
+use kernel::policies::schema::MemorySchema;
 use kernel::{Digest, NodeId};
 use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
@@ -138,6 +139,7 @@ async fn stage_policy(
 
     let view = app.read(Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
+        let handover = state.handover_to(slot, staged.policy, row.schema());
         Some(StagedView {
             slot: slot.name().into(),
             digest: staged.policy.to_string(),
@@ -147,7 +149,8 @@ async fn stage_policy(
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
-            incoming_memory: state.incoming_memory(slot, staged.policy).map(|memory| memory.name().into()),
+            incoming_memory: handover.incoming_memory().map(|memory| memory.name().into()),
+            handover: Some(handover.into()),
             memory_empty: staged.memory_empty,
             strikes_reset: staged.strikes_reset,
             removed: staged
@@ -207,6 +210,7 @@ async fn preview(
             approvals: ApprovalsView::of(&digest, state),
             about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
             diff: Difference::to_active(slot, policy, state),
+            handover: Some(state.handover_to(slot, digest, MemorySchema::new(&description, component)).into()),
             trial: None,
         }
     };

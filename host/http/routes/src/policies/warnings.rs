@@ -7,6 +7,7 @@ use api::problem::{Code, Problem};
 use api::view::{PolicyWarnings, Rehearsed};
 use axum::extract::State;
 use kernel::policies::decide::{Policy, Slot};
+use kernel::policies::handover::Handover;
 use kernel::records::fee::FeeChange;
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, Rehearsal};
@@ -38,8 +39,8 @@ pub struct WarningsQuery {
 
 /// Tries a stored policy again, with the cluster as it is now.
 ///
-/// The answer warns if the policy would fail, pay nobody, change the fee for records, exclude most nodes, or refuse
-/// most records. Nothing changes.
+/// The answer warns if the policy would fail, pay nobody, change the fee for records, exclude most nodes, refuse
+/// most records, or abandon memory. Nothing changes.
 #[utoipa::path(get, path = "/v1/policies/{slot}/warnings", tag = "operator",
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), WarningsQuery),
     responses((status = 200, body = PolicyWarnings)))]
@@ -58,8 +59,17 @@ pub async fn warnings(
     app.read(freshness, move |_| warnings).await
 }
 
-/// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
 pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<PolicyWarnings, Problem> {
+    let mut answer = rehearse(app, slot, digest, config).await?;
+
+    // These warnings need no compiled policy, so they also appear while this super is compiling it.
+    let handover = app.read(Freshness::LOCAL, move |state| state.handover(slot, digest)).await?.body;
+    answer.warnings.extend(handover.iter().flat_map(Handover::warnings));
+    Ok(answer)
+}
+
+/// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
+async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<PolicyWarnings, Problem> {
     let policies = app.part.policies.clone();
     let prepared = app.read(Freshness::LOCAL, move |state| policies.prepared(state, &digest, Purpose::Live));
     let Some(policy) = prepared.await?.body else { return Ok(PolicyWarnings::default()) };

@@ -362,6 +362,10 @@ features! {
     PaidLines = 11,
     /// One operation bans several members.
     GroupBans = 11,
+
+    // Release 0.13.0
+    /// Memory and strikes belong to their schema at each [`handover`](crate::policies::handover), and a schema can extend another.
+    MemoryBySchema = 12,
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::staging::digest_of;
-use super::{PolicyError, PolicyManager, ProposalResult, describe_handover, describe_rejection, ignore_retryable};
+use super::{PolicyError, PolicyManager, ProposalResult, describe_rejection, ignore_retryable};
 
 /// The config file as this process has last loaded it.
 pub(super) struct LoadedFile {
@@ -347,11 +347,14 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
         // The log of the start names the policies of a new cluster.
         ProposalResult::Scheduled(s) if s.first_round.0 == 1 => {}
         ProposalResult::Scheduled(s) => {
-            let memory = describe_handover(s.memory, s.strikes_reset);
+            let memory = s.handover.summary();
             tracing::info!(
                 slot, component, policy = %s.policy, name = s.name, from = s.first_round.0, memory,
                 "policy scheduled"
             );
+            for why in s.handover.warnings() {
+                tracing::warn!(slot, component, why, "the scheduled policy abandons memory");
+            }
         }
         ProposalResult::Waiting(waiting) => {
             let why = waiting.alert().summary;

@@ -140,18 +140,21 @@ impl PolicyManager {
             return Ok(result);
         }
 
-        let name = group.read(|state| {
-            let row = state.policies.get(&policy);
-            row.map(|row| format!("{} {}", row.description.name, row.description.version)).unwrap_or_default()
+        let described = group.read(|state| {
+            let row = state.policies.get(&policy)?;
+            let name = format!("{} {}", row.description.name, row.description.version);
+            Some((name, Box::new(state.handover_to(slot, policy, row.schema()))))
         });
-        let memory = group.read(|state| state.incoming_memory(slot, policy));
+        let Some((name, handover)) = described else {
+            return Err(PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy });
+        };
 
         let operation = Operation::Activate { slot, policy, round: None };
         let reply = self.operate(change.by, &change.source.component.to_string(), operation).await?;
-        let Reply::From { round: first_round, strikes_reset, .. } = reply else {
+        let Reply::From { round: first_round, .. } = reply else {
             return Err(unexpected_reply("activating", &reply));
         };
-        Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, memory, strikes_reset }))
+        Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, handover }))
     }
 
     /// `None` while a slow component is staged in a task of its own, so that other changes go on.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use config::{Component, PolicySource, builtin};
-use kernel::base::format::pluralize;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::checks::instructions::Instructions;
-use kernel::policies::IncomingMemory;
 use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::handover::Handover;
+use kernel::policies::schema::EXTENDS;
 use kernel::policies::upload::{feature_for_size, is_large};
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit_for_cluster};
@@ -54,10 +54,8 @@ pub struct Scheduled {
     pub name: String,
     /// The first round that it decides.
     pub first_round: RoundId,
-    /// `None` if it has no memory.
-    pub memory: Option<IncomingMemory>,
-    /// Number of members whose strikes do not carry over from the active policy; 0 = no strikes are lost.
-    pub strikes_reset: u64,
+    /// The memory that it gets.
+    pub handover: Box<Handover>,
 }
 
 /// A policy that was staged.
@@ -66,7 +64,7 @@ pub struct Staged {
     pub policy: Digest,
     /// Number of members with memory of the active policy that this policy would not take over.
     pub memory_empty: u64,
-    /// Like [`Scheduled::strikes_reset`], if the policy were activated now.
+    /// Number of members whose strikes this policy would not take over.
     pub strikes_reset: u64,
     /// The candidate that was removed because the slot had reached its limit of candidates.
     pub removed: Option<Removed>,
@@ -128,6 +126,9 @@ impl PolicyManager {
         };
 
         self.require("the policy", admitted.description.feature())?;
+        if admitted.description.memory_schema.contains(EXTENDS) {
+            self.require("a memory schema that extends another", Feature::MemoryBySchema)?;
+        }
         if admitted.imports_wasi {
             self.require("a policy that imports WASI", Feature::WasiImports)?;
         }
@@ -245,22 +246,6 @@ impl PolicyManager {
             }
         }
     }
-}
-
-/// Describes the memory and the strikes with which a policy begins; `None` if there is nothing to say.
-pub fn describe_handover(memory: Option<IncomingMemory>, strikes_reset: u64) -> Option<String> {
-    let memory = memory.map(|memory| match memory {
-        IncomingMemory::TakenOver => "it takes over the memory of the active policy".to_owned(),
-        IncomingMemory::Restored => "its memory is restored as it left it".to_owned(),
-        IncomingMemory::Empty => "its memory starts empty".to_owned(),
-    });
-
-    let strikes = (strikes_reset > 0).then(|| {
-        let nodes = pluralize(&strikes_reset, "node", "nodes");
-        format!("strikes of {nodes} start at 0 or at this policy's saved values, because each policy counts its own")
-    });
-
-    memory.into_iter().chain(strikes).reduce(|memory, strikes| format!("{memory}; {strikes}"))
 }
 
 pub(super) fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {

@@ -1,7 +1,7 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
 use api::problem::Code;
-use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
+use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
 use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -62,7 +62,7 @@ pub fn dry_run(
     let name = non_empty(&description.name);
     let version = non_empty(&description.version);
     let digest = candidate.digest.to_string();
-    let (about, diff) = block_on(compare_with_active(api, &candidate.row))?;
+    let (about, diff, handover) = block_on(compare_with_active(api, &candidate.row))?;
 
     Ok(DryRun::Rounds(Box::new(DryRunView {
         digest,
@@ -72,12 +72,16 @@ pub fn dry_run(
         approvals: None,
         about,
         diff,
+        handover,
         trial: None,
     })))
 }
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.
-async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<(PolicyAbout, Vec<Difference>), Failure> {
+async fn compare_with_active(
+    api: &ApiClient,
+    row: &PolicyRow,
+) -> Result<(PolicyAbout, Vec<Difference>, Option<HandoverView>), Failure> {
     let policies = api.read::<PoliciesView>("/v1/policies").await?;
     let interval_ms = interval_ms(api).await?;
 
@@ -93,5 +97,14 @@ async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<(Policy
         description,
     });
 
-    Ok((PolicyAbout::of(row.into(), interval_ms), Difference::of_policies(active, Some(row.into()), interval_ms)))
+    let diff = Difference::of_policies(active, Some(row.into()), interval_ms);
+
+    let handover = match &policies.slots.get(row.slot).memory {
+        Some(view) => {
+            let memories = view.to_memories().ok_or_else(|| Failure::plain("the super sent an invalid digest"))?;
+            Some(memories.handover(row.schema()).into())
+        }
+        None => None,
+    };
+    Ok((PolicyAbout::of(row.into(), interval_ms), diff, handover))
 }

@@ -69,7 +69,7 @@ function DryRun({ slot, policy }) {
 /** Like the dry run, the trial never blocks the confirmation. */
 function Warnings({ slot, policy }) {
   const { data } = useOnce(() => get(`v1/policies/${slot}/warnings?digest=${policy.digest}`));
-  return (data?.warnings ?? []).map((warning) => html`<p role="alert"><strong>Warning:</strong> ${withCode(warning)}.</p>`);
+  return (data?.warnings ?? []).map(warningParagraph);
 }
 
 /** What changes if a stored policy replaces the active one. */
@@ -104,16 +104,10 @@ function checkJson(config) {
   }
 }
 
-const INCOMING_MEMORY = {
-  taken_over: " It takes over the memory of the active policy.",
-  restored: " Its memory is restored as it left it.",
-  empty: " Its memory starts empty.",
-};
+/** The sentence about the memory and the strikes that a policy gets, after a space; empty if there is nothing to say. */
+const describeHandover = ({ handover }) => (handover?.summary ? ` At the switch, ${handover.summary}.` : "");
 
-function describeHandover({ incoming_memory }, { strikes_reset }) {
-  const strikes = strikes_reset ? ` The switch resets the strikes of ${count(strikes_reset, "node")}.` : "";
-  return (INCOMING_MEMORY[incoming_memory] ?? "") + strikes;
-}
+const warningParagraph = (warning) => html`<p role="alert"><strong>Warning:</strong> ${withCode(warning)}.</p>`;
 
 export const stage = (slot, active) => ({
   label: "Stage",
@@ -135,7 +129,8 @@ export const stage = (slot, active) => ({
     const changes = html`<${ChangedValues} diff=${candidate.diff} none=${NO_CHANGE} />
       ${decidesRounds(slot) ? dryRunReport(candidate) : SIGNING_DRY_RUN}`;
     return {
-      effect: html`<p>Staging affects no node: each super only compiles and tests the policy.</p>
+      effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
+        ${candidate.handover.warnings.map(warningParagraph)}
         ${slot === "check" ? checkPreview(candidate.diff, () => component, config) : changes}
         <${Reasons} reasons=${candidate.about.reasons} />`,
       async apply() {
@@ -150,7 +145,7 @@ export const stage = (slot, active) => ({
           html`<p>It decides nothing yet. ${actionButton(activate(slot, staged))}</p>`;
         const warnings = staged.warnings.map((warning) => ` Warning: ${warning}.`).join("");
         return confirmChanges(
-          `${policyName(staged)} is staged.${removed}${waits}${describeHandover(staged, staged)}${warnings}`,
+          `${policyName(staged)} is staged.${removed}${waits}${describeHandover(staged)}${warnings}`,
           staged.diff,
           next,
         );
@@ -169,7 +164,7 @@ export const activate = (slot, candidate) => ({
     const policy = stored.find((one) => one?.digest === candidate.digest);
     if (!policy) throw new Problem({ detail: `${policyName(candidate)} is no longer staged`, hint: "Stage it again." });
     return {
-      effect: html`<p>${view.active ? `It replaces ${policyName(view.active)}` : "It becomes active"} for all nodes, after the notice period.</p>
+      effect: html`<p>${view.active ? `It replaces ${policyName(view.active)}` : "It becomes active"} for all nodes, after the notice period.${describeHandover(policy)}</p>
         <${Switch} slot=${slot} policy=${policy} />`,
       async apply(reason, key) {
         const from = await send(
@@ -179,7 +174,7 @@ export const activate = (slot, candidate) => ({
           { key, tag: await readTag() },
         );
         return confirmChanges(
-          `${policyName(policy)} decides from round ${from.round}.${describeHandover(policy, from)}`,
+          `${policyName(policy)} decides from round ${from.round}.${describeHandover(policy)}`,
           policy.diff,
         );
       },
@@ -211,14 +206,14 @@ export const rollBack = (slot) => ({
       effect: !previous
         ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${active ? `${policyName(active)} stays active.` : "The slot stays empty."}</p>
             ${slot === "check" && !active && html`<p>While checks are enforced, nobody is paid without a check.</p>`}`
-        : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.</p>
+        : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.${describeHandover(previous)}</p>
             ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
             <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
         const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, tag: await readTag() });
         return confirmChanges(
           previous && !from.cancelled
-            ? `The rollback applies from round ${from.round}.${describeHandover(previous, from)}`
+            ? `The rollback applies from round ${from.round}.${describeHandover(previous)}`
             : "The switch is cancelled.",
           previous?.diff ?? [],
         );

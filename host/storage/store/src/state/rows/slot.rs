@@ -79,6 +79,7 @@ mod tests {
             last_rollback: None,
             faults_in_a_row: None,
             failures: None,
+            saved: None,
         }
     }
 

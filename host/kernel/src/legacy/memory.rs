@@ -1,0 +1,116 @@
+//! Memory before [`Feature::MemoryBySchema`]: the saved memory belongs to the previous policy.
+//!
+//! Only that policy gets it back, and every other change deletes it. At feature level 0, strikes are no part of the memory.
+
+use alloc::boxed::Box;
+
+use crate::policies::decide::Slot;
+use crate::policies::handover::{Handover, IncomingMemory, Memories, SavedMemory, SavedMemoryRow};
+use crate::policies::schema::MemorySchema;
+use crate::policies::{Memory, STRIKES_BYTES, ScheduledActivation, SlotState};
+use crate::{Digest, Effects, Feature, FeatureLevel, RowWrite, State};
+
+impl State {
+    /// Notes the schema of each saved memory. Call this when the feature level has risen from `from`.
+    pub(crate) fn upgrade_memory(&mut self, from: FeatureLevel, fx: &mut Effects) {
+        if from.has(Feature::MemoryBySchema) || !self.has(Feature::MemoryBySchema) {
+            return;
+        }
+        for slot in Slot::ALL {
+            if let Some(saved) = self.memory_of_previous(slot) {
+                let row = &mut self.slot_mut(slot).row;
+                row.saved = Some(SavedMemoryRow { schema: saved.schema, saved_ms: None });
+                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            }
+        }
+    }
+
+    pub(crate) fn legacy_handover(&self, slot: Slot, policy: Digest, incoming: MemorySchema) -> Handover {
+        let mut before = Memories { saved: self.memory_of_previous(slot), ..self.memories(slot) };
+        if let Some(present) = before.present.as_mut().filter(|_| !self.has(Feature::StrikesPerPolicy)) {
+            present.members_with_strikes = 0;
+        }
+
+        let source = if before.present.as_ref().is_some_and(|present| self.inherits(&present.schema, &incoming)) {
+            IncomingMemory::TakenOver
+        } else if before.saved.is_some() && self.restores_memory(slot, Some(policy), incoming.bytes as usize) {
+            IncomingMemory::Restored
+        } else {
+            IncomingMemory::Empty
+        };
+        let replaces_saved = self.slot(slot).row.active != Some(policy);
+        Handover { before, incoming, source, replaces_saved }
+    }
+
+    pub(crate) fn legacy_strikes_reset(&self, slot: Slot, policy: Digest) -> u64 {
+        if slot != Slot::Ban || !self.has(Feature::StrikesPerPolicy) || self.would_inherit(slot, Some(policy)) {
+            return 0;
+        }
+        self.members.values().filter(|member| member.hot.strikes > 0).count() as u64
+    }
+
+    pub(crate) fn legacy_move_memory(&mut self, slot: Slot, scheduled: ScheduledActivation, fx: &mut Effects) {
+        let from = self.slot(slot).row.active;
+        if from != scheduled.policy {
+            let bytes = self.schema_of(scheduled.policy).map_or(0, |schema| schema.bytes as usize);
+            let restores = self.restores_memory(slot, scheduled.policy, bytes);
+
+            if self.would_inherit(slot, scheduled.policy) {
+                self.slot_mut(slot).saved_memory = Memory::default();
+            } else if slot == Slot::Ban && self.has(Feature::StrikesPerPolicy) {
+                let outgoing = if from.is_some() { self.memory_with_strikes(slot) } else { Memory::default() };
+                let saved = core::mem::replace(&mut self.slot_mut(slot).saved_memory, outgoing);
+                self.load_memory(slot, &if restores { saved } else { Memory::default() }, bytes, bytes, fx);
+            } else {
+                let state = self.slot_mut(slot);
+                let next = if restores { core::mem::take(&mut state.saved_memory) } else { Memory::new(bytes) };
+                state.saved_memory = core::mem::replace(&mut state.memory, next);
+            }
+        }
+
+        if scheduled.is_rollback {
+            self.slot_mut(slot).saved_memory = Memory::default();
+        }
+    }
+
+    /// Whether a lift of the policy's bans clears the present memory, and the saved one.
+    pub(crate) fn legacy_lifted_memories(&self, policy: Digest) -> (bool, bool) {
+        let SlotState { row, saved_memory, .. } = self.slot(Slot::Ban);
+        let is_active = row.active == Some(policy);
+        let is_previous = row.previous == Some(policy);
+        let are_separate = match (self.schema_of(row.active), self.schema_of(row.previous)) {
+            (Some(active), Some(previous)) => !self.inherits(&active, &previous),
+            _ => !saved_memory.blocks.is_empty(),
+        };
+        (is_active || !(is_previous && are_separate), is_previous || !(is_active && are_separate))
+    }
+
+    fn memory_of_previous(&self, slot: Slot) -> Option<SavedMemory> {
+        let state = self.slot(slot);
+        let schema = self.schema_of(state.row.previous).filter(|_| !state.saved_memory.blocks.is_empty())?;
+        Some(SavedMemory { schema, age_ms: None })
+    }
+
+    /// From feature level 1 on, two policies without a named schema share memory only if they have the same component.
+    fn inherits(&self, old: &MemorySchema, new: &MemorySchema) -> bool {
+        let is_same_kind = !new.declaration.is_empty() || old.component == new.component;
+        let is_same_schema = old.bytes == new.bytes && old.declaration == new.declaration;
+        is_same_schema && (is_same_kind || !self.has(Feature::StrikesPerPolicy))
+    }
+
+    fn would_inherit(&self, slot: Slot, policy: Option<Digest>) -> bool {
+        match (self.schema_of(self.slot(slot).row.active), self.schema_of(policy)) {
+            (Some(old), Some(new)) => self.inherits(&old, &new),
+            _ => false,
+        }
+    }
+
+    /// Whether the saved memory belongs to `policy`, which has `bytes` for each member.
+    fn restores_memory(&self, slot: Slot, policy: Option<Digest>, bytes: usize) -> bool {
+        let SlotState { row, saved_memory: saved, .. } = self.slot(slot);
+        // Memory that was saved at feature level 0 has no strikes.
+        let has_strikes = slot == Slot::Ban && self.has(Feature::StrikesPerPolicy);
+        let fits = saved.row_bytes == bytes || (has_strikes && saved.row_bytes == bytes + STRIKES_BYTES);
+        policy.is_some() && row.previous == policy && fits
+    }
+}

@@ -1,0 +1,90 @@
+//! A policy's second version keeps the memory and the config of the first, or the operator is told.
+
+use std::fs;
+
+use cluster::kit::ban_policy::{misbehave, policy_config, swap_policy};
+use cluster::kit::{Site, get, run_with_leader, start_followers, start_super, until};
+use serde_json::{Value, json};
+
+const UNUSED: &str = "does not take over the present memory `v1` (4 bytes per node)";
+
+/// The exit code and all output of a command in the node's folder, on one line.
+fn operate(site: &Site, arguments: &[&str]) -> (i32, String) {
+    let done = run_with_leader(&site.folder, arguments);
+    let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+    (done.status.code().unwrap(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+fn ban_slot(site: &Site) -> Value {
+    get(&site.api, "/v1/policies")["slots"]["ban"].take()
+}
+
+/// Runs a command that must succeed, and waits for the activation that it may have scheduled.
+fn change(site: &Site, arguments: &[&str]) -> String {
+    let (code, text) = operate(site, arguments);
+    assert_eq!(code, 0, "{text}");
+    until("the swap", || ban_slot(site)["scheduled"].is_null().then_some(()));
+    text
+}
+
+fn wait_for_memory(site: &Site) {
+    until("a stored byte", || (ban_slot(site)["memory"]["present"]["has_bytes"] == true).then_some(()));
+}
+
+#[test]
+fn every_entrance_says_which_memory_a_policy_gets() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, process) = start_super(folder.path(), &policy_config(&misbehave(), r#"{ memory = 4, schema = "v1" }"#));
+    let _followers = start_followers(&site, folder.path(), 1);
+    wait_for_memory(&site);
+    let stage = |config, option| change(&site, &["policy", "stage", "ban", "--policy-config", config, option]);
+
+    let larger = r#"{ memory = 8, schema = "v2" }"#;
+    for text in [stage(larger, "--dry-run"), stage(larger, "--wait")] {
+        assert!(text.contains("its memory starts empty") && text.contains(UNUSED), "{text}");
+    }
+    let text = change(&site, &["policy", "activate", "misbehave"]);
+    assert!(text.contains("its memory starts empty") && text.contains(UNUSED), "{text}");
+    assert!(text.contains("Activate the policy despite the warning?"), "{text}");
+
+    wait_for_memory(&site);
+    let text = change(&site, &["policy", "rollback", "ban"]);
+    assert!(text.contains("its memory is restored as it was") && text.contains(" ago"), "{text}");
+
+    let migration = r#"{ memory = 6, schema = "v3 extends v1" }"#;
+    for text in [stage(migration, "--dry-run"), stage(migration, "--activate")] {
+        assert!(text.contains("which is up to date, padded with zeros from 4 to 6 bytes"), "{text}");
+        assert!(text.contains("deletes the memory `v2`") && !text.contains(UNUSED), "{text}");
+    }
+
+    let from = process.printed().len();
+    swap_policy(&site, &process, &policy_config(&misbehave(), r#"{ memory = 4, schema = "v1", always = true }"#));
+    process.wait_for_line_after(from, "the age", |line| line.contains("its memory is restored as it was"));
+    process.wait_for_line_after(from, "the warning", |line| line.contains("WARN") && line.contains("memory `v3`"));
+
+    let audit = site.run_ok(&["audit"]);
+    assert!(audit.contains("confirmed: no"), "{audit}");
+}
+
+#[test]
+fn a_new_build_keeps_the_active_config() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _process) = start_super(folder.path(), &policy_config(&misbehave(), "{ memory = 4 }"));
+    let config = || ban_slot(&site)["active"]["config"].take();
+    until("the policy", || (config() == json!({ "memory": 4 })).then_some(()));
+
+    // An empty custom section gives the same code another digest.
+    let rebuilt = [fs::read(misbehave()).unwrap(), b"\x00\x08\x07rebuilt".to_vec()].concat();
+    fs::write(site.folder.join("rebuilt.wasm"), rebuilt).unwrap();
+    for option in ["--dry-run", "--activate", "--wait"] {
+        let text = change(&site, &["policy", "stage", "ban", "rebuilt.wasm", option]);
+        assert!(text.contains(r#"keeping the active config of misbehave: {"memory":4}"#), "{text}");
+    }
+    assert_eq!(config(), json!({ "memory": 4 }));
+
+    let text = change(&site, &["policy", "stage", "ban", "builtin:ban-strikes"]);
+    assert!(!text.contains("keeping"), "another policy gets its defaults: {text}");
+
+    change(&site, &["policy", "stage", "ban", "rebuilt.wasm", "--policy-config", "{}", "--activate"]);
+    assert_eq!(config(), json!({}));
+}
