@@ -127,6 +127,19 @@ fn the_example_with_memory_counts_answers() {
 }
 
 #[test]
+fn the_example_of_a_second_version_passes_its_test() {
+    let folder = tempfile::tempdir().unwrap();
+    run_ok(folder.path(), &["policy", "new", "streak", "--slot", "reward"]);
+    let project = folder.path().join("streak");
+    fs::write(project.join("src/lib.rs"), example("struct LongStreak")).unwrap();
+
+    let arguments = ["test", "--lib", "--target-dir", env!("CARGO_TARGET_TMPDIR")];
+    let done = Command::new("cargo").args(arguments).current_dir(&project).output().unwrap();
+    let output = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+    assert!(done.status.success() && output.contains(" 1 passed"), "{output}");
+}
+
+#[test]
 fn a_rule_in_typescript_replaces_an_older_one_in_javascript() {
     let Some(tools) = javascript_tools().filter(|_| is_installed("node")) else {
         return test_support::skip("TypeScript was not built: run npm ci --prefix plugins/cookbook/ripe-atlas-js");
