@@ -8,12 +8,18 @@
 //!
 //! - The median is that of all members that passed with a height above 0, and are not suspended. A liar moves it by one
 //!   place at most, however large its number is.
-//! - The policy has no memory, so unknown presences and suspect rounds need no special handling.
+//! - Members are checked at different moments, so the heights of one round differ by the blocks of a round. But every
+//!   check of a round comes after all checks of the previous round. So a member is behind only if it has not reached the
+//!   previous median, and ahead only if the median has not reached its previous height.
+//! - The memory has each member's latest height. A round without a height leaves it unchanged.
 
 use pingward_sdk::check::{Outcome, Results};
 use pingward_sdk::{
     About, Config, Members, Memory, Pay, Policy, Presence, RewardPolicy, Round, Row, Settlement, fact, fixed, reasons,
 };
+
+/// The shortest time between two blocks of any chain, ms.
+const FASTEST_BLOCK_MS: u64 = 10;
 
 /// The policy with its config.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +33,7 @@ pub struct RpcLag {
 reasons! {
     /// Reasons for a member's points.
     enum Why of rule: &RpcLag {
-        InSync: format!("at most {} blocks behind the median height: full pay", rule.grace),
+        InSync: format!("at most {} blocks behind the median height of the previous round: full pay", rule.grace),
         Behind: format!("more than {} blocks behind the median height: less pay for each block", rule.grace),
         FarBehind: format!("more than {} blocks behind the median height", rule.max_lag),
         Ahead: format!("more than {} blocks above the median height: another chain, or a false height", rule.max_ahead),
@@ -49,10 +55,32 @@ fn height(checks: &Results<'_>, row: &Row) -> Result<i64, Why> {
     }
 }
 
+/// The height at the start of this round, as far as it is certain. It is the height of the previous round, unless that is
+/// unknown (0), or no chain could get from there to the present height within a round.
+fn at_round_start(present: i64, previous: i64, round: &Round) -> i64 {
+    let most_blocks = (round.interval_ms / FASTEST_BLOCK_MS) as i64;
+    previous.max(present.saturating_sub(most_blocks)).min(present)
+}
+
+/// Stores the heights of this round. Returns the height that each member reported before; 0 = none.
+fn replace_heights(members: &Members<'_>, checks: &Results<'_>, memory: &mut Memory) -> Vec<i64> {
+    let replace = |(row, block): (Row, &mut [u8; 8])| {
+        let previous = i64::from_le_bytes(*block);
+        *block = height(checks, &row).unwrap_or(previous).to_le_bytes();
+        previous
+    };
+    members.rows().zip(memory.bytes().as_chunks_mut().0).map(replace).collect()
+}
+
+/// A member's distance from the median in blocks, as far as the moments of the checks cannot explain it.
+struct Distance {
+    lag: i64,
+    lead: i64,
+}
+
 impl RpcLag {
-    /// The payment for a member that is `lag` blocks behind the median.
-    fn pay_by_lag(&self, lag: i64) -> Pay {
-        if lag < -self.max_ahead {
+    fn pay_by_distance(&self, Distance { lag, lead }: Distance) -> Pay {
+        if lead > self.max_ahead {
             Pay::NOTHING.because(Why::Ahead)
         } else if lag <= self.grace {
             Pay::points(self.points).because(Why::InSync)
@@ -64,14 +92,14 @@ impl RpcLag {
         }
     }
 
-    fn pay_one(&self, row: &Row, height: Result<i64, Why>, median: i64) -> Pay {
-        let reason = match (row.presence, height) {
+    fn pay_one(&self, row: &Row, distance: Result<Distance, Why>) -> Pay {
+        let reason = match (row.presence, distance) {
             (Presence::Down, _) if row.facts & fact::FAILED_CHECK != 0 => Why::Failed,
             (Presence::Down, _) => Why::Down,
             (Presence::Unknown, _) => Why::Unknown,
             (Presence::Up, _) if !row.standing.is_paid() => Why::NotPaid,
             (Presence::Up, Err(reason)) => reason,
-            (Presence::Up, Ok(height)) => return self.pay_by_lag(median - height),
+            (Presence::Up, Ok(distance)) => return self.pay_by_distance(distance),
         };
         Pay::NOTHING.because(reason)
     }
@@ -87,21 +115,33 @@ impl Policy for RpcLag {
     }
 
     fn about(&self) -> About {
-        About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION")).reasons(Why::texts(self)).checks()
+        About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"))
+            .memory(8, "rpc-lag/1")
+            .reasons(Why::texts(self))
+            .checks()
     }
 }
 
 impl RewardPolicy for RpcLag {
-    fn settle(&self, _round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Settlement, String> {
+    fn settle(&self, round: &Round, members: &Members<'_>, memory: &mut Memory) -> Result<Settlement, String> {
         let checks = members.checks()?;
+        let previous_heights = replace_heights(members, &checks, memory);
+        let previous = |row: &Row| previous_heights.get(row.index).copied().unwrap_or(0);
 
-        let mut heights = Vec::with_capacity(members.len());
-        heights
-            .extend(members.rows().filter(|row| row.standing.is_paid()).filter_map(|row| height(&checks, &row).ok()));
+        let paid = members.rows().filter(|row| row.standing.is_paid());
+        let (present, earlier): (Vec<i64>, Vec<i64>) =
+            paid.filter_map(|row| Some((height(&checks, &row).ok()?, previous(&row)))).unzip();
         // Without heights, nobody is compared with the median.
-        let median = fixed::median(&heights).unwrap_or(0);
+        let median = fixed::median(&present).unwrap_or(0);
+        let start_median = at_round_start(median, fixed::median(&earlier).unwrap_or(0), round);
 
-        Ok(Settlement::each(members, |row| self.pay_one(&row, height(&checks, &row), median)))
+        Ok(Settlement::each(members, |row| {
+            let distance = height(&checks, &row).map(|height| Distance {
+                lag: start_median.saturating_sub(height),
+                lead: at_round_start(height, previous(&row), round).saturating_sub(median),
+            });
+            self.pay_one(&row, distance)
+        }))
     }
 }
 
@@ -118,11 +158,17 @@ mod tests {
 
     use super::*;
 
-    /// The points of members that are up and passed with these heights.
-    fn pay(config: &str, heights: &[i64]) -> Vec<i64> {
-        let mut cluster = Cluster::new(heights.len() as u32);
+    /// Runs a round in which all members are up and passed with these heights. Returns their points.
+    fn round(cluster: &mut Cluster, config: &str, heights: &[i64]) -> Vec<i64> {
         cluster.set_checks(&heights.iter().map(|height| (Passed, *height)).collect::<Vec<_>>());
         cluster.settle::<RpcLag>(config, &"+".repeat(heights.len())).unwrap()
+    }
+
+    /// The points of members that report the same heights as in the round before.
+    fn pay(config: &str, heights: &[i64]) -> Vec<i64> {
+        let mut cluster = Cluster::new(heights.len() as u32);
+        round(&mut cluster, config, heights);
+        round(&mut cluster, config, heights)
     }
 
     #[test]
@@ -136,6 +182,32 @@ mod tests {
     #[test]
     fn a_huge_height_earns_nothing_even_against_one_honest_member() {
         assert_eq!(pay("{}", &[1_000, i64::MAX]), [100, 0]);
+    }
+
+    #[test]
+    fn on_a_fast_chain_a_stalled_member_and_a_fork_lose_their_pay_a_round_later() {
+        let mut cluster = Cluster::new(5);
+        for (heights, points) in [
+            ([1_000, 1_010, 1_020, 1_015, 1_005], [100, 100, 100, 100, 100]),
+            ([1_045, 1_035, 1_025, 1_015, 1_230], [100, 100, 100, 100, 100]),
+            ([1_050, 1_060, 1_070, 1_015, 1_255], [100, 100, 100, 0, 0]),
+            ([1_075, 1_085, 1_095, 1_080, 1_090], [100, 100, 100, 100, 100]),
+        ] {
+            assert_eq!(round(&mut cluster, "{}", &heights), points, "{heights:?}");
+        }
+    }
+
+    #[test]
+    fn a_height_that_no_chain_explains_earns_nothing_from_the_first_round() {
+        let heights = [5_000, 5_000, 5_000, 6_006, 6_007, 3_998, 3_988];
+        assert_eq!(round(&mut Cluster::new(7), "{}", &heights), [100, 100, 100, 100, 0, 100, 0]);
+    }
+
+    #[test]
+    fn a_chain_that_starts_again_harms_nobody() {
+        let mut cluster = Cluster::new(3);
+        round(&mut cluster, "{}", &[9_000; 3]);
+        assert_eq!(round(&mut cluster, "{}", &[1; 3]), [100; 3]);
     }
 
     #[test]
@@ -156,7 +228,7 @@ mod tests {
     #[test]
     fn suspended_members_do_not_move_the_median() {
         let mut cluster = Cluster::new(3);
-        cluster.set_checks(&[(Passed, 7), (Passed, 7), (Passed, 1_000)]);
+        cluster.set_checks(&[(Passed, 7), (Passed, 7), (Passed, 9_000)]);
         cluster.members.standing[..2].fill(Standing::Suspended.code());
         assert_eq!(cluster.settle::<RpcLag>("{}", "+++").unwrap(), [0, 0, 100]);
     }
@@ -169,6 +241,19 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn equal_members_earn_the_same_at_any_speed_of_the_chain(
+            rounds in prop::collection::vec((0..=1_000_i64, prop::collection::vec(0..100_i64, 5)), 1..9),
+        ) {
+            let mut cluster = Cluster::new(5);
+            let mut start = 1_000_000;
+            for (blocks, moments_percent) in rounds {
+                let heights: Vec<i64> = moments_percent.iter().map(|moment| start + blocks * moment / 100).collect();
+                prop_assert_eq!(round(&mut cluster, r#"{"grace":0,"max_ahead":0}"#, &heights), [100; 5]);
+                start += blocks;
+            }
+        }
 
         #[test]
         fn a_minority_of_liars_gains_nothing_and_harms_nobody(

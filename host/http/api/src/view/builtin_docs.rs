@@ -217,7 +217,9 @@ const EARLIER_VERSIONS: &[&str] = &[
     "sha256:b546a5b4d55b8e9d7646c73a6fbd99736d8d0dee92dabfb7301b0bd94c190b57", // reward-table
     "sha256:936c1ada7178d224565978bbfcffba93bdc353666f85cf12268540d43a6c6064", // ripe-atlas
     "sha256:e6637dcfdc001e1f52833d9a02ba3d87bc471ffd6469f8decb6ec9fb9dcbc17f", // rpc-ban
+    "sha256:9f8d08ed2c188fbd8a54d73aabf317967c586e023860048c1f60d4b970ced734", // rpc-ban
     "sha256:42089ff9fa1467b3e8ef9714052db0bb98dd7592271fcc9579022648c7de292b", // rpc-lag
+    "sha256:f28e7ce77cbd78bbf3baefd13d84ead842521b3ad7077b6501f5a6ecf41a6edd", // rpc-lag
     "sha256:21c8e50020294b62ad9bd611d8a011258f0258d51454141a1eb8082e72728ef9", // sign-basic
     "sha256:47bf983a9d3c3503c6bbd168116748e13a7f8e50f00b2a166712f71b610a142b", // sign-quota
     "sha256:5bee77786b14a13382506025428be772a49f2f57a1c21af8258112872f23e77b", // solana-tvc
