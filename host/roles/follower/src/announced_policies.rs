@@ -2,6 +2,7 @@
 //!
 //! Each attached super sends them with its welcome, and again when they change. Policies from an earlier log index are
 //! ignored, so a super that lags behind cannot revert a change. A change that several supers send is reported once.
+//! It is reported again if the length of rounds changes, because that moves its date.
 //!
 //! Invariant: [`KnownPolicies`] is empty until a super has sent policies. The active policy is never guessed from a
 //! scheduled one.
@@ -34,7 +35,7 @@ pub struct KnownSlot {
 pub struct ScheduledChange {
     /// The change as the super sent it.
     pub scheduled: ScheduledPolicy,
-    /// The notice when this node first learned of the change.
+    /// The notice when this node learned of the change, or of the present length of rounds.
     pub notice: NoticePeriod,
 }
 
@@ -66,6 +67,12 @@ pub enum PolicyChangeKind {
     /// A scheduled policy was cancelled.
     Cancelled,
     Active,
+}
+
+impl NoticePeriod {
+    const fn new(rounds: u64, interval_ms: u64) -> Self {
+        Self { rounds, ms: rounds.saturating_mul(interval_ms) }
+    }
 }
 
 impl PolicyChange {
@@ -173,10 +180,10 @@ impl KnownPolicies {
             let before = before.remove(&slot);
             let change = scheduled.map(|scheduled| {
                 let known = before.as_ref().and_then(|slot| slot.change.as_ref());
-                // If the change is already known, its notice stays as it was when the change first arrived.
+                // A known change keeps the notice with which it arrived, unless the length of rounds has changed.
                 let known = known.filter(|known| is_same(&known.scheduled, &scheduled)).map(|known| known.notice);
-                let rounds = scheduled.round.since(received.settled);
-                let notice = known.unwrap_or(NoticePeriod { rounds, ms: rounds.saturating_mul(interval_ms) });
+                let known = known.filter(|notice| *notice == NoticePeriod::new(notice.rounds, interval_ms));
+                let notice = known.unwrap_or(NoticePeriod::new(scheduled.round.since(received.settled), interval_ms));
                 ScheduledChange { scheduled, notice }
             });
 
@@ -191,9 +198,9 @@ impl KnownPolicies {
 /// Lists the changes in a slot. `next` is the first round that the active policies decide.
 fn changes(slot: Slot, before: Option<&KnownSlot>, current: &KnownSlot, next: RoundId) -> Vec<PolicyChange> {
     let mut policy_changes = Vec::new();
-    let old = before.and_then(|before| before.change.as_ref()).map(|change| &change.scheduled);
+    let old = before.and_then(|before| before.change.as_ref());
     let new = current.change.as_ref();
-    let removed = old.filter(|old| new.is_none_or(|new| !is_same(old, &new.scheduled)));
+    let removed = old.map(|old| &old.scheduled).filter(|old| new.is_none_or(|new| !is_same(old, &new.scheduled)));
 
     let active = digest(current.active.as_ref());
     let activated = removed.filter(|change| change.round <= next && digest(change.policy.as_ref()) == active);
@@ -220,9 +227,10 @@ fn changes(slot: Slot, before: Option<&KnownSlot>, current: &KnownSlot, next: Ro
         });
     }
 
-    if let Some(ScheduledChange { scheduled, notice }) =
-        new.filter(|new| old.is_none_or(|old| !is_same(old, &new.scheduled)))
-    {
+    let is_reported = |new: &ScheduledChange| {
+        old.is_some_and(|old| is_same(&old.scheduled, &new.scheduled) && old.notice == new.notice)
+    };
+    if let Some(ScheduledChange { scheduled, notice }) = new.filter(|new| !is_reported(new)) {
         let policy = scheduled.policy.clone();
         let round = Some(scheduled.round);
         policy_changes.push(PolicyChange {
@@ -296,6 +304,22 @@ mod tests {
         let announced = known.slot(Slot::Ban).unwrap().change.as_ref().unwrap();
         assert_eq!(announced.notice, NoticePeriod { rounds: 12, ms: 12_000 });
         assert_eq!(known.slot(Slot::Reward), None, "an unknown slot is not neutral");
+    }
+
+    #[test]
+    fn a_new_length_of_rounds_renews_the_notice_once() {
+        let mut known =
+            check(&[(policies(2, 10, 1, Some((2, 22))), &["scheduled rule-2 22, notice 12 rounds 12000 ms"])]);
+        let mut update = |as_of, settled, interval_ms| -> Vec<String> {
+            known.update(policies(as_of, settled, 1, Some((2, 22))), interval_ms).iter().map(line).collect()
+        };
+
+        assert_eq!(update(9, 15, 500), ["scheduled rule-2 22, notice 7 rounds 3500 ms"]);
+        assert!(update(8, 14, 1_000).is_empty(), "this super is behind");
+        assert!(update(10, 16, 500).is_empty());
+
+        let shown = known.view().ban.unwrap().scheduled.unwrap();
+        assert_eq!((shown.notice_rounds, shown.notice_ms), (7, 3_500));
     }
 
     #[test]
