@@ -107,7 +107,8 @@ async fn each_change_is_applied_answered_and_in_the_change_log() {
         (set.status, &response_body["round"], &response_body["memory_empty"]),
         (StatusCode::ACCEPTED, &json!(4), &json!(0))
     );
-    assert_eq!(response_body["warnings"], json!([]));
+    let warning = response_body["warnings"][0]["text"].as_str().unwrap();
+    assert!(warning.starts_with("A round takes 5 s instead of 10 s.") && warning.contains("points a day"), "{warning}");
     assert!(
         response_body["applies_in_ms"].as_u64().is_some_and(|ms| ms <= 7_000),
         "a shorter interval ends the round: {response_body}"

@@ -159,6 +159,7 @@ fn reload_reports_applied_and_pending_changes() {
         line.contains("restart the node to apply these changes")
     });
     assert!(pending.contains("node.name") && !pending.contains("listen"), "{pending}");
+    process.wait_for_line("the new pay per day", |line| line.contains("points a day instead of"));
     process.wait_for_line("the changed setting", |line| line.contains("round.interval_ms = 6000"));
     process.wait_for_line("that the file was reloaded", |line| {
         line.contains("config file reloaded") && line.contains("settings=1")

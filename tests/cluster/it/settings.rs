@@ -68,6 +68,39 @@ fn round_of_an_hour_ends_when_the_interval_is_restored() {
 }
 
 #[test]
+fn a_new_length_of_rounds_shows_operators_and_owners_the_new_date_of_a_policy() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let followers = start_followers(&site, folder.path(), 1);
+    let config = r#"{"points_per_round":5}"#;
+    site.run_ok(&[
+        "policy",
+        "stage",
+        "reward",
+        "builtin:reward-flat",
+        "--policy-config",
+        config,
+        "--activate",
+        "--in",
+        "7d",
+    ]);
+    let from_ms = || get(&site.api, "/v1/policies")["slots"]["reward"]["scheduled"]["from_ms"].as_u64().unwrap();
+    let announced_ms = from_ms();
+    followers[0].1.wait_for_line("the notice", |line| line.contains("the reward rule changes"));
+
+    let warning = change_setting(&site, "round.interval_ms", &stretched(1_000).to_string());
+    assert!(warning.contains("points a day instead of"), "{warning}");
+    assert!(warning.contains("The scheduled change of the reward policy keeps its round"), "{warning}");
+
+    const DAY_MS: u64 = 86_400_000;
+    assert_eq!((from_ms() - announced_ms + DAY_MS / 2) / DAY_MS, 7, "twice as long rounds add a week");
+    let list = site.run_ok(&["policy", "list"]);
+    assert!(list.contains(" on (about 20"), "{list}");
+    let is_renewed = |line: &str| line.contains("about 13 d") || line.contains("about 14 d");
+    followers[0].1.wait_for_line("the new notice", is_renewed);
+}
+
+#[test]
 fn a_shorter_interval_applies_although_the_long_round_is_settled_already() {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 3_600_000, "");

@@ -14,13 +14,14 @@ use api::view::PoliciesView;
 use axum::extract::State;
 use kernel::Digest;
 use kernel::State as Cluster;
+use kernel::policies::decide::Slot;
 use rest::input::{QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 
 use crate::App;
 use crate::conditions::Tagged;
 
-/// The `ETag` for a tag of the policies. Their view shows rounds as durations, so it also depends on the interval.
+/// The `ETag` for a tag of the policies. Their view shows rounds as durations and dates, so it also depends on those.
 pub fn etag(tag: Digest, state: &Cluster) -> Tag {
     Tag::with_variant(tag, variant(state))
 }
@@ -28,7 +29,10 @@ pub fn etag(tag: Digest, state: &Cluster) -> Tag {
 fn variant(state: &Cluster) -> u64 {
     // The answer also shows the progress of uploads. An interval fits into the lower half of the number.
     let uploaded: u64 = state.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
-    (uploaded << 32) + state.meta.settings.interval_ms
+    let variant = (uploaded << 32) + state.meta.settings.interval_ms;
+
+    let scheduled = Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.scheduled);
+    scheduled.map(|scheduled| state.round_start_ms(scheduled.round)).fold(variant, u64::wrapping_add)
 }
 
 /// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.

@@ -11,7 +11,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::format::{exact_duration, pluralize};
+use crate::base::format::pluralize;
 use crate::checks::CheckMode;
 use crate::members::{Member, QueueState};
 use crate::policies::decide::{FaultKind, Slot};
@@ -20,9 +20,7 @@ use crate::settlement::guardrails;
 use crate::{NodeId, ProtocolVersion, Rejection, RoundId, SettingChange, Settings, State};
 
 mod comparison;
-
-/// [`State::preview_settings`] warns if rounds become at least this many times as long.
-const LONG_ROUND_FACTOR: u64 = 10;
+mod round_length;
 
 /// The effect of a changed setting on members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +50,7 @@ impl State {
         let next = self.settings_with(changes)?;
         let mut preview = Preview { state: self, now, next, effects: Vec::new() };
 
-        preview.check_rounds();
+        preview.check_round_length();
         preview.check_timeout();
         preview.check_enforcement();
         preview.check_versions();
@@ -92,33 +90,6 @@ impl Preview<'_> {
 
     fn is_lower(&self, setting: &str) -> bool {
         self.next.number(setting) < self.now.number(setting)
-    }
-
-    fn check_rounds(&mut self) {
-        let now = self.now.interval_ms;
-        let next = self.next.interval_ms;
-        let queued = self.queued();
-        if queued == 0 || next < now.saturating_mul(LONG_ROUND_FACTOR) {
-            return;
-        }
-
-        let settled = self.state.meta.settled;
-        let bans = self.state.count_members(|member| member.hot.standing.is_excluded() && member.hot.until > settled);
-        let now = exact_duration(now.into());
-        let next = exact_duration(next.into());
-        let bans = match bans {
-            0 => String::new(),
-            _ => {
-                format!(
-                    " {} that much longer.",
-                    pluralize(&bans, "ban or suspension lasts", "bans and suspensions last")
-                )
-            }
-        };
-
-        let paid = pluralize(&queued, "node is", "nodes are");
-        let text = format!("A round takes {next} instead of {now}, and {paid} paid once a round.{bans}");
-        self.add("round.interval_ms", queued, text);
     }
 
     fn check_timeout(&mut self) {

@@ -12,7 +12,7 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
-use commands::text::{Columns, NONE, capture_hint, field, pluralize, short};
+use commands::text::{Columns, NONE, capture_hint, field, pluralize, short, time};
 use http::Method;
 use kernel::RoundId;
 use kernel::policies::decide::Slot;
@@ -137,7 +137,8 @@ fn slot_remarks(slot: Slot, row: &SlotView) -> String {
             (false, true) => ": in an emergency, without notice",
             (false, false) => "",
         };
-        remarks.push_str(&format!("{slot}: {digest} decides from round {} on{cause}\n", scheduled.round));
+        let date = scheduled.from_ms.map(|ms| format!(" (about {})", time(ms))).unwrap_or_default();
+        remarks.push_str(&format!("{slot}: {digest} decides from round {} on{date}{cause}\n", scheduled.round));
         remarks.extend(scheduled.policy.iter().map(|policy| approvals_remark(slot, "scheduled", policy)));
     }
 
@@ -357,8 +358,15 @@ ban: staged policy cc: approved by alice, bob
 
         let digest = Some("d".to_owned());
         let emergency = false;
-        let next =
-            ScheduledView { digest, policy: policy("next"), round: 99, returned: false, emergency, cancellable: true };
+        let next = ScheduledView {
+            digest,
+            policy: policy("next"),
+            round: 99,
+            from_ms: None,
+            returned: false,
+            emergency,
+            cancellable: true,
+        };
         let waiting = SlotView { scheduled: Some(next), ..first.clone() };
         assert_eq!(
             rollback_text(Slot::Ban, &waiting, &EffectiveFrom { cancelled: Some("d".into()), ..answer.clone() }),
@@ -407,6 +415,7 @@ ban: staged policy cc: approved by alice, bob
                 digest: Some("sha256:bb".into()),
                 policy: Some(policy("sha256:bb")),
                 round: 9,
+                from_ms: Some(86_400_000),
                 returned: false,
                 emergency: false,
                 cancellable: true,
@@ -422,7 +431,7 @@ ban: staged policy cc: approved by alice, bob
             "slot  place   name         version  digest     config\n\
              ban   active  ban-strikes  0.1.0    sha256:aa  {}\n\
              ban   staged  ban-strikes  0.1.0    sha256:aa  {}\n\
-             ban: sha256:bb decides from round 9 on\n\
+             ban: sha256:bb decides from round 9 on (about 1970-01-02 00:00:00Z)\n\
              ban: 2 faults since the cluster was created\n\
              ban: fault in round 8, trap: it fell\n\
              \x20 `pingward policy capture --slot ban --round 8` saves the call as a test case\n\

@@ -354,6 +354,10 @@ pub struct ScheduledView {
     pub policy: Option<PolicyView>,
     /// The first round that it decides.
     pub round: u64,
+    /// Estimated start of that round, ms since 1970. It moves if the length of rounds changes.
+    // Older releases do not send this field.
+    #[schema(value_type = u64)]
+    pub from_ms: Option<u64>,
     /// Whether the cluster reverts to it automatically, because the active policy failed too often.
     pub returned: bool,
     /// Whether it was activated without the notice period of the settings.
@@ -393,6 +397,7 @@ impl SlotView {
                 digest: scheduled.policy.map(|digest| digest.to_string()),
                 policy: view(scheduled.policy, PolicyState::Scheduled),
                 round: scheduled.round.0,
+                from_ms: Some(state.round_start_ms(scheduled.round)),
                 returned: scheduled.is_rollback,
                 emergency: scheduled.emergency,
                 cancellable: state.cancellable(slot).is_some(),

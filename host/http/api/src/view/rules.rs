@@ -49,7 +49,8 @@ pub struct ComingRule {
     pub version: Option<String>,
     /// The first round that it decides.
     pub round: u64,
-    /// Number of rounds between the notification of this node and `round`.
+    /// Number of rounds between the notification of this node and `round`. A new length of rounds is a new
+    /// notification.
     pub notice_rounds: u64,
     /// Estimated length of the notice period, ms.
     pub notice_ms: u64,

@@ -1,6 +1,7 @@
 use super::*;
+use crate::base::format::format_utc;
 use crate::members::owner::OwnerAction;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::scripts::world::{SimulatedRound, World, node, policy};
 use crate::{Command, FeatureLevel, Join, Leave, Operation};
 
 /// A cluster that has paid 10 points to each of five members in a round of 10 s.
@@ -38,7 +39,9 @@ fn effects_count_the_affected_members() {
         ("guardrails.points_member", "0", 5, "50 points for 5 nodes, and this limit allows 0"),
         ("guardrails.points_member", "9", 5, "this limit allows 45"),
         ("cluster.accept_versions", ">=0.2, <0.3", 5, "5 of 5 nodes speak 0.1 and are excluded from round 4 on"),
-        ("round.interval_ms", "3600000", 5, "A round takes 1 h instead of 10 s, and 5 nodes are paid once a round."),
+        ("round.interval_ms", "3600000", 5, "A round takes 1 h instead of 10 s."),
+        ("round.interval_ms", "60000", 5, "that makes 72000 points a day instead of 432000."),
+        ("round.interval_ms", "9000", 5, "50 points in a round to 5 nodes. Unless it pays by time, that makes 480000"),
         ("round.ping_timeout_ms", "50", 1, "1 of 5 nodes took longer than 50 ms"),
         ("guardrails.members", "3", 2, "The queue has 5 nodes and this limit is 3"),
         ("guardrails.group_members", "4", 5, "1 network has more than 4 nodes, 5 in all"),
@@ -58,8 +61,7 @@ fn a_harmless_change_has_no_effects() {
         ("guardrails.points_member", "10"),
         ("guardrails.points_member", "5000"),
         ("cluster.accept_versions", ">=0.1, <0.3"),
-        ("round.interval_ms", "20000"),
-        ("round.interval_ms", "1000"),
+        ("round.interval_ms", "10000"),
         ("round.ping_timeout_ms", "50"),
         ("round.require_declared_port", "true"),
         ("guardrails.members", "5"),
@@ -98,8 +100,58 @@ fn effects_that_cannot_be_undone_are_reported() {
 
     // 30 days of rounds of an hour are 720 rounds.
     let (affected, text) = effects(&world, "round.interval_ms", "3600000");
-    assert_eq!(affected, [("round.interval_ms", 5), ("round.interval_ms", 1)], "{text}");
-    assert!(text.contains("1 ban or suspension lasts that much longer"), "{text}");
+    assert_eq!(affected, [5, 1, 1].map(|members| ("round.interval_ms", members)), "{text}");
+    assert!(text.contains("1 ban or suspension is counted in rounds, and ends later."), "{text}");
+    assert!(effects(&world, "round.interval_ms", "5000").1.ends_with("and ends earlier."));
+}
+
+#[test]
+fn a_new_length_of_rounds_shows_the_pay_per_day_before_anybody_is_paid() {
+    let empty = World::create(Settings::default(), &["flat"]);
+    assert_eq!(
+        effects(&empty, "round.interval_ms", "60000").1,
+        "A round takes 1 min instead of 10 s. One point in each round makes 1440 points a day instead of 8640."
+    );
+}
+
+#[test]
+fn a_new_length_of_rounds_shows_the_dates_of_scheduled_changes() {
+    const DAY_MS: u64 = 86_400_000;
+    let mut world = cluster();
+    world.operate("", Operation::ChangeSettings(change("guardrails.notice_rounds", "8641"))).reply.unwrap();
+    (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+
+    // Both changes wait for the notice, which ends in a day.
+    let round = world.state.meta.settled.plus(8_641);
+    world.stage("flat:5", true).reply.unwrap();
+    world.operate("", Operation::Activate { slot: Slot::Reward, policy: policy("flat:5"), round: None }).reply.unwrap();
+    world.operate("", Operation::ChangeSettings(change("cluster.accept_versions", ">=0.2, <0.3"))).reply.unwrap();
+    let old_ms = world.state.meta.settled_ms + DAY_MS;
+    assert_eq!(world.state.round_start_ms(round), old_ms);
+
+    // A longer interval does not extend the current round of 10 s.
+    for (interval, wait_ms, wait, notice) in
+        [("5000", DAY_MS / 2, "12 h", "12 h 5 s"), ("20000", 2 * DAY_MS - 10_000, "1 d 23 h", "2 d 20 s")]
+    {
+        let new_ms = world.state.meta.settled_ms + wait_ms;
+        let new = format_utc(new_ms);
+        let old = format_utc(old_ms);
+        let dates =
+            format!("keeps its round {round}, which begins at about {new} (in {wait}) instead of {old} (in 1 d).");
+        let (_, text) = effects(&world, "round.interval_ms", interval);
+        assert_eq!(
+            text.lines().skip(1).collect::<Vec<_>>(),
+            [
+                format!("The scheduled change of the reward policy {dates}"),
+                format!("The scheduled range of accepted versions {dates}"),
+                format!("The notice of `guardrails.notice_rounds` lasts {notice} instead of 1 d 10 s."),
+            ]
+        );
+
+        let mut changed = world.clone();
+        changed.operate("", Operation::ChangeSettings(change("round.interval_ms", interval))).reply.unwrap();
+        assert_eq!(changed.state.round_start_ms(round), new_ms, "the date moves before the interval applies");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 import { html } from "../vendor/preact.js";
 import { getTagged, send } from "../lib/api.js";
-import { capitalize, duration, number } from "../lib/format.js";
+import { capitalize, duration, number, withLocalTimes } from "../lib/format.js";
 import { Notice, withCode } from "./basics.js";
 import { ChangedValues, confirmChanges } from "./changed-values.js";
 
@@ -27,7 +27,7 @@ function inputFor({ min, max, default: initial, words = [] }, value) {
 async function previewSettings(settings) {
   const { tag } = await getTagged("v1/settings");
   const { diff, warnings, note } = await send("POST", "v1/settings/preview", { settings });
-  const warning = ({ text }) => html`<${Notice} tone="warn" title=${withCode(capitalize(text))} />`;
+  const warning = ({ text }) => html`<${Notice} tone="warn" title=${withCode(capitalize(withLocalTimes(text)))} />`;
   const allClear = note
     ? html`<${Notice} tone="good" title=${note} />`
     : html`<p>It applies to the whole cluster. The super has no warning about any node.</p>`;

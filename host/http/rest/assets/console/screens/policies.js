@@ -115,7 +115,7 @@ function Slot({ slot, view, status, query }) {
       scheduled &&
       html`<${Policy} slot=${slot} policy=${scheduled.policy} state="scheduled"
       actions=${cancels && actionButton(rollBack(slot))}
-      note="It decides from round ${scheduled.round}${cause}. The last settled round is ${status.round}." />`
+      note="It decides from round ${scheduled.round} (about ${time(scheduled.from_ms)})${cause}. The last settled round is ${status.round}." />`
     }
     ${
       view.shadow &&
