@@ -10,9 +10,9 @@
 //! Runs are deterministic: the same seed gives the same events in the same order. `cargo run --release --bin sim --
 //! --seeds 0..20000` runs many seeds and continues after failures; `--seed N` runs one and prints its events.
 //!
-//! Network, disks, clocks and processes are simulated. The kernel is the real one: walks, signed partial reports,
-//! merge, guard, the leader's timing, the cluster's time, settlements, seats, ledger, and the answers to hellos.
-//! So is the follower: its choice of supers, its waits, its frames and its files. A super's main loop is a model. With
+//! Network, disks, clocks and processes are simulated. The kernel is the real one: each super's observer with its
+//! walks, signed partial reports, merge, guard, the leader's timing, the cluster's time, settlements, seats, ledger, and the answers to hellos.
+//! So is the follower: its choice of supers, its waits, its frames and its files. A super's sockets and tasks are a model. With
 //! `--real`, Raft, the store and the gRPC between replicas are real too, which is several times slower. TLS is tested in
 //! `tests/cluster`.
 //!
@@ -113,6 +113,8 @@ pub enum Scenario {
     Failovers,
     /// 100,000 rounds of a small cluster with changing supers, to check that log and state do not grow.
     Long,
+    /// The operator lengthens the rounds and shortens them again, and nothing else goes wrong.
+    ChangedRounds,
     /// Followers provide services, and checks are enforced. Services, their origin, the check and supers fail.
     Services,
     /// Owners replace the keys of followers during random faults, while supers forge claims and thieves use former keys.
@@ -129,12 +131,13 @@ pub enum Scenario {
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 25] = [
+    pub const FLAGS: [(&str, Self); 28] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
         ("--failovers", Self::Failovers),
         ("--long", Self::Long),
+        ("--changed-rounds", Self::ChangedRounds),
         ("--services", Self::Services),
         ("--keys", Self::Keys),
         ("--invitations", Self::Invitations),
@@ -155,6 +158,8 @@ impl Scenario {
         ("--lossy-link", Self::Scripted(Script::LossyLink)),
         ("--lost-family", Self::Scripted(Script::LostFamily)),
         ("--lost-route", Self::Scripted(Script::LostRoute)),
+        ("--lost-network", Self::Scripted(Script::LostNetwork)),
+        ("--stalled-streams", Self::Scripted(Script::StalledStreams)),
     ];
 
     /// Whether followers provide services, and checks are enforced.

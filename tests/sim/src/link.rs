@@ -23,6 +23,10 @@ pub enum LinkFault {
     LostFamily,
     /// It drops the packets of every fourth member.
     LostRoute,
+    /// Its interface is down, so the super knows that it has no route.
+    NoNetwork,
+    /// The link works, but the tasks of every fourth follower's stream do not run. The super measures that delay.
+    StalledStreams,
 }
 
 impl World {
@@ -52,10 +56,10 @@ impl World {
 
     fn cuts_off(&self, fault: LinkFault, member: usize) -> bool {
         match fault {
-            LinkFault::Cut => true,
+            LinkFault::Cut | LinkFault::NoNetwork => true,
             LinkFault::Lossy => false,
             LinkFault::LostFamily => self.is_ipv6_only(member),
-            LinkFault::LostRoute => member.is_multiple_of(4),
+            LinkFault::LostRoute | LinkFault::StalledStreams => member.is_multiple_of(4),
         }
     }
 
@@ -66,6 +70,11 @@ impl World {
 
     /// Begins or ends a fault of a super's link.
     pub(crate) fn set_link_fault(&mut self, id: Id, fault: LinkFault, begins: bool) {
+        if fault == LinkFault::StalledStreams {
+            let stall = self.net.stalls.entry(id).or_default();
+            *stall = if begins { self.now_us..Micros::MAX } else { stall.start..self.now_us };
+        }
+
         let faults = &mut self.net.link_faults;
         if begins {
             faults.push((id, fault));
@@ -91,13 +100,26 @@ impl World {
         delay_us
     }
 
+    pub(crate) fn has_network(&self, id: Id) -> bool {
+        !self.net.link_faults.contains(&(id, LinkFault::NoNetwork))
+    }
+
+    /// For how long the task of a follower's stream was stalled while a ping that ends now was open.
+    pub(crate) fn stream_lag_us(&self, id: Id, follower: usize, timeout_us: Micros) -> Micros {
+        let stall = self.net.stalls.get(&id).filter(|_| self.cuts_off(LinkFault::StalledStreams, follower));
+        let recent = stall.filter(|stall| self.now_us <= stall.end.saturating_add(timeout_us));
+        recent.map_or(0, |stall| stall.end.min(self.now_us) - stall.start)
+    }
+
     fn is_lossy(&self, id: Id) -> bool {
         self.net.link_faults.contains(&(id, LinkFault::Lossy))
     }
 
     /// The time that a super's link adds to a round trip to a service; `None` if no packet arrives.
     pub(crate) fn link_delay_us(&mut self, id: Id, member: usize) -> Option<Micros> {
-        if self.net.link_faults.iter().any(|(other, fault)| *other == id && self.cuts_off(*fault, member)) {
+        // Checks use no streams.
+        let drops_packets = |fault| fault != LinkFault::StalledStreams && self.cuts_off(fault, member);
+        if self.net.link_faults.iter().any(|(other, fault)| *other == id && drops_packets(*fault)) {
             return None;
         }
         Some(if self.is_lossy(id) { self.retransmission_us(id) + self.retransmission_us(id) } else { 0 })

@@ -12,6 +12,7 @@
 //! runs 100,000 rounds for each seed. `--real` uses the program's real Raft. `--seconds` sets the simulated time
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
+//! `--changed-rounds` lengthens the rounds and shortens them again.
 //! `--invitations` admits only invited followers. Each [`sim::Script`] has an option too, such as `--blind-supers`.
 //! `--members` and `--supers` set the size of a script's cluster. `--listed` adds listed members to a script or to
 //! `--services`. `--payouts` adds payouts to the rounds, and `--without` takes one excuse out of the rules, such as
@@ -235,6 +236,7 @@ fn print_false_suspensions(total: &Total, options: Options) {
         Scenario::Randomized
         | Scenario::Failovers
         | Scenario::Long
+        | Scenario::ChangedRounds
         | Scenario::Real
         | Scenario::Services
         | Scenario::Keys

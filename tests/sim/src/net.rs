@@ -3,6 +3,7 @@
 //! until the cut ends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use config::PeerAddress;
 use kernel::round::{OpenRound, SignedPartialReport};
@@ -127,6 +128,8 @@ pub(crate) struct Net {
     paths: BTreeMap<(usize, Id), Path>,
     /// The current faults of the supers' links to the members.
     pub(crate) link_faults: Vec<(Id, LinkFault)>,
+    /// The latest stall of the streams of each super.
+    pub(crate) stalls: BTreeMap<Id, Range<Micros>>,
     /// Loss and jitter on all paths between followers and supers.
     pub(crate) path_lost_bp: u64,
     pub(crate) path_jitter_us: Micros,

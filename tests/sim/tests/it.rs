@@ -152,6 +152,24 @@ fn a_lost_route_needs_three_supers() {
 }
 
 #[test]
+fn a_super_without_a_network_does_not_strike_its_only_follower() {
+    let counts = check(Options::scripted(Script::LostNetwork, 1, 1)).counts;
+    assert!(counts.get("rounds suspect") > Some(&5), "{counts:#?}");
+}
+
+#[test]
+fn stalled_streams_cause_no_strike() {
+    let counts = check(Options::scripted(Script::StalledStreams, 8, 1)).counts;
+    assert!(counts.get("healthy but unknown") > Some(&1), "{counts:#?}");
+}
+
+#[test]
+fn a_round_that_is_shortened_still_pays_every_member() {
+    let counts = check(short(Scenario::ChangedRounds)).counts;
+    assert!(counts.get("long rounds") > Some(&1), "{counts:#?}");
+}
+
+#[test]
 fn records_are_sealed_although_validators_lose_their_disks() {
     for seed in 0..2 {
         let result = run_seed(seed, Options { scenario: Scenario::Validators, ..Options::default() });

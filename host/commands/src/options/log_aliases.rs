@@ -45,6 +45,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("pingward::commands::notify", "commands::owner::notify"),
     ("pingward::hooks", "commands::hooks"),
     ("pingward::hooks", "notify::delivery"),
+    ("supernode::rounds::availability", "supernode::rounds::observing"),
+    ("supernode::rounds::walks", "supernode::rounds::observing"),
     ("supernode::routes", "routes"),
     ("supernode::routes::backup", "routes::cluster::backup"),
     ("supernode::routes::payouts", "routes::points::payouts"),

@@ -28,7 +28,7 @@
 //! combines all partial reports into one [`Report`], which has the [`facts`] of each member. [`blame`] decides whether a
 //! member that did not serve is down or excused, and [`guard`] whether the cluster itself is the likely cause.
 //!
-//! [`leader`] decides when to open, merge and settle a round. [`opening`] contains the conditions for opening a round,
+//! The [`observer`] runs the walks of one super. [`leader`] decides when to open, merge and settle a round. [`opening`] contains the conditions for opening a round,
 //! and decides when a super accepts followers. See `protocol.md#rounds`.
 //!
 //! Invariant: observations are valid only in their round and term. Messages with a lower term are dropped.
@@ -36,6 +36,7 @@
 pub mod draw;
 pub mod link;
 pub mod lone;
+pub mod observer;
 pub mod walk;
 
 pub mod facts;

@@ -1,4 +1,4 @@
-//! When a leader may open a round, and when a super accepts followers. Supers and simulations share this code.
+//! When a leader may open a round, and when a super accepts followers.
 //!
 //! A leader opens round *n* under three conditions. An entry of its own term is applied, so that it knows all earlier
 //! settlements. The policies that will decide *n* are compiled on its machine. Round *n* - 2 is settled, so that at

@@ -1,16 +1,15 @@
 //! Simulates a cluster in one loop: supers, followers that fail and return, and native policies. Only the clock is
-//! simulated. The rest is the kernel's own code: walks, partial reports, merge, guard, policies' columns and `apply`.
+//! simulated. The rest is the kernel's own code: observers, partial reports, merge, guard, policies' columns and `apply`.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 
 use proptest::prelude::*;
 use test_support::seeds;
 
 use super::fixture::{node, row, sign};
 use super::leader::{LeaderRounds, LeaderStep, MergeInput};
-use super::lone::{LoneWatch, Surroundings};
-use super::opening::Availability;
-use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, contacts, holdings_digest_after};
+use super::observer::{Action, Observer};
+use super::walk::Pong;
 use super::*;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Fault, Slot};
@@ -24,8 +23,6 @@ use crate::{
 const I: u64 = 1_000_000;
 /// Half the grace period: an honest follower reconnects within it.
 const BACKOFF_US: u64 = 3 * I / 2;
-/// The time between a validator's heartbeats, µs.
-const HEARTBEAT_US: u64 = 5_000_000;
 const BAN: &str = "streak:1,3,5,8";
 const REWARD: &str = "flat:10";
 
@@ -58,23 +55,13 @@ struct Follower {
     connected_us: Vec<Option<u64>>,
 }
 
-struct SimulatedWalk {
-    walk: Walk,
-    /// Whether its report was sent.
-    is_reported: bool,
-    /// The followers' streams that the walk knows, with the time at which they began.
-    streams: BTreeMap<NodeId, u64>,
-}
-
-/// A simulated super.
-struct Observer {
-    walks: VecDeque<SimulatedWalk>,
-    carry: Carry,
-    open_since_ms: u64,
+struct SimulatedSuper {
+    /// `None` only during a call, in which the observer reads the rest of the simulation.
+    observer: Option<Observer<NoChecks>>,
     /// Until this time, the super is paused or stopped: it neither receives nor sends anything.
     asleep_us: u64,
-    availability: Availability,
-    lone_watch: LoneWatch,
+    /// The followers' streams that the observer knows, with the time at which they began.
+    streams: BTreeMap<NodeId, u64>,
 }
 
 struct Sim {
@@ -83,9 +70,10 @@ struct Sim {
     now_us: u64,
     random: Random,
     leader_rounds: LeaderRounds,
-    observers: Vec<Observer>,
+    supers: Vec<SimulatedSuper>,
     followers: BTreeMap<NodeId, Follower>,
-    pongs: Vec<(u64, Seat, OpenRound, PingOut)>,
+    /// When each pong arrives, the seat of its super, and its sender.
+    pongs: Vec<(u64, usize, NodeId, Pong)>,
     rounds: Vec<RoundRecord>,
     moves: Vec<Move>,
     /// When each round was first opened.
@@ -104,7 +92,7 @@ impl Sim {
             now_us: 0,
             random: Random(seed | 1),
             leader_rounds: LeaderRounds::new(Term(1), 0),
-            observers: Vec::new(),
+            supers: Vec::new(),
             followers: BTreeMap::new(),
             pongs: Vec::new(),
             rounds: Vec::new(),
@@ -122,14 +110,8 @@ impl Sim {
         }
 
         for seat in 0..seats {
-            sim.observers.push(Observer {
-                walks: VecDeque::new(),
-                carry: Carry::default(),
-                open_since_ms: 1 + u64::from(seat),
-                asleep_us: 0,
-                availability: Availability::default(),
-                lone_watch: LoneWatch::default(),
-            });
+            let observer = Some(Observer::new(row(seat).holder.node, &sim.state, 0));
+            sim.supers.push(SimulatedSuper { observer, asleep_us: 0, streams: BTreeMap::new() });
         }
 
         let ready: Vec<u8> = (0..seats).collect();
@@ -159,8 +141,11 @@ impl Sim {
         for event in outcome.events {
             match event {
                 ClusterEvent::Round(record) => {
-                    for (observer, row) in self.observers.iter_mut().zip(&self.state.meta.seats) {
-                        observer.availability.note_settlement(record.round, Some(row));
+                    for seat in 0..self.supers.len() {
+                        self.observe(seat, |observer, machine| {
+                            observer.handle_applied(machine);
+                            observer.handle_settlement(machine, record.round);
+                        });
                     }
                     self.rounds.push(*record);
                 }
@@ -197,22 +182,19 @@ impl Sim {
     /// `kill -9` and a restart: streams and walks are lost, and followers reconnect within their backoff.
     fn restart(&mut self, seat: usize, down_us: u64) {
         let up_us = self.now_us + down_us;
-        let observer = &mut self.observers[seat];
-        observer.walks.clear();
-        observer.availability = Availability::default();
-        observer.asleep_us = up_us;
-        observer.open_since_ms = 1_000 + up_us;
+        let observer = Observer::new(row(seat as u8).holder.node, &self.state, 0);
+        self.supers[seat] = SimulatedSuper { observer: Some(observer), asleep_us: up_us, streams: BTreeMap::new() };
         self.disconnect_followers(seat, self.now_us, up_us);
     }
 
     /// Followers notice at `lost_us` that a super is gone. It can be reached again from `up_us` on. A follower without
     /// another stream dials the super that answers soonest.
     fn disconnect_followers(&mut self, seat: usize, lost_us: u64, up_us: u64) {
-        let seats = self.observers.len();
+        let seats = self.supers.len();
         for follower in self.followers.values_mut().filter(|follower| follower.connected_us[seat].is_some()) {
             follower.connected_us[seat] = None;
             let is_alone = follower.connected_us.iter().all(|connected| connected.is_none_or(|at_us| at_us > lost_us));
-            let answers_us = |to: usize| if to == seat { up_us } else { self.observers[to].asleep_us.max(lost_us) };
+            let answers_us = |to: usize| if to == seat { up_us } else { self.supers[to].asleep_us.max(lost_us) };
             let others = (1..=seats).map(|step| (seat + step) % seats);
 
             let to = if is_alone { others.min_by_key(|to| answers_us(*to)).unwrap() } else { seat };
@@ -223,10 +205,8 @@ impl Sim {
     /// SIGSTOP of one super: it continues where it was, and finds its streams dead after a long pause.
     fn pause(&mut self, seat: usize, pause_us: u64) {
         // The pause must not wake a super that is still starting.
-        let until_us = self.observers[seat].asleep_us.max(self.now_us + pause_us);
-        self.observers[seat].asleep_us = until_us;
-        // A super's loop measures its delay between walks as well.
-        self.observers[seat].availability.note_lag(pause_us);
+        let until_us = self.supers[seat].asleep_us.max(self.now_us + pause_us);
+        self.supers[seat].asleep_us = until_us;
         if pause_us > I {
             self.disconnect_followers(seat, self.now_us + I, until_us);
         }
@@ -235,127 +215,107 @@ impl Sim {
     /// Runs the simulation until `until_us`.
     fn run(&mut self, until_us: u64) {
         while self.now_us < until_us {
-            let awake = |observer: &Observer, at_us: u64| at_us.max(observer.asleep_us);
-            let walks = self.observers.iter().filter_map(|observer| {
-                let due = observer.walks.iter().filter_map(|simulated| simulated.walk.next_due_us()).min()?;
-                Some(awake(observer, due))
-            });
-            let pongs = self.pongs.iter().map(|(at_us, seat, ..)| awake(&self.observers[usize::from(seat.0)], *at_us));
+            let awake = |seat: usize, at_us: u64| at_us.max(self.supers[seat].asleep_us);
+            let supers = (0..self.supers.len()).map(|seat| awake(seat, self.due_us(seat)));
+            let pongs = self.pongs.iter().map(|(at_us, seat, ..)| awake(*seat, *at_us));
             // The leader is on seat 0.
-            let leader_due =
-                self.leader_rounds.next_due_us(self.state.meta.settled).map(|us| awake(&self.observers[0], us));
+            let leader_due = self.leader_rounds.next_due_us(self.state.meta.settled).map(|us| awake(0, us));
 
-            let next_us = walks.chain(pongs).chain(leader_due).min().unwrap_or(until_us).max(self.now_us);
+            let next_us = supers.chain(pongs).chain(leader_due).min().unwrap_or(until_us).max(self.now_us);
             self.now_us = next_us.min(until_us);
             if next_us > until_us {
                 return;
             }
 
-            self.deliver();
-            self.walk();
+            for seat in 0..self.supers.len() {
+                if self.supers[seat].asleep_us <= self.now_us {
+                    self.tick(seat);
+                }
+            }
             self.run_leader();
         }
     }
 
-    fn deliver(&mut self) {
-        let now_us = self.now_us;
-        let observers = &mut self.observers;
-        let is_due = |(at_us, seat, ..): &(u64, Seat, OpenRound, PingOut), observers: &[Observer]| {
-            (*at_us).max(observers[usize::from(seat.0)].asleep_us) <= now_us
-        };
-        let due: Vec<_> = self.pongs.extract_if(.., |pong| is_due(pong, observers)).collect();
-
-        for (_, seat, open, ping) in due {
-            let pong = Pong {
-                round: open.round,
-                term: open.term,
-                nonce: ping.nonce,
-                version: ProtocolVersion::OURS,
-                data: 1,
-                address: String::new(),
-            };
-
-            let mut walks = observers[usize::from(seat.0)].walks.iter_mut();
-            if let Some(SimulatedWalk { walk, .. }) = walks.find(|simulated| simulated.walk.open() == open) {
-                walk.receive_pong(&ping.node, &pong, now_us);
-            }
-        }
+    fn due_us(&self, seat: usize) -> u64 {
+        self.supers[seat].observer.as_ref().unwrap().due_us(1)
     }
 
-    fn walk(&mut self) {
-        for seat in 0..self.observers.len() {
-            if self.observers[seat].asleep_us > self.now_us {
-                continue;
+    /// One pass of a super's loop.
+    fn tick(&mut self, seat: usize) {
+        let now_us = self.now_us;
+        // An observer that has just started was never due before.
+        let due_us = self.due_us(seat);
+        let late_us = if due_us == 0 { 0 } else { now_us.saturating_sub(due_us) };
+
+        let is_stream = |(node, _): &(&NodeId, &Follower)| self.attached(node, seat);
+        let streams = self.followers.iter().filter(is_stream);
+        let streams: BTreeMap<_, _> = streams.map(|(node, it)| (*node, it.connected_us[seat].unwrap())).collect();
+        let known = core::mem::replace(&mut self.supers[seat].streams, streams.clone());
+        let pongs: Vec<_> = self.pongs.extract_if(.., |(at_us, to, ..)| *to == seat && *at_us <= now_us).collect();
+
+        self.observe(seat, |observer, machine| {
+            observer.note_wakeup(late_us);
+            for (_, _, node, pong) in pongs {
+                observer.receive_pong(&node, &pong, now_us);
             }
-            for at in 0..self.observers[seat].walks.len() {
-                for (node, follower) in &self.followers {
-                    let stream = follower.connected_us[seat].filter(|_| self.attached(node, seat));
-                    let SimulatedWalk { walk, streams, .. } = &mut self.observers[seat].walks[at];
-                    let before = match stream {
-                        Some(since_us) => streams.insert(*node, since_us),
-                        None => streams.remove(node),
-                    };
-                    match stream {
-                        _ if stream == before => {}
-                        Some(_) => walk.attach(node),
-                        None => walk.detach(node),
-                    }
+            known.keys().filter(|node| !streams.contains_key(node)).for_each(|node| observer.detach(node));
+            let new = streams.iter().filter(|(node, since_us)| known.get(node) != Some(since_us));
+            new.for_each(|(node, _)| observer.attach(node));
+
+            observer.advance_walks(machine, now_us);
+            observer.check_availability(machine, now_us);
+        });
+    }
+
+    /// Calls a super's observer, and carries out the actions that result.
+    fn observe(&mut self, seat: usize, call: impl FnOnce(&mut Observer<NoChecks>, &mut SimulatedMachine<'_>)) {
+        let mut observer = self.supers[seat].observer.take().unwrap();
+        call(&mut observer, &mut SimulatedMachine { sim: self, seat });
+
+        while let Some(action) = observer.next_action() {
+            match action {
+                Action::Ping { node, open, nonce, .. } => self.answer(seat, node, open, nonce),
+                Action::Report(finished) => {
+                    let _stale = self.leader_rounds.add_partial(sign(&finished.partial), &self.state);
                 }
-
-                let walk = &mut self.observers[seat].walks[at].walk;
-                let mut pings = Vec::new();
-                walk.tick(self.now_us, &mut pings);
-                let open = walk.open();
-
-                for ping in pings {
-                    let answers = match self.followers[&ping.node].behaviour {
-                        Behaviour::Steady => true,
-                        Behaviour::Flaky => self.random.below(3) > 0,
-                        Behaviour::Dead | Behaviour::Mute => false,
-                    };
-                    if answers && let Some(arrived_us) = cuts::arrival(self.cut, self.now_us) {
-                        let at_us = arrived_us + 100 + self.random.below(5_000);
-                        self.pongs.push((at_us, Seat(seat as u8), open, ping));
-                    }
-                }
-
-                let observer = &mut self.observers[seat];
-                let SimulatedWalk { walk, is_reported, .. } = &mut observer.walks[at];
-                if walk.is_over() && !core::mem::replace(is_reported, true) {
-                    let mut partial = walk.build_partial(|_, _| false);
-
-                    let now_us = self.now_us;
-                    let is_cut = self.cut.is_some_and(|cut| (cut.from_us..cut.until_us).contains(&now_us));
-                    let last_heartbeat_us = |until_us: &u64| now_us.min(*until_us) / HEARTBEAT_US * HEARTBEAT_US;
-                    let validator_messages_us = self.validators_until_us.iter().map(last_heartbeat_us).collect();
-                    let surroundings = Surroundings { now_us, validator_messages_us, has_route: &|_| !is_cut };
-                    let mut doubts = link::Doubts::default();
-                    observer.lone_watch.review(&self.state, walk.queue(), &surroundings, &mut partial, &mut doubts);
-
-                    if observer.availability.note_walk_end(walk.lost_followers()) {
-                        observer.open_since_ms += 1;
-                    }
-                    partial.open_since_ms = observer.open_since_ms;
-                    observer.availability.note_report(open.round, 1_000 * partial.lag_ms);
-                    let _stale = self.leader_rounds.add_partial(sign(&partial), &self.state);
-                }
+                Action::Close => self.disconnect_followers(seat, self.now_us, self.now_us),
+                Action::Open | Action::AnswerHellos | Action::WakeLeader => {}
             }
+        }
+        self.supers[seat].observer = Some(observer);
+    }
+
+    /// Lets a follower answer a ping, as far as its behaviour and the network allow.
+    fn answer(&mut self, seat: usize, node: NodeId, open: OpenRound, nonce: u64) {
+        let answers = match self.followers[&node].behaviour {
+            Behaviour::Steady => true,
+            Behaviour::Flaky => self.random.below(3) > 0,
+            Behaviour::Dead | Behaviour::Mute => false,
+        };
+        if answers && let Some(arrived_us) = cuts::arrival(self.cut, self.now_us) {
+            let OpenRound { round, term, .. } = open;
+            let pong = Pong { round, term, nonce, version: ProtocolVersion::OURS, data: 1, address: String::new() };
+            self.pongs.push((arrived_us + 100 + self.random.below(5_000), seat, node, pong));
         }
     }
 
     fn run_leader(&mut self) {
-        if self.observers[0].asleep_us > self.now_us {
+        if self.supers[0].asleep_us > self.now_us {
             return;
         }
 
         while let Some(step) = self.leader_rounds.step(self.now_us, &self.state) {
             match step {
-                LeaderStep::Open { open, queue, waited_us } => {
+                LeaderStep::Open { open, waited_us, .. } => {
                     self.opened.entry(open.round).or_insert(self.now_us);
-                    for seat in 0..self.observers.len() {
+                    for seat in 0..self.supers.len() {
                         // Messages to a paused or stopped super are lost.
-                        if self.observers[seat].asleep_us <= self.now_us {
-                            self.open(seat, open, queue.clone(), if seat == 0 { waited_us } else { 0 });
+                        if self.supers[seat].asleep_us <= self.now_us {
+                            let leader = row(0).holder.node;
+                            let waited_us = if seat == 0 { waited_us } else { 0 };
+                            self.observe(seat, |observer, machine| {
+                                observer.receive_open(machine, leader, open, waited_us)
+                            });
                         }
                     }
                 }
@@ -366,34 +326,6 @@ impl Sim {
                 }
             }
         }
-    }
-
-    fn open(&mut self, seat: usize, open: OpenRound, queue: alloc::sync::Arc<[NodeId]>, waited_us: u64) {
-        let observer = &mut self.observers[seat];
-        while observer.walks.len() > 1 {
-            observer.carry = observer.walks.pop_front().map(|mut oldest| oldest.walk.carry()).unwrap_or_default();
-        }
-
-        let mut secret = [0; 16];
-        secret.iter_mut().for_each(|byte| *byte = self.random.below(256) as u8);
-        let walk = Walk::new(WalkStart {
-            cluster: self.state.meta.cluster.to_string(),
-            open,
-            seat: Seat(seat as u8),
-            queue: queue.clone(),
-            timing: Timing::of(&self.state.meta.settings),
-            secret,
-            now_us: self.now_us,
-            initial_lag_us: waited_us.max(observer.availability.pending_lag_us()),
-            open_since_ms: observer.open_since_ms,
-            was_open_at_start: true,
-            was_cut_off: observer.availability.lost_followers(),
-            spread_ms: 1_000,
-            carry: core::mem::take(&mut observer.carry),
-            contacts: contacts(&self.state, &queue, Seat(seat as u8), |_| None),
-            holdings_digest: holdings_digest_after(&self.state, &open),
-        });
-        observer.walks.push_back(SimulatedWalk { walk, is_reported: false, streams: BTreeMap::new() });
     }
 
     fn decide(&self, merge_input: &MergeInput) -> Settle {
@@ -450,7 +382,9 @@ impl Sim {
 
 mod cuts;
 mod lone_follower;
+mod machine;
 use cuts::Cut;
+use machine::{NoChecks, SimulatedMachine};
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(seeds(1, 4, 40)))]

@@ -27,6 +27,8 @@
 //! other members.
 //!
 //! # Duties of the caller
+//! The only caller is the [`Observer`](super::observer::Observer).
+//!
 //! 1. Read the clock, then process all waiting messages, and only then call [`Walk::tick`] with that time. Otherwise an
 //!    answer that has already arrived could count as missed. Whether a message is in time depends on when it was read
 //!    from the socket, not on when it is processed.
@@ -418,6 +420,11 @@ impl Walk {
     /// Whether the last window has closed, so that the partial report can be sent.
     pub fn is_over(&self) -> bool {
         self.judged == self.schedule.len()
+    }
+
+    /// Whether the partial report is built.
+    pub const fn is_reported(&self) -> bool {
+        self.is_reported
     }
 
     fn member(&mut self, node: &NodeId) -> Option<&mut ObservedMember> {

@@ -8,7 +8,7 @@ mod scripts;
 use std::collections::BTreeSet;
 
 use kernel::policies::decide::Slot;
-use kernel::{Operation, State, testing};
+use kernel::{Operation, SettingChange, State, testing};
 pub(crate) use plan::Plan;
 pub use scripts::Script;
 
@@ -21,6 +21,9 @@ use crate::services::{RIGHT_CHECK, ServiceFault, WRONG_CHECK};
 use crate::supers::ProcessState;
 use crate::world::{Event, World};
 use crate::{MS, Micros, Scenario, policies};
+
+/// By how much [`FaultKind::LongRounds`] lengthens the rounds.
+const LONG_ROUND_FACTOR: u64 = 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
@@ -85,6 +88,8 @@ pub enum FaultKind {
     Theft,
     /// A row leaves the list, and returns.
     DroppedRow,
+    /// The operator makes the rounds much longer by mistake, and corrects that within such a round. No member may notice.
+    LongRounds,
 }
 
 impl FaultKind {
@@ -136,6 +141,9 @@ impl FaultKind {
             Self::Link(LinkFault::Lossy) => "lossy links",
             Self::Link(LinkFault::LostFamily) => "lost address families",
             Self::Link(LinkFault::LostRoute) => "lost routes",
+            Self::Link(LinkFault::NoNetwork) => "lost networks",
+            Self::Link(LinkFault::StalledStreams) => "stalled streams",
+            Self::LongRounds => "long rounds",
             Self::BrokenService => "broken services",
             Self::BrokenOrigin => "broken origins",
             Self::WrongCheck => "wrong checks",
@@ -148,6 +156,11 @@ impl FaultKind {
             Self::Theft => "thefts",
             Self::DroppedRow => "dropped rows",
         }
+    }
+
+    /// Whether the oracle must allow rounds in which healthy members are unknown.
+    const fn disturbs_supers(self) -> bool {
+        !self.affects_one_member() && !matches!(self, Self::LongRounds)
     }
 
     /// Whether this kind affects only one member.
@@ -271,10 +284,11 @@ impl World {
         let name = kind.name();
         self.count(name);
         self.log_event(|_| format!("{name}: super {id}, member {at}, {} ms, {flag}", length_us / MS));
-        if !kind.affects_one_member() {
+        if kind.disturbs_supers() {
             self.record_super_fault(kind);
         }
         match kind {
+            FaultKind::LongRounds => self.set_interval(LONG_ROUND_FACTOR * self.interval_us),
             FaultKind::Kill => self.crash(id, false, false),
             FaultKind::Power => self.crash(id, true, flag),
             FaultKind::Pause => {
@@ -344,7 +358,7 @@ impl World {
         if self.supers.iter().all(|sup| matches!(sup.process_state, ProcessState::Down { .. })) {
             self.oracle.pool.note_outage(self.now_us);
         }
-        self.oracle.active_faults += u32::from(!kind.affects_one_member());
+        self.oracle.active_faults += u32::from(kind.disturbs_supers());
         self.schedule(self.now_us + length_us, Event::End(Box::new(fault)));
     }
 
@@ -353,6 +367,7 @@ impl World {
         let name = kind.name();
         self.log_event(|_| format!("{name} end: super {id}, member {at}"));
         match kind {
+            FaultKind::LongRounds => self.set_interval(self.interval_us),
             FaultKind::Kill | FaultKind::Power => self.restart(id),
             // The process itself continues at the time that `begin_fault` has set.
             FaultKind::Pause => self.net.stall(id, false),
@@ -403,7 +418,7 @@ impl World {
                 self.unmark_faulty(at);
             }
         }
-        if !kind.affects_one_member() {
+        if kind.disturbs_supers() {
             self.oracle.active_faults -= 1;
             self.record_super_fault(kind);
         }
@@ -441,6 +456,11 @@ impl World {
         let is_active = row.active == Some(upload.digest()) && row.scheduled.is_none();
         self.propose_all(upload.installation(&seats(state), state.meta.stamp_ms));
         is_active
+    }
+
+    fn set_interval(&mut self, interval_us: Micros) {
+        let change = SettingChange { key: "round.interval_ms".into(), value: (interval_us / MS).to_string() };
+        self.propose_all(vec![testing::operate(Operation::ChangeSettings(vec![change]), "", self.true_ms())]);
     }
 
     /// Activates a random version of a policy, or rolls back to the previous policy.

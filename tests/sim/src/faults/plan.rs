@@ -68,6 +68,11 @@ impl Plan {
                 (supers, followers, interval_us, gap_us) = (5, 20, S, S);
                 default_length_us = 200 * S;
             }
+            Scenario::ChangedRounds => {
+                kinds = vec![FaultKind::LongRounds];
+                (supers, followers, interval_us, gap_us) = (3, 10, S, 4 * S);
+                default_length_us = 120 * S;
+            }
             Scenario::Services => {
                 use FaultKind::{BrokenOrigin, Clock, Kill, Maintenance, NoRoute, Pause, Restart, Swap, WrongCheck};
                 kinds.retain(|kind| matches!(kind, Kill | Pause | Restart | Maintenance | Swap));
@@ -113,6 +118,7 @@ impl Plan {
                 Scenario::Randomized
                 | Scenario::Real
                 | Scenario::Long
+                | Scenario::ChangedRounds
                 | Scenario::Services
                 | Scenario::Keys
                 | Scenario::Validators

@@ -55,6 +55,10 @@ pub enum Script {
     LostFamily,
     /// A super loses its route to a quarter of the members. With a single super this run fails, because they look dead.
     LostRoute,
+    /// The supers' interface to the members is down. Only their lost route excuses a single follower.
+    LostNetwork,
+    /// Several times, a super is too busy to serve the streams of a quarter of the followers, while its loop is on time.
+    StalledStreams,
 }
 
 impl Script {
@@ -77,6 +81,7 @@ impl Script {
             Self::LoneFault | Self::ShortOutages | Self::SlowUplink | Self::SkewedClock => 40 * S,
             Self::Goodbyes | Self::CutSuper => 56 * S,
             Self::LossyLink | Self::LostFamily | Self::LostRoute => 40 * S,
+            Self::LostNetwork | Self::StalledStreams => 40 * S,
             Self::CyclicOrigin => 5 * CYCLE_ROUNDS * S,
         }
     }
@@ -177,6 +182,15 @@ impl World {
             Script::LossyLink => faults.push((0, fault(Link(LinkFault::Lossy), 0, 25 * S))),
             Script::LostFamily => faults.push((0, fault(Link(LinkFault::LostFamily), 0, 20 * S))),
             Script::LostRoute => faults.push((0, fault(Link(LinkFault::LostRoute), 0, 20 * S))),
+            Script::LostNetwork => {
+                faults.extend((0..supers).map(|id| (0, fault(Link(LinkFault::NoNetwork), id, 12 * S))))
+            }
+            Script::StalledStreams => {
+                for nth in 0..6 {
+                    let length_us = random.between(500 * MS, S);
+                    faults.push((nth * 4 * S + random.below(S), fault(Link(LinkFault::StalledStreams), 0, length_us)));
+                }
+            }
             Script::CutSuper => {
                 for nth in 0..4 {
                     let at_us = Micros::from(nth) * 10 * S + random.below(S);

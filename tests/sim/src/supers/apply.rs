@@ -79,8 +79,12 @@ impl World {
         self.log_event(|_| format!("super {id} installs a snapshot"));
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         process.state = state;
-        process.queues.store(&process.state);
+        let settled = process.state.meta.settled;
         self.update_roster(id);
+        self.observe(id, |observer, machine| {
+            observer.handle_applied(machine);
+            observer.handle_settlement(machine, settled);
+        });
         self.update_followers(id);
     }
 
@@ -95,12 +99,13 @@ impl World {
             settle_again(&mut process.state, index, command);
         }
         process.clock.observe(StateTime::of(&process.state.meta), now_us);
+        self.observe(id, |observer, machine| observer.handle_applied(machine));
+
+        let process = self.process_of(id);
         match command {
             Command::Settle(settle) if outcome.reply.is_ok() => {
-                process.queues.store(&process.state);
                 process.reports.retain(|(open, ..)| open.round > settle.round);
-                let row = process.state.meta.seats.iter().find(|row| row.holder.node == node);
-                process.availability.note_settlement(settle.round, row);
+                self.observe(id, |observer, machine| observer.handle_settlement(machine, settle.round));
                 self.update_followers(id);
             }
             Command::Settle(settle) => {

@@ -6,6 +6,7 @@ use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
 use kernel::round::OpenRound;
 use kernel::round::link::AttemptId;
+use kernel::round::observer::RoundChecks;
 use kernel::{NodeId, State};
 
 use crate::Micros;
@@ -18,6 +19,7 @@ use crate::world::World;
 pub(super) struct ActiveChecks {
     pub(super) walk: CheckWalk,
     open: OpenRound,
+    deadline_us: Micros,
     /// The open exchanges: when each ends, the member's position, and the result.
     exchanges: Vec<(Micros, u32, Exchange)>,
     /// The open controls: when each ends, and whether with an answer.
@@ -35,12 +37,27 @@ impl ActiveChecks {
     ) -> Option<Self> {
         let plan = state.check_plan(open.round)?;
         let walk = CheckWalk::new(plan, open, queue.clone(), Targets::of(state, queue), secret, now_us);
-        Some(Self { walk, open: *open, exchanges: Vec::new(), controls: Vec::new(), queue: queue.clone() })
+        let deadline_us = walk.end_us();
+        Some(Self { walk, open: *open, deadline_us, exchanges: Vec::new(), controls: Vec::new(), queue: queue.clone() })
     }
 
     pub(super) fn due_us(&self) -> Micros {
         let controls = self.controls.iter().map(|(end_us, ..)| *end_us);
         self.exchanges.iter().map(|(end_us, ..)| *end_us).chain(controls).fold(self.walk.next_due_us(), Micros::min)
+    }
+}
+
+impl RoundChecks for ActiveChecks {
+    fn deadline_us(&self) -> u64 {
+        self.deadline_us
+    }
+
+    fn set_deadline_us(&mut self, deadline_us: u64) {
+        self.deadline_us = deadline_us;
+    }
+
+    fn is_complete(&self, now_us: u64) -> bool {
+        self.walk.is_over(now_us)
     }
 }
 
@@ -50,8 +67,8 @@ impl World {
         let now_us = self.now_us;
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let resumed_us = process.drains_until_us;
-        let mut walks = std::mem::take(&mut process.walks);
-        for checks in walks.iter_mut().filter_map(|active| active.checks.as_mut()).filter(|c| c.due_us() <= now_us) {
+        let mut observer = process.observer.take().expect("no call of the observer is in progress");
+        for checks in observer.checks().filter(|checks| checks.due_us() <= now_us) {
             for (end_us, position, exchange) in checks.exchanges.extract_if(.., |(end_us, ..)| *end_us <= now_us) {
                 checks.walk.record(position, exchange.result);
                 let was_paused = end_us - Micros::from(exchange.result.duration_us) < resumed_us;
@@ -89,6 +106,6 @@ impl World {
                 checks.controls.push((answered_us.unwrap_or(control.deadline_us), control.id, answered_us.is_some()));
             }
         }
-        self.supers[usize::from(id)].process_mut().expect("it runs").walks = walks;
+        self.process_of(id).observer = Some(observer);
     }
 }

@@ -46,14 +46,6 @@ impl Process {
         ToFollower::Welcome(self.state.welcome(self.load().spread_ms(&self.state), wall_ms, None))
     }
 
-    fn excuse_until_retry(&mut self, node: NodeId, refusal: &HelloRejection, now_us: Micros) {
-        let excused_us = refusal.excused_ms(self.state.meta.settings.interval_ms) * MS;
-        if excused_us > 0 && self.state.queue.binary_search(&node).is_ok() {
-            self.excused.insert(node, now_us + excused_us);
-            self.walks.iter_mut().for_each(|active| active.walk.excuse_member(&node));
-        }
-    }
-
     /// The follower that must give its place at the super `own` to a hello.
     fn spare_stream(&self, own: NodeId, node: &NodeId, intent: Intent) -> Option<NodeId> {
         let seat = self.seat(own).map(|row| row.seat).filter(|seat| self.state.may_displace(node, intent, *seat))?;
@@ -72,7 +64,7 @@ impl World {
         let arrival = Arrival {
             same_key: None,
             is_attached: process.attached.contains_key(&hello.join.node),
-            is_open: process.availability.open_since_us().is_some(),
+            is_open: process.observer().is_open(),
         };
         match process.load().answer_hello(process.state.check_hello(&hello), arrival) {
             HelloAnswer::Refuse(refusal) => self.refuse(id, &pending, refusal),
@@ -81,14 +73,14 @@ impl World {
                     return self.refuse(id, &pending, refusal);
                 };
                 let link = process.attached[&spare];
-                process.excuse_until_retry(spare, &refusal, now_us);
+                self.observe(id, |observer, machine| observer.excuse_until_retry(machine, spare, &refusal));
                 self.count("followers displaced");
                 self.detach(id, spare);
                 self.close(id, link, Some(refusal));
                 self.handle_hello(id, pending);
             }
             HelloAnswer::Wait => {
-                let wait_us = hello_wait_us(process.timeout_us(), process.open_since_ms == 0);
+                let wait_us = hello_wait_us(process.timeout_us(), process.observer().open_since_ms() == 0);
                 process.waiting_hellos.push_back((now_us + wait_us, pending));
             }
             HelloAnswer::Welcome => self.accept(id, &pending),
@@ -99,8 +91,9 @@ impl World {
     }
 
     /// Answers the waiting hellos if the super is open, and refuses those that have waited too long.
-    pub(super) fn process_hellos(&mut self, id: Id, is_open: bool) {
+    pub(super) fn process_hellos(&mut self, id: Id) {
         let now_us = self.now_us;
+        let is_open = self.process_of(id).observer().is_open();
         loop {
             let process = self.supers[usize::from(id)].process_mut().expect("it runs");
             let is_due = |(until_us, _): &mut (Micros, PendingHello)| is_open || *until_us <= now_us;
@@ -142,11 +135,8 @@ impl World {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let welcome = process.welcome(wall_ms);
         let before = process.attached.insert(node, (pending.from, pending.stream));
-        process.excused.remove(&node);
         process.pinged.remove(&node);
-        for active in &mut process.walks {
-            active.walk.attach(&node);
-        }
+        process.observer().attach(&node);
         // The newest stream of a key closes the older one.
         if let Some((to, old)) = before {
             self.send_to_follower(id, to, old, SuperMessage::Close);
@@ -155,14 +145,8 @@ impl World {
     }
 
     fn refuse(&mut self, id: Id, pending: &PendingHello, refusal: HelloRejection) {
-        let (node, now_us) = (self.followers[pending.from].node, self.now_us);
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        if let (HelloRejection::Busy { .. }, Some(active)) = (&refusal, process.walks.back_mut()) {
-            active.walk.count_refusal();
-        }
-        if pending.hello.intent != Intent::Additional {
-            process.excuse_until_retry(node, &refusal, now_us);
-        }
+        let node = self.followers[pending.from].node;
+        self.observe(id, |observer, machine| observer.note_refusal(machine, node, pending.hello.intent, &refusal));
         self.count("hellos refused");
         self.close(id, (pending.from, pending.stream), Some(refusal));
     }

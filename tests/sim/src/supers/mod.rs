@@ -1,7 +1,7 @@
 //! A super: a replica of the log, the kernel's state, and the data for pings.
 //!
-//! Its event loop works like that of the program: it handles received messages, then deadlines, and measures its own
-//! delay.
+//! Its rounds are run by the kernel's observer, as in the program. Its event loop handles received messages, then
+//! deadlines, and measures its own delay.
 
 pub(crate) use replica::Replica;
 
@@ -19,14 +19,12 @@ use std::sync::Arc;
 
 use hello::PendingHello;
 use kernel::Super as Holder;
-use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::leader::LeaderRounds;
-use kernel::round::opening::{Availability, Queues};
-use kernel::round::walk::{Carry, Walk};
+use kernel::round::observer::Observer;
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
 use kernel::time::clock::{Clock, Reading, StateTime};
-use kernel::{NodeId, RoundId, State, Term};
+use kernel::{NodeId, State};
 use net::keys::NodeKey;
 use streams::ForwardedRequest;
 
@@ -85,14 +83,6 @@ pub(crate) struct Super {
     pub(crate) clock_offset_ms: i64,
 }
 
-/// A walk, and the leader that gets its report.
-#[derive(Debug)]
-struct ActiveWalk {
-    walk: Walk,
-    checks: Option<checks::ActiveChecks>,
-    leader: Id,
-}
-
 /// A follower's request that waits for an answer from the leader.
 #[derive(Debug)]
 enum PendingRequest {
@@ -121,27 +111,16 @@ pub(crate) struct Process {
     pub(crate) lead: Option<LeaderRounds>,
     /// Log index of the last membership entry whose supers this leader has proposed to the state. 0 = none.
     proposed_group: u64,
-    walks: VecDeque<ActiveWalk>,
-    carry: Carry,
+    /// `None` only during a call, in which the observer reads the rest of the world.
+    observer: Option<Box<Observer<checks::ActiveChecks>>>,
     /// Sent reports, each with its leader. A report is stored until the leader acknowledges it or the round is settled.
     reports: VecDeque<(OpenRound, Id, SignedPartialReport)>,
-    /// A round that the leader has opened and whose walk has not started here, with the leader and the delay of the
-    /// opening.
-    pending_round: Option<(OpenRound, Id, Micros)>,
-    /// The last round whose walk started.
-    last_opened: (Term, RoundId),
-    availability: Availability,
-    /// When this super last started to accept followers, ms since 1970. It only increases during a process run.
-    open_since_ms: u64,
-    queues: Queues,
     pub(crate) attached: BTreeMap<NodeId, (usize, u64)>,
     max_followers: usize,
     /// The followers that were pinged on their current stream.
     pinged: BTreeSet<NodeId>,
     /// Hellos that wait until this super is open, with the time at which they are refused.
     waiting_hellos: VecDeque<(Micros, PendingHello)>,
-    /// Members that this super has refused, and until when their absence is excused.
-    excused: BTreeMap<NodeId, Micros>,
     /// The content of the last welcome that all attached followers got.
     welcome_content: Option<WelcomeContent>,
     pending_requests: BTreeMap<u64, PendingRequest>,
@@ -150,8 +129,6 @@ pub(crate) struct Process {
     /// Proposals of this leader by log index, with their term, the super that requested them and the request number.
     proposals: BTreeMap<u64, (u64, Id, u64)>,
     resend_us: Micros,
-    /// How late the event loop handled its last timer.
-    late_us: Micros,
     /// End of the last pause. The messages that arrived during the pause are handled at this time, and deadlines only
     /// after them.
     drains_until_us: Micros,
@@ -231,7 +208,11 @@ impl World {
             ProcessState::Down { .. } | ProcessState::Retired => return,
         }
         match message {
-            PeerMessage::Open(open) => self.receive_open(to, from, open, 0),
+            PeerMessage::Open(open) => {
+                let leader = self.supers[usize::from(from)].node;
+                self.note_wakeup(to);
+                self.observe(to, |observer, machine| observer.receive_open(machine, leader, open, 0));
+            }
             PeerMessage::Partial(open, signed) => {
                 let process = self.supers[usize::from(to)].process_mut().expect("it runs");
                 // If this replica does not know yet that it leads, the sender retries.
@@ -270,30 +251,31 @@ impl World {
         let now_us = self.now_us;
         self.end_pause(id);
         let sup = &mut self.supers[usize::from(id)];
-        let due_us = sup.due_us;
         let ProcessState::Up(process) = &mut sup.process_state else { return };
         if now_us <= process.drains_until_us {
             return;
         }
-        let late_us = now_us.saturating_sub(due_us);
-        process.late_us = late_us;
-        if late_us > process.timeout_us() / VOID_LAG_DIVISOR {
-            process.availability.note_lag(late_us);
-        }
+        self.note_wakeup(id);
+        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let random = &mut self.random;
         if process.raft.model_mut().is_some_and(|raft| raft.tick(now_us, random)) {
             self.became_leader(id);
         }
         self.apply(id);
-        self.update_availability(id);
-        self.open_pending(id);
         self.advance_checks(id);
-        self.advance_walks(id);
+        self.observe(id, |observer, machine| observer.advance_walks(machine, now_us));
         self.advance_leader(id);
+        self.observe(id, |observer, machine| observer.check_availability(machine, now_us));
         self.resend(id);
         self.forward_requests(id);
         self.flush(id);
         self.schedule_timer(id);
+    }
+
+    /// Lets the observer know how late the event loop handles its timer.
+    fn note_wakeup(&mut self, id: Id) {
+        let late_us = self.now_us.saturating_sub(self.supers[usize::from(id)].due_us);
+        self.process_of(id).observer().note_wakeup(late_us);
     }
 
     /// Sends the replica's messages, and writes new log entries to the disk.
@@ -318,20 +300,14 @@ impl World {
     }
 
     fn schedule_timer(&mut self, id: Id) {
-        let (now_us, interval_us) = (self.now_us, self.interval_us);
+        let now_us = self.now_us;
         let sup = &mut self.supers[usize::from(id)];
-        let ProcessState::Up(process) = &sup.process_state else { return };
-        let walks = process.walks.iter().flat_map(|active| {
-            active.walk.next_due_us().into_iter().chain(active.checks.as_ref().map(checks::ActiveChecks::due_us))
-        });
+        let ProcessState::Up(process) = &mut sup.process_state else { return };
         let settled = process.state.meta.settled;
         let lead = process.lead.as_ref().and_then(|lead| lead.next_due_us(settled));
-        let availability = process.availability.due_us(interval_us);
-        // A regular timer, to detect pauses outside of walks.
-        let beat_us = now_us + process.timeout_us() / 2;
-        let due_us =
-            walks.chain(lead).chain(availability).chain([process.raft.due_us(), beat_us]).min().unwrap_or(beat_us);
-        let due_us = due_us.max(now_us + 1);
+        let others_us = process.raft.due_us().min(process.observer().due_us(1));
+        let checks = process.observer().checks().map(|checks| checks.due_us());
+        let due_us = checks.chain(lead).fold(others_us, Micros::min).max(now_us + 1);
         if sup.due_us != due_us {
             sup.due_us = due_us;
             self.schedule(due_us, Event::Super { id, at_us: due_us });

@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use kernel::round::opening::{Availability, Queues};
-use kernel::round::walk::Carry;
+use kernel::round::observer::Observer;
 use kernel::time::clock::Clock;
-use kernel::{RoundId, Term};
 
 use super::hello::PendingHello;
 use super::{DiskContents, PendingRequest, Process, ProcessState, Replica};
@@ -119,7 +117,8 @@ impl World {
                 )
             }
         };
-        let mut process = Process {
+        let observer = Observer::new(self.supers[usize::from(id)].node, &state, 0);
+        let process = Process {
             applied,
             state,
             config,
@@ -128,19 +127,12 @@ impl World {
             clock: Clock::default(),
             lead: None,
             proposed_group: 0,
-            walks: VecDeque::new(),
-            carry: Carry::default(),
+            observer: Some(Box::new(observer)),
             reports: VecDeque::new(),
-            pending_round: None,
-            last_opened: (Term(0), RoundId(0)),
-            availability: Availability::default(),
-            open_since_ms: 0,
-            queues: Queues::default(),
             attached: BTreeMap::new(),
             max_followers: self.plan.max_followers,
             pinged: BTreeSet::new(),
             waiting_hellos: VecDeque::new(),
-            excused: BTreeMap::new(),
             welcome_content: None,
             pending_requests: BTreeMap::new(),
             forwarded: Vec::new(),
@@ -148,13 +140,9 @@ impl World {
             last_request: u64::from(self.supers[usize::from(id)].run_number) << 32,
             proposals: BTreeMap::new(),
             resend_us: now_us,
-            late_us: 0,
             drains_until_us: now_us,
             roster: Arc::from([]),
         };
-        if process.state.is_created() {
-            process.queues.store(&process.state);
-        }
         let sup = &mut self.supers[usize::from(id)];
         sup.run_number += 1;
         sup.due_us = now_us + 1;

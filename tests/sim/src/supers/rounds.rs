@@ -1,199 +1,165 @@
-//! Rounds on a super: its walks, and its additional work as the leader.
+//! Rounds on a super: the machine on which the kernel's observer runs, and the additional work of the leader.
 
-use kernel::Command;
+use std::sync::Arc;
+
+use kernel::checks::report::PartialChecks;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::leader::{LeaderStep, MergeInput};
+use kernel::round::link::Doubts;
 use kernel::round::merge::merge_without;
-use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
-use kernel::round::{OpenRound, PartialReport, Presence, Report, fact};
+use kernel::round::observer::{Action, FinishedWalk, Machine, Observer};
+use kernel::round::{OpenRound, Presence, Report, fact};
+use kernel::{Command, Ip, NodeId, State};
 use wire::message::{Ping, ToFollower};
 
 use super::checks::ActiveChecks;
-use super::{ActiveWalk, ProcessState};
+use super::{Process, ProcessState};
 use crate::net::{PeerMessage, SuperMessage};
 use crate::raft::{Id, Payload};
 use crate::world::{Event, World};
-use crate::{MS, Micros, PlantedBug, policies};
+use crate::{MS, PlantedBug, policies};
 
-/// Maximum number of simultaneous walks.
-const WALKS: usize = 2;
 /// Maximum number of reports that are stored for retries.
 const REPORTS: usize = 4;
 
+/// A super as its observer sees it.
+pub(super) struct SimulatedMachine<'a> {
+    world: &'a mut World,
+    id: Id,
+}
+
+impl SimulatedMachine<'_> {
+    fn process(&self) -> &Process {
+        self.world.supers[usize::from(self.id)].process_ref().expect("it runs")
+    }
+}
+
+impl Machine for SimulatedMachine<'_> {
+    type Checks = ActiveChecks;
+
+    fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.process().state)
+    }
+
+    fn is_voter(&self) -> bool {
+        self.process().raft.votes(self.id)
+    }
+
+    fn now_us(&self) -> u64 {
+        self.world.now_us
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.world.wall_ms(self.id)
+    }
+
+    fn followers(&self) -> impl Iterator<Item = NodeId> {
+        self.process().attached.keys().copied()
+    }
+
+    fn source(&self, node: &NodeId) -> Option<Ip> {
+        Some(self.world.source(self.process().attached.get(node)?.0, self.id))
+    }
+
+    fn stream_lag_us(&self, node: &NodeId) -> u64 {
+        let process = self.process();
+        process.attached.get(node).map_or(0, |(at, _)| self.world.stream_lag_us(self.id, *at, process.timeout_us()))
+    }
+
+    fn spread_ms(&self) -> u64 {
+        self.process().load().spread_ms(&self.process().state)
+    }
+
+    fn rejected_handshakes(&self) -> u64 {
+        0
+    }
+
+    fn has_route(&self, _: Ip) -> bool {
+        self.world.has_network(self.id)
+    }
+
+    /// A cluster with rounds has no validators here.
+    fn validator_messages_us(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn secret(&mut self) -> Option<[u8; 16]> {
+        Some(u128::from(self.world.random.next_u64()).to_le_bytes())
+    }
+
+    fn start_checks(&mut self, open: &OpenRound, queue: &Arc<[NodeId]>, secret: [u8; 16]) -> Option<ActiveChecks> {
+        ActiveChecks::start(&self.process().state, open, queue, secret, self.world.now_us)
+    }
+
+    fn finish_checks(&self, checks: ActiveChecks) -> (PartialChecks, Doubts) {
+        checks.walk.finish_with_doubts(self.world.now_us, |node| self.process().attached.contains_key(node))
+    }
+}
+
+impl Process {
+    pub(super) fn observer(&mut self) -> &mut Observer<ActiveChecks> {
+        self.observer.as_mut().expect("no call of the observer is in progress")
+    }
+}
+
 impl World {
-    /// Handles the leader's message that a round starts.
-    pub(super) fn receive_open(&mut self, id: Id, leader: Id, open: OpenRound, waited_us: Micros) {
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let is_newer = (open.term, open.round) > process.last_opened
-            && process
-                .pending_round
-                .as_ref()
-                .is_none_or(|(other, ..)| (open.term, open.round) > (other.term, other.round));
-        if is_newer && open.term >= process.state.meta.term {
-            process.pending_round = Some((open, leader, waited_us));
-        }
-    }
-
-    /// Starts the walk of an opened round, once this super has applied the settlement on which the round is based.
-    pub(super) fn open_pending(&mut self, id: Id) {
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let Some((open, leader, waited_us)) = process.pending_round else { return };
-        if process.state.meta.settled < open.base {
-            return;
-        }
-        process.pending_round = None;
-        if let Some(queue) = process.queues.get(open.base).cloned() {
-            self.prepare_walk(id, leader, open, queue, waited_us);
-        }
-    }
-
-    fn prepare_walk(
+    /// Calls a super's observer, and carries out the actions that result.
+    pub(super) fn observe(
         &mut self,
         id: Id,
-        leader: Id,
-        open: OpenRound,
-        queue: std::sync::Arc<[kernel::NodeId]>,
-        waited_us: Micros,
+        call: impl FnOnce(&mut Observer<ActiveChecks>, &mut SimulatedMachine<'_>),
     ) {
-        let now_us = self.now_us;
-        let mut secret = [0; 16];
-        secret[..8].copy_from_slice(&self.random.next_u64().to_le_bytes());
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        process.last_opened = (open.term, open.round);
-        process.availability.note_round(now_us - process.late_us);
-        loop {
-            let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-            let Some(front) = process.walks.front() else { break };
-            if front.walk.open().term < open.term {
-                // Observations from an earlier term are invalid, so this walk ends without a report.
-                process.carry = process.walks.pop_front().map(|mut old| old.walk.carry()).unwrap_or_default();
-            } else if process.walks.len() >= WALKS {
-                self.report(id, 0);
-            } else {
-                break;
+        let mut observer = self.process_of(id).observer.take().expect("no call of the observer is in progress");
+        call(&mut observer, &mut SimulatedMachine { world: self, id });
+        self.process_of(id).observer = Some(observer);
+
+        while let Some(action) = self.process_of(id).observer().next_action() {
+            self.carry_out(id, action);
+        }
+    }
+
+    pub(super) fn process_of(&mut self, id: Id) -> &mut Process {
+        self.supers[usize::from(id)].process_mut().expect("it runs")
+    }
+
+    fn carry_out(&mut self, id: Id, action: Action) {
+        let process = self.process_of(id);
+        match action {
+            Action::Ping { node, open, nonce, next_within_ms } => {
+                process.pinged.insert(node);
+                if let Some((to, stream)) = process.attached.get(&node).copied() {
+                    let ping = Ping { round: open.round, term: open.term, nonce, next_within_ms };
+                    self.send_to_follower(id, to, stream, ToFollower::Ping(ping).into());
+                }
             }
-        }
-        self.start_walk(id, leader, open, queue, (waited_us, secret));
-    }
-
-    fn start_walk(
-        &mut self,
-        id: Id,
-        leader: Id,
-        open: OpenRound,
-        queue: std::sync::Arc<[kernel::NodeId]>,
-        start: (Micros, [u8; 16]),
-    ) {
-        self.update_availability(id);
-        let now_us = self.now_us;
-        let node = self.supers[usize::from(id)].node;
-        let process = self.supers[usize::from(id)].process_ref().expect("it runs");
-        let Some(seat) = process.seat(node).filter(|row| row.takes_part(&open)).map(|row| row.seat) else { return };
-        let contacts =
-            contacts(&process.state, &queue, seat, |node| Some(self.source(process.attached.get(node)?.0, id)));
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let checks = ActiveChecks::start(&process.state, &open, &queue, start.1, now_us);
-        let mut walk = Walk::new(WalkStart {
-            cluster: process.state.meta.cluster.to_string(),
-            open,
-            seat,
-            contacts,
-            holdings_digest: holdings_digest_after(&process.state, &open),
-            queue,
-            timing: Timing::of(&process.state.meta.settings),
-            secret: start.1,
-            now_us,
-            initial_lag_us: start.0.max(process.availability.pending_lag_us()),
-            open_since_ms: process.open_since_ms,
-            was_open_at_start: process.availability.open_since_us().is_some_and(|since_us| since_us < now_us),
-            was_cut_off: process.availability.lost_followers(),
-            spread_ms: process.load().spread_ms(&process.state),
-            carry: std::mem::take(&mut process.carry),
-        });
-        for node in process.attached.keys() {
-            walk.attach(node);
-        }
-        process.excused.retain(|_, until_us| *until_us > now_us);
-        process.excused.keys().for_each(|node| walk.excuse_member(node));
-        process.walks.push_back(ActiveWalk { walk, checks, leader });
-    }
-
-    /// Updates whether this super accepts followers. If it stops accepting them, it also disconnects all followers.
-    pub(super) fn update_availability(&mut self, id: Id) {
-        let (now_us, interval_us, wall_ms) = (self.now_us, self.interval_us, self.wall_ms(id));
-        let node = self.supers[usize::from(id)].node;
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        // After leaving the group, a super gets no more entries, so it checks the membership in its own log.
-        let votes = process.raft.votes(id);
-        let row = process.state.meta.seats.iter().find(|row| row.holder.node == node && votes);
-        let was_open = process.availability.open_since_us();
-        let is_open = process.availability.update(now_us, interval_us, row);
-        if is_open && was_open.is_none() {
-            process.open_since_ms = wall_ms.max(process.open_since_ms + 1);
-            self.log_event(|_| format!("super {id} accepts followers"));
-        } else if !is_open && was_open.is_some() {
-            process.walks.clear();
-            process.reports.clear();
-            let attached = std::mem::take(&mut process.attached);
-            self.count("supers closed to followers");
-            self.log_event(|_| format!("super {id} disconnects {} followers", attached.len()));
-            for (to, stream) in attached.into_values() {
-                self.send_to_follower(id, to, stream, SuperMessage::Close);
+            Action::Report(finished) => self.send_report(id, &finished),
+            Action::Open => self.log_event(|_| format!("super {id} accepts followers")),
+            Action::Close => {
+                let attached = process.attached.clone();
+                self.count("supers closed to followers");
+                self.log_event(|_| format!("super {id} disconnects {} followers", attached.len()));
+                for (node, (to, stream)) in attached {
+                    self.detach(id, node);
+                    self.send_to_follower(id, to, stream, SuperMessage::Close);
+                }
             }
-        }
-        self.process_hellos(id, is_open);
-    }
-
-    /// Sends due pings, and reports the walks in which every ping was answered or has timed out.
-    pub(super) fn advance_walks(&mut self, id: Id) {
-        let now_us = self.now_us;
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
-        let mut pings = Vec::new();
-        for active in &mut process.walks {
-            if active.walk.next_due_us().is_some_and(|due_us| due_us <= now_us) {
-                let mut out = Vec::new();
-                active.walk.tick(now_us, &mut out);
-                let (OpenRound { round, term, .. }, next_within_ms) =
-                    (active.walk.open(), active.walk.next_ping_within_ms(now_us));
-                pings.extend(out.iter().map(|out| (out.node, Ping { round, term, nonce: out.nonce, next_within_ms })));
-            }
-        }
-        process.pinged.extend(pings.iter().map(|(node, _)| *node));
-        let sent: Vec<_> =
-            pings.into_iter().filter_map(|(node, ping)| process.attached.get(&node).map(|to| (*to, ping))).collect();
-        while let Some(at) = find_finished_walk(walks_of(&self.supers[usize::from(id)]), now_us) {
-            self.report(id, at);
-        }
-        for ((to, stream), ping) in sent {
-            self.send_to_follower(id, to, stream, ToFollower::Ping(ping).into());
+            Action::AnswerHellos => self.process_hellos(id),
+            // A simulated leader looks for due steps after every event.
+            Action::WakeLeader => {}
         }
     }
 
-    /// Sends the signed partial report of a walk to the leader.
-    fn report(&mut self, id: Id, at: usize) {
-        let now_us = self.now_us;
-        let sup = &mut self.supers[usize::from(id)];
-        let key = sup.key.clone();
-        let process = sup.process_mut().expect("it runs");
-        let Some(mut active) = process.walks.remove(at) else { return };
-        let mut partial: PartialReport = active.walk.build_partial(|_, _| false);
-        if process.availability.note_walk_end(active.walk.lost_followers()) {
-            // This super was cut off. A new opening time starts a grace period, in which its followers reconnect.
-            process.open_since_ms += 1;
-        }
-        partial.checks =
-            active.checks.map(|checks| checks.walk.finish(now_us, |node| process.attached.contains_key(node)));
-        partial.open_since_ms = process.open_since_ms;
-        process.carry = active.walk.carry();
-        process.availability.note_report(partial.open.round, partial.lag_ms * MS);
-        let signed = key.sign_partial(partial.payload());
-        process.reports.push_back((partial.open, active.leader, signed.clone()));
+    fn send_report(&mut self, id: Id, FinishedWalk { leader, partial, .. }: &FinishedWalk) {
+        let signed = self.supers[usize::from(id)].key.sign_partial(partial.payload());
+        let leader = self.by_key[leader];
+        let process = self.process_of(id);
+        process.reports.push_back((partial.open, leader, signed.clone()));
         if process.reports.len() > REPORTS {
             process.reports.pop_front();
         }
-        self.send_peer(id, active.leader, &PeerMessage::Partial(partial.open, Box::new(signed)));
+        self.send_peer(id, leader, &PeerMessage::Partial(partial.open, Box::new(signed)));
     }
 
     /// Resends rounds and reports, because messages between supers can be lost.
@@ -235,8 +201,8 @@ impl World {
                     for to in roster.iter().copied().filter(|to| *to != id) {
                         self.send_peer(id, to, &PeerMessage::Open(open));
                     }
-                    self.receive_open(id, id, open, waited_us);
-                    self.open_pending(id);
+                    let leader = self.supers[usize::from(id)].node;
+                    self.observe(id, |observer, machine| observer.receive_open(machine, leader, open, waited_us));
                 }
                 LeaderStep::Settle(gathered) => {
                     let at_us = now_us + MS + self.random.below(20 * MS);
@@ -284,18 +250,8 @@ impl World {
     }
 }
 
-fn walks_of(sup: &super::Super) -> &std::collections::VecDeque<ActiveWalk> {
-    &sup.process_ref().expect("it runs").walks
-}
-
-fn find_finished_walk(walks: &std::collections::VecDeque<ActiveWalk>, now_us: Micros) -> Option<usize> {
-    walks.iter().position(|active| {
-        active.walk.is_over() && active.checks.as_ref().is_none_or(|checks| checks.walk.is_over(now_us))
-    })
-}
-
 /// Applies the leader's deliberate bugs to a report.
-fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::State) -> Report {
+fn apply_bug(bug: PlantedBug, mut report: Report, state: &State) -> Report {
     match bug {
         PlantedBug::StrikesInSuspectRounds => report.guard_result.causes = 0,
         PlantedBug::AbsentAsUnknown => {

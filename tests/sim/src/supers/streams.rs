@@ -119,22 +119,14 @@ impl World {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         match message {
             FromFollower::Pong(pong) => {
-                let of = |open: kernel::round::OpenRound| (open.round, open.term) == (pong.round, pong.term);
-                let at = process.walks.iter().position(|active| of(active.walk.open()));
-                // The newest walk counts pongs for other rounds as unsolicited.
-                let at = at.or_else(|| process.walks.len().checked_sub(1));
-                if let Some(active) = at.and_then(|at| process.walks.get_mut(at)) {
-                    // Some answers arrive twice, as from a follower that repeats them to be sure.
-                    for _ in 0..=u8::from(pong.nonce.is_multiple_of(4)) {
-                        active.walk.receive_pong(&node, &pong, now_us);
-                    }
+                // Some answers arrive twice, as from a follower that repeats them to be sure.
+                for _ in 0..=u8::from(pong.nonce.is_multiple_of(4)) {
+                    process.observer().receive_pong(&node, &pong, now_us);
                 }
             }
             FromFollower::Alive => self.send_to_follower(id, from, stream, ToFollower::Alive.into()),
             FromFollower::Return => {
-                if let Some(active) = process.walks.back_mut() {
-                    active.walk.receive_return_request(&node);
-                }
+                process.observer().receive_return_request(&node);
             }
             FromFollower::Goodbye => self.handle_goodbye(id, from, stream),
             FromFollower::Hello(_) | FromFollower::Ping(_) | FromFollower::Malformed(_) => {
@@ -152,9 +144,7 @@ impl World {
     pub(super) fn detach(&mut self, id: Id, node: NodeId) {
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         process.attached.remove(&node);
-        for active in &mut process.walks {
-            active.walk.detach(&node);
-        }
+        process.observer().detach(&node);
     }
 
     /// Sends a request to the leader, as soon as one is known.

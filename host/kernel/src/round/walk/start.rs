@@ -40,7 +40,7 @@ impl Timing {
     }
 
     /// If this super is delayed by more than this time, µs, the affected pings are void.
-    pub(super) const fn void_lag_us(&self) -> u64 {
+    pub(crate) const fn void_lag_us(&self) -> u64 {
         self.timeout_us / VOID_LAG_DIVISOR
     }
 }

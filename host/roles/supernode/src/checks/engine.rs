@@ -16,6 +16,7 @@ use kernel::checks::walk::CheckWalk;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::OpenRound;
 use kernel::round::link::Doubts;
+use kernel::round::observer::RoundChecks;
 use kernel::{RoundId, Term};
 use net::cluster_time::system_time_ms;
 use parking_lot::Mutex;
@@ -122,19 +123,21 @@ pub struct RunningChecks {
     _task: Option<AbortOnDropHandle<()>>,
 }
 
-impl RunningChecks {
-    /// Until when the partial report may wait for these checks, µs.
-    pub const fn deadline_us(&self) -> u64 {
+impl RoundChecks for RunningChecks {
+    fn deadline_us(&self) -> u64 {
         self.deadline_us
     }
 
-    /// Moves the deadline to an earlier time. Returns `false` if it is early enough.
-    pub fn shorten(&mut self, deadline_us: u64) -> bool {
-        let is_earlier = deadline_us < self.deadline_us;
-        self.deadline_us = self.deadline_us.min(deadline_us);
-        is_earlier
+    fn set_deadline_us(&mut self, deadline_us: u64) {
+        self.deadline_us = deadline_us;
     }
 
+    fn is_complete(&self, now_us: u64) -> bool {
+        self.walk.with(|walk| walk.is_over(now_us))
+    }
+}
+
+impl RunningChecks {
     /// Whether there is no reason to wait any longer.
     pub fn is_over(&self) -> bool {
         self.walk.now_us() >= self.deadline_us || self.walk.is_over()

@@ -15,6 +15,7 @@ use kernel::checks::spot::{SPOT_BATCH, SpotChecks, SpotResult};
 use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
 use kernel::round::OpenRound;
+use kernel::round::observer::RoundChecks as _;
 use kernel::{Command, NodeId, Reply, State};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;

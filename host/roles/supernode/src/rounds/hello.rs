@@ -1,16 +1,69 @@
 //! Answers the hello of a follower with a welcome or a refusal. The kernel decides whether the follower may attach, and
 //! whether a join must be committed first.
 
-use kernel::members::reception::{Arrival, HelloAnswer, Intent, SuperLoad};
+use std::collections::VecDeque;
+
+use kernel::members::reception::{Arrival, HelloAnswer, Intent, SuperLoad, WAITING_HELLOS, hello_wait_us};
 use kernel::members::{Hello, HelloRejection};
 use kernel::{Command, NodeId, Rejection, Reply};
 use net::cluster_time::system_time_ms;
 use wire::message::Role;
 
-use super::follower_links::FollowerLink;
+use super::follower_links::{FollowerLink, FollowerLinks};
 use crate::group::GroupError;
-use crate::mailbox::AttachRequest;
+use crate::mailbox::{AttachRequest, StreamId};
+use crate::refused_members::RefusedMembers;
 use crate::rounds::main_loop::{Supernode, TaskResult};
+
+/// What a super needs to answer hellos.
+pub(super) struct Reception {
+    pub(super) max_followers: usize,
+    cores: u64,
+    /// Number of members that are banned or outdated, as of the last settlement.
+    pub(super) excluded_members: u64,
+    /// Number of hellos that were refused because of `max_followers`.
+    refused_when_full: u64,
+    pub(super) refused_members: RefusedMembers,
+    /// The followers that may be displaced; `None` until a hello needs a place after the last settlement.
+    pub(super) spare_streams: Option<Vec<NodeId>>,
+    waiting: VecDeque<WaitingHello>,
+}
+
+/// A hello that arrived before this super was open.
+struct WaitingHello {
+    until_us: u64,
+    attach: Box<AttachRequest>,
+}
+
+impl Reception {
+    pub(super) fn new(max_followers: usize, refused_members: RefusedMembers) -> Self {
+        Self {
+            max_followers,
+            cores: std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64),
+            excluded_members: 0,
+            refused_when_full: 0,
+            refused_members,
+            spare_streams: None,
+            waiting: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn load(&self, followers: &FollowerLinks, interval_ms: u64) -> SuperLoad {
+        SuperLoad {
+            interval_ms,
+            followers: followers.count(),
+            joins: followers.joins_in_progress(),
+            max_followers: self.max_followers,
+            excluded_members: self.excluded_members,
+            cores: self.cores,
+        }
+    }
+
+    /// Drops the waiting hello of a stream that has ended.
+    pub(super) fn drop_hello(&mut self, stream: StreamId) {
+        self.waiting.retain(|waiting| waiting.attach.stream != stream);
+    }
+}
 
 impl Supernode {
     /// Handles the hello of a new stream.
@@ -38,11 +91,11 @@ impl Supernode {
         let now_us = self.now_us();
         // This lookup also records the attempt, which a refused hello must not do.
         let same_key = if checked.is_ok() {
-            self.followers.check_duplicate(&node, from, now_us, self.timing.interval_us)
+            self.followers.check_duplicate(&node, from, now_us, self.observer.timing().interval_us)
         } else {
             None
         };
-        let is_open = self.availability.open_since_us().is_some();
+        let is_open = self.observer.is_open();
         let arrival = Arrival { same_key, is_attached: self.followers.is_attached(&node), is_open };
 
         match self.load().answer_hello(checked, arrival) {
@@ -51,7 +104,7 @@ impl Supernode {
             HelloAnswer::Full(refusal) => match self.take_spare_stream(&attach) {
                 Some(displaced) => {
                     // Its other super may have failed since the last round.
-                    self.excuse_until_retry(displaced, &refusal);
+                    self.observe(|observer, machine| observer.excuse_until_retry(machine, displaced, &refusal));
                     self.close(&displaced, Some(refusal));
                     self.answer_hello(attach, is_current);
                 }
@@ -77,6 +130,36 @@ impl Supernode {
                 self.refuse(*attach, refusal);
             }
         }
+    }
+
+    /// Stores a hello until this super is open. Otherwise a super would lose its followers at each restart.
+    fn queue_hello(&mut self, attach: Box<AttachRequest>) {
+        if self.reception.waiting.len() >= WAITING_HELLOS {
+            return self.refuse_while_closed(*attach);
+        }
+
+        let has_just_started = self.observer.open_since_ms() == 0;
+        let wait_us = hello_wait_us(self.observer.timing().timeout_us, has_just_started);
+        let until_us = self.now_us().saturating_add(wait_us);
+        self.reception.waiting.push_back(WaitingHello { until_us, attach });
+    }
+
+    /// Answers the stored hellos if this super is open, and otherwise refuses those that have waited too long.
+    pub(super) fn answer_waiting_hellos(&mut self) {
+        let now_us = self.now_us();
+        let is_open = self.observer.is_open();
+        while let Some(waiting) = self.reception.waiting.pop_front_if(|waiting| is_open || waiting.until_us <= now_us) {
+            if is_open {
+                self.handle_hello(waiting.attach);
+            } else {
+                self.refuse_while_closed(*waiting.attach);
+            }
+        }
+    }
+
+    fn refuse_while_closed(&mut self, attach: AttachRequest) {
+        let retry_ms = self.observer.timing().timeout_us / 1_000;
+        self.refuse(attach, HelloRejection::Busy { retry_ms });
     }
 
     /// Answers a hello again when this super has applied all that the leader has committed.
@@ -109,9 +192,9 @@ impl Supernode {
 
     /// The follower that must give its place to this hello.
     fn take_spare_stream(&mut self, attach: &AttachRequest) -> Option<NodeId> {
-        let seat = self.seat_row()?.seat;
+        let seat = self.observe(|observer, machine| observer.seat(machine))?.seat;
         let followers = &self.followers;
-        let spare = &mut self.spare_streams;
+        let spare = &mut self.reception.spare_streams;
         self.group.read(|state| {
             if !state.may_displace(&attach.node, attach.hello.intent, seat) {
                 return None;
@@ -124,14 +207,6 @@ impl Supernode {
         })
     }
 
-    fn excuse_until_retry(&mut self, node: NodeId, refusal: &HelloRejection) {
-        let excused_us = refusal.excused_ms(self.timing.interval_us / 1_000).saturating_mul(1_000);
-        if excused_us > 0 && self.group.read(|state| state.queue.binary_search(&node).is_ok()) {
-            self.excused.insert(node, self.now_us().saturating_add(excused_us));
-            self.walks.iter_mut().for_each(|open_walk| open_walk.walk.excuse_member(&node));
-        }
-    }
-
     fn note_refused(&self, attach: &AttachRequest, rejection: &HelloRejection) {
         if matches!(rejection, HelloRejection::WrongCluster { .. }) {
             self.group.read(|state| self.hub.other_cluster().note(attach.node, &attach.hello.cluster, state));
@@ -139,34 +214,28 @@ impl Supernode {
 
         // A node that asks for a further stream has one.
         if attach.hello.intent != Intent::Additional {
-            self.group.read(|state| self.refused_members.insert(attach.node, &attach.hello.name, rejection, state));
+            self.group
+                .read(|state| self.reception.refused_members.insert(attach.node, &attach.hello.name, rejection, state));
         }
     }
 
     pub(super) fn load(&self) -> SuperLoad {
-        SuperLoad {
-            interval_ms: self.timing.interval_us / 1_000,
-            followers: self.followers.count(),
-            joins: self.followers.joins_in_progress(),
-            max_followers: self.max_followers,
-            excluded_members: self.excluded_members,
-            cores: self.cores,
-        }
+        self.reception.load(&self.followers, self.observer.timing().interval_us / 1_000)
     }
 
     fn refuse_when_full(&mut self, attach: AttachRequest, refusal: HelloRejection) {
-        self.refused_when_full += 1;
+        self.reception.refused_when_full += 1;
         // Log only at powers of two, because a full super may refuse followers for ever.
-        if self.refused_when_full.is_power_of_two() {
+        if self.reception.refused_when_full.is_power_of_two() {
             tracing::warn!(
-                followers = self.max_followers,
-                refused = self.refused_when_full,
+                followers = self.reception.max_followers,
+                refused = self.reception.refused_when_full,
                 cure = "add a super, or raise listen.max_followers and the limit of open files",
                 "this super is full; sending followers to other supers"
             );
         }
 
-        let what = format!("the super: {} followers", self.max_followers);
+        let what = format!("the super: {} followers", self.reception.max_followers);
         self.note_refused(&attach, &HelloRejection::Full { what, retry_ms: 0 });
         self.refuse(attach, refusal);
     }
@@ -203,7 +272,10 @@ impl Supernode {
         let spread_ms = self.spread_ms();
         let now_ms = system_time_ms();
         let (welcome, requires_declared_port) = self.group.read(|state| {
-            (state.welcome(spread_ms, now_ms, self.public_url.clone()), state.meta.settings.requires_declared_port())
+            (
+                state.welcome(spread_ms, now_ms, self.updates.public_url.clone()),
+                state.meta.settings.requires_declared_port(),
+            )
         });
 
         // Another key may have connected from this address and port while the join was in progress.
@@ -225,7 +297,7 @@ impl Supernode {
                 answered_us: self.now_us(),
                 goodbye: false,
                 alive_us: None,
-                welcome_version: self.welcome_version,
+                welcome_version: self.updates.welcome_version,
                 has_routine_status: false,
             };
             self.followers.attach(node, link, self.group.now_ms());
@@ -237,17 +309,8 @@ impl Supernode {
     pub(super) fn refuse(&mut self, attach: AttachRequest, refusal: HelloRejection) {
         self.metrics.count_rejection(refusal.code());
         tracing::debug!(node = %attach.node, code = refusal.code(), "hello rejected");
-        if matches!(refusal, HelloRejection::Busy { .. })
-            && let Some(walk) = self.newest_walk()
-        {
-            walk.count_refusal();
-        }
-
         self.note_refused(&attach, &refusal);
-        // The member's other super can judge it. An excuse here would hide its misses there.
-        if attach.hello.intent != Intent::Additional {
-            self.excuse_until_retry(attach.node, &refusal);
-        }
+        self.observe(|observer, machine| observer.note_refusal(machine, attach.node, attach.hello.intent, &refusal));
 
         let _gone = attach.answer.send(Err(self.load().refusal_message(refusal)));
     }

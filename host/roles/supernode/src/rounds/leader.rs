@@ -8,7 +8,7 @@
 //! handle_partial        collects the supers' signed reports
 //! prepare_to_settle     checks that those reports confirm this leader's state
 //! build_settlement      merges them, calls the ban policy, then the reward policy
-//! settle                runs the two steps above, and proposes the result to the Raft log
+//! propose_settlement    runs the two steps above, and proposes the result to the Raft log
 //! handle_settle_reply   schedules a retry if the proposal failed
 //! ```
 //!
@@ -30,7 +30,7 @@ use kernel::machine::divergence::Comparison;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
 use kernel::round::SignedPartialReport;
-use kernel::round::leader::{LeaderStep, MergeInput};
+use kernel::round::leader::{LeaderRounds, LeaderStep, MergeInput};
 use kernel::round::merge::PartialError;
 use kernel::round::opening::needed_policies;
 use kernel::time::clock::Stamp;
@@ -40,10 +40,10 @@ use rest::bus::Events;
 use tokio::sync::oneshot;
 
 use crate::alerts::divergence::{DISPUTE_HINT, DISPUTE_SUMMARY};
-use crate::group::{Group, GroupError};
+use crate::group::{Group, GroupError, Leadership};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
-use crate::rounds::main_loop::{PendingSettlement, Supernode, TaskResult};
+use crate::rounds::main_loop::{Supernode, TaskResult};
 use crate::rounds::unprepared::UnpreparedLeader;
 
 /// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
@@ -51,10 +51,60 @@ pub(crate) const STACK_BYTES: usize = 8 << 20;
 /// Wait before a rejected settlement is retried, µs.
 const RETRY_US: u64 = 50_000;
 
+/// What a super needs while it leads.
+#[derive(Default)]
+pub(super) struct Leading {
+    /// `None` unless this super leads.
+    pub(super) rounds: Option<LeaderRounds>,
+    /// When the leader must act next if no message arrives, µs.
+    pub(super) due_us: Option<u64>,
+    /// Set while a policy of the next round is not compiled here.
+    unprepared: Option<UnpreparedLeader>,
+    pub(super) settling: Option<PendingSettlement>,
+    /// Whether this machine's clock was off at the last settlement. A clock that stays off is logged only once.
+    clock_was_off: Arc<AtomicBool>,
+}
+
+/// A settlement in progress.
+pub(super) struct PendingSettlement {
+    round: RoundId,
+    since: Instant,
+}
+
+impl Leading {
+    /// Makes the leader's steps due at once, if this super leads.
+    pub(super) fn wake(&mut self, now_us: u64) {
+        self.due_us = self.rounds.as_ref().map(|_| now_us);
+    }
+
+    pub(super) fn is_due(&self, now_us: u64) -> bool {
+        self.due_us.is_some_and(|due_us| due_us <= now_us)
+    }
+}
+
 impl Supernode {
+    pub(super) fn handle_leadership(&mut self, leadership: Leadership) {
+        let leads = leadership.leader == Some(self.node) && leadership.ready;
+        self.metrics.leading.set(i64::from(leads));
+        match &self.leading.rounds {
+            Some(leader_rounds) if leads && leader_rounds.term() == leadership.term => {}
+            _ if leads => {
+                let now_us = self.now_us();
+                self.leading.rounds = Some(LeaderRounds::new(leadership.term, now_us));
+                self.leading.due_us = Some(now_us);
+            }
+            _ => {
+                self.leading.rounds = None;
+                self.metrics.diverged.set(0);
+                self.leading.unprepared = None;
+                self.leading.due_us = None;
+            }
+        }
+    }
+
     /// Handles a partial report from a super.
     pub(super) fn handle_partial(&mut self, signed: SignedPartialReport) {
-        let Some(leader_rounds) = &mut self.leader_rounds else { return };
+        let Some(leader_rounds) = &mut self.leading.rounds else { return };
         if let Err(error) = self.group.read(|state| leader_rounds.add_partial(signed, state)) {
             // Late reports, duplicates, and reports from a seat that is too new are expected.
             if matches!(error, PartialError::NotOpen { .. } | PartialError::Duplicate | PartialError::TooNew { .. }) {
@@ -72,24 +122,30 @@ impl Supernode {
         loop {
             let now_us = self.now_us();
             let prepare_to_open = self.prepare_to_open(now_us);
-            let Some(leader_rounds) = &mut self.leader_rounds else { return };
+            let Some(leader_rounds) = &mut self.leading.rounds else { return };
             leader_rounds.set_prepared(prepare_to_open);
 
             let step = self.group.read(|state| {
-                self.queues.store(state);
+                self.observer.store_queue(state);
                 let step = leader_rounds.step(now_us, state);
-                self.leader_due_us = leader_rounds.next_due_us(state.meta.settled);
+                self.leading.due_us = leader_rounds.next_due_us(state.meta.settled);
                 step
             });
+
+            // No event reports the end of a compilation, so a leader that waits for one looks again regularly.
+            if self.leading.unprepared.is_some() {
+                let again_us = now_us.saturating_add(self.observer.timing().timeout_us / 2);
+                self.leading.due_us = Some(self.leading.due_us.map_or(again_us, |due_us| due_us.min(again_us)));
+            }
 
             match step {
                 Some(LeaderStep::Open { open, queue, waited_us }) => {
                     tracing::debug!(round = open.round.0, term = open.term.0, members = queue.len(), "round open");
                     self.announce_round(open);
-                    self.handle_open(self.node, open, waited_us);
-                    self.open_pending();
+                    let leader = self.node;
+                    self.observe(|observer, machine| observer.receive_open(machine, leader, open, waited_us));
                 }
-                Some(LeaderStep::Settle(gathered)) => self.settle(*gathered),
+                Some(LeaderStep::Settle(gathered)) => self.propose_settlement(*gathered),
                 None => return,
             }
         }
@@ -104,12 +160,12 @@ impl Supernode {
         // A late round is better than one without pay.
         let is_compiling = needed.iter().any(|policy| self.policies.is_compiling(policy));
         if is_prepared || self.peers.others(self.node).is_empty() {
-            self.unprepared = None;
+            self.leading.unprepared = None;
             return !is_compiling;
         }
 
-        let unprepared = self.unprepared.get_or_insert_with(|| UnpreparedLeader::new(now_us));
-        let has_waited = unprepared.has_waited(now_us, self.timing.interval_us);
+        let unprepared = self.leading.unprepared.get_or_insert_with(|| UnpreparedLeader::new(now_us));
+        let has_waited = unprepared.has_waited(now_us, self.observer.timing().interval_us);
         if unprepared.begin_transfer(now_us, is_compiling) {
             tracing::warn!("an active policy is not compiled here; transferring leadership to another super");
             self.transfer_leadership(None);
@@ -168,10 +224,10 @@ impl Supernode {
             tracing::error!(supers = self.super_names(&differing), hint = DISPUTE_HINT, "{DISPUTE_SUMMARY}");
         }
 
-        let retry_us = self.now_us().saturating_add(self.timing.interval_us);
-        if let Some(leader_rounds) = &mut self.leader_rounds {
+        let retry_us = self.now_us().saturating_add(self.observer.timing().interval_us);
+        if let Some(leader_rounds) = &mut self.leading.rounds {
             leader_rounds.retry_settlement(gathered.open.round, retry_us);
-            self.leader_due_us = Some(retry_us);
+            self.leading.due_us = Some(retry_us);
         }
 
         // A super that has returned never reports a round that it has missed. As the leader, it opens the round again,
@@ -199,18 +255,18 @@ impl Supernode {
     }
 
     /// Runs the policies and proposes the settlement, in a separate task.
-    fn settle(&mut self, gathered: MergeInput) {
+    fn propose_settlement(&mut self, gathered: MergeInput) {
         let round = gathered.open.round;
         if !self.prepare_to_settle(&gathered) {
             return;
         }
 
-        self.settling = Some(PendingSettlement { round, since: Instant::now() });
+        self.leading.settling = Some(PendingSettlement { round, since: Instant::now() });
         let group = self.group.clone();
         let policies = self.policies.clone();
         let metrics = Arc::clone(&self.metrics);
         let results = self.results_tx.clone();
-        let clock_was_off = Arc::clone(&self.clock_was_off);
+        let clock_was_off = Arc::clone(&self.leading.clock_was_off);
         let events = self.events.clone();
         let new_level = self.group.read(|state| gathered.supported_level(state));
 
@@ -251,7 +307,7 @@ impl Supernode {
     }
 
     pub(super) fn handle_settle_reply(&mut self, round: RoundId, reply: Result<Result<Reply, Rejection>, GroupError>) {
-        let since = self.settling.take_if(|settling| settling.round == round).map(|settling| settling.since);
+        let since = self.leading.settling.take_if(|settling| settling.round == round).map(|settling| settling.since);
         match reply {
             Ok(Ok(_)) => {
                 if let Some(since) = since {
@@ -279,10 +335,10 @@ impl Supernode {
 
     fn retry_settlement(&mut self, round: RoundId) {
         let retry_us = self.now_us().saturating_add(RETRY_US);
-        if let Some(leader_rounds) = &mut self.leader_rounds {
+        if let Some(leader_rounds) = &mut self.leading.rounds {
             leader_rounds.retry_settlement(round, retry_us);
             let settled = self.group.read(|state| state.meta.settled);
-            self.leader_due_us = leader_rounds.next_due_us(settled);
+            self.leading.due_us = leader_rounds.next_due_us(settled);
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Commits the services of followers that connected before the cluster had the feature level for them.
 
+use std::collections::BTreeMap;
+
 use kernel::checks::service::Service;
 use kernel::{Command, Feature, Join, NodeId};
 
@@ -7,6 +9,13 @@ use super::main_loop::{Supernode, TaskResult};
 
 /// Most joins that are proposed at a time, so that they delay no settlement.
 const MAX_JOINS: usize = 256;
+
+/// The services that attached followers have declared, and that the state lacks.
+#[derive(Default)]
+pub(super) struct NewServices {
+    pub(super) uncommitted: BTreeMap<NodeId, Service>,
+    is_committing: bool,
+}
 
 impl Supernode {
     /// Notes the service in the hello of a follower that has attached.
@@ -16,14 +25,14 @@ impl Supernode {
                 .read(|state| state.members.get(&node).is_some_and(|m| m.profile.declared_service() == Some(service)))
         };
         match service.filter(|service| service.check().is_ok() && !is_stored(service)) {
-            Some(service) => self.uncommitted_services.insert(node, service),
-            None => self.uncommitted_services.remove(&node),
+            Some(service) => self.services.uncommitted.insert(node, service),
+            None => self.services.uncommitted.remove(&node),
         };
     }
 
     /// Proposes joins with the services that the state lacks.
     pub(super) fn commit_services(&mut self) {
-        if self.uncommitted_services.is_empty() || self.is_committing_services {
+        if self.services.uncommitted.is_empty() || self.services.is_committing {
             return;
         }
 
@@ -34,18 +43,18 @@ impl Supernode {
             }
 
             // A follower with two supers gets its service from either of them.
-            self.uncommitted_services.retain(|node, service| state.needs_service(node, Some(service)));
+            self.services.uncommitted.retain(|node, service| state.needs_service(node, Some(service)));
             let join = |(node, service): (&NodeId, &Service)| {
                 let last = state.members.get(node)?.join(*node, now_ms);
                 Some(Command::Join(Join { service: Some(service.clone()), ..last }))
             };
-            self.uncommitted_services.iter().filter_map(join).take(MAX_JOINS).collect()
+            self.services.uncommitted.iter().filter_map(join).take(MAX_JOINS).collect()
         });
         if joins.is_empty() {
             return;
         }
 
-        self.is_committing_services = true;
+        self.services.is_committing = true;
         let group = self.group.clone();
         let results = self.results_tx.clone();
         self.spawn_until_drain("committing services", async move {
@@ -57,7 +66,7 @@ impl Supernode {
 
     /// Continues with the next services. If no join was accepted, the next settlement causes a retry.
     pub(super) fn handle_committed_services(&mut self, has_progress: bool) {
-        self.is_committing_services = false;
+        self.services.is_committing = false;
         if has_progress {
             self.commit_services();
         }

@@ -5,7 +5,7 @@ use kernel::round::walk::MessageResult;
 use kernel::{Command, NodeId, ProtocolVersion, ReportOutdated};
 use wire::message::{FromFollower, ToFollower};
 
-use super::Supernode;
+use super::{Supernode, elapsed_us};
 use crate::mailbox::{FollowerEvent, StreamId};
 use crate::metrics::PingOutcome;
 
@@ -14,14 +14,14 @@ impl Supernode {
         match event {
             FollowerEvent::Attach(attach) => self.handle_hello(attach),
             FollowerEvent::Detached { stream, node } => {
-                self.drop_hello(stream);
+                self.reception.drop_hello(stream);
                 if self.followers.handle_end(&node, stream) {
                     self.handle_detached(&node);
                 }
             }
             FollowerEvent::Message { stream, node, at, message } => {
-                let at_us = self.to_us(at);
-                self.oldest_message_us = Some(self.oldest_message_us.map_or(at_us, |oldest_us| oldest_us.min(at_us)));
+                let at_us = elapsed_us(self.started, at);
+                self.observer.note_message(at_us);
                 self.handle_message(node, stream, at_us, &message);
             }
         }
@@ -32,7 +32,7 @@ impl Supernode {
 
         let result = match message {
             FromFollower::Pong(pong) => {
-                let result = self.walk_of((pong.round, pong.term)).map(|walk| walk.receive_pong(&node, pong, at_us));
+                let result = self.observer.receive_pong(&node, pong, at_us);
                 if result == Some(MessageResult::Accepted) {
                     self.followers.record_pong(&node, self.group.now_ms(), at_us);
                 }
@@ -42,20 +42,19 @@ impl Supernode {
                 result
             }
             FromFollower::Ping(ping) => {
-                let round = (ping.round, ping.term);
-                let result = self.walk_of(round).map(|walk| walk.receive_ping(&node, round, ping.nonce, at_us));
+                let result = self.observer.receive_ping(&node, (ping.round, ping.term), ping.nonce, at_us);
                 if result == Some(MessageResult::Accepted) {
                     let _sent = self.followers.send(&node, ToFollower::Pong { nonce: ping.nonce });
                 }
                 result
             }
-            FromFollower::Return => self.newest_walk().map(|walk| walk.receive_return_request(&node)),
+            FromFollower::Return => self.observer.receive_return_request(&node),
             FromFollower::Alive => {
-                if self.followers.record_alive_check(&node, at_us, self.timing.interval_us / 8) {
+                if self.followers.record_alive_check(&node, at_us, self.observer.timing().interval_us / 8) {
                     let _sent = self.followers.send(&node, ToFollower::Alive);
                     None
                 } else {
-                    self.newest_walk().map(|walk| walk.receive_unsolicited(&node))
+                    self.observer.receive_unsolicited(&node)
                 }
             }
             FromFollower::Goodbye => {
@@ -63,13 +62,11 @@ impl Supernode {
                     self.handle_goodbye(node, stream);
                     None
                 } else {
-                    self.newest_walk().map(|walk| walk.receive_unsolicited(&node))
+                    self.observer.receive_unsolicited(&node)
                 }
             }
             // A second hello counts as malformed, because only the first message may be one.
-            FromFollower::Malformed(_) | FromFollower::Hello(_) => {
-                self.newest_walk().map(|walk| walk.receive_malformed(&node))
-            }
+            FromFollower::Malformed(_) | FromFollower::Hello(_) => self.observer.receive_malformed(&node),
         };
 
         if let Some(outcome) = result.and_then(ping_outcome) {
@@ -105,9 +102,9 @@ impl Supernode {
     /// Lets all supers know that a banned follower runs.
     pub(in crate::rounds) fn report_banned_hello(&self, node: NodeId) {
         // A follower that was banned because this super kept refusing it has never stopped.
-        let is_news = self
-            .group
-            .read(|state| state.should_log_banned_hello(&node) && self.refused_members.refusal(&node, state).is_none());
+        let is_news = self.group.read(|state| {
+            state.should_log_banned_hello(&node) && self.reception.refused_members.refusal(&node, state).is_none()
+        });
         if is_news {
             self.propose_detached("banned hello", node, Command::BannedHello(node));
         }

@@ -1,4 +1,4 @@
-//! Notifies the open walks and the metrics when the stream of a follower begins or ends.
+//! Notifies the observer and the metrics when the stream of a follower begins or ends.
 
 use kernel::NodeId;
 use kernel::members::HelloRejection;
@@ -17,20 +17,15 @@ impl Supernode {
     }
 
     pub(super) fn handle_detached(&mut self, node: &NodeId) {
-        self.uncommitted_services.remove(node);
+        self.services.uncommitted.remove(node);
         self.count_streams();
-        for open_walk in &mut self.walks {
-            open_walk.walk.detach(node);
-        }
+        self.observer.detach(node);
     }
 
     pub(in crate::rounds) fn handle_attached(&mut self, node: &NodeId) {
-        self.excused.remove(node);
-        self.refused_members.remove(node);
+        self.reception.refused_members.remove(node);
         self.count_streams();
-        for open_walk in &mut self.walks {
-            open_walk.walk.attach(node);
-        }
+        self.observer.attach(node);
     }
 
     fn count_streams(&self) {

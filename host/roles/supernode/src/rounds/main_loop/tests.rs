@@ -3,19 +3,20 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
+use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
 use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::Presence;
 use kernel::testing::{self, PolicyUpload};
-use kernel::{Digest, Join, Operation, ProtocolVersion, SettingChange, Settings};
+use kernel::{Digest, Join, Operation, ProtocolVersion, SettingChange, Settings, Term};
 use net::listen::Limits;
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use wire::message::{
-    FromFollower, GoodbyeAnswer, Hello, Intent, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind,
+    FromFollower, GoodbyeAnswer, Hello, Intent, Ping, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind,
     SlotPolicies, ToFollower, Welcome,
 };
 
@@ -432,7 +433,7 @@ async fn an_expelled_follower_is_disconnected_at_once_with_the_reason() {
 #[tokio::test]
 async fn a_full_super_refuses_further_followers_as_busy_and_lets_its_own_reconnect() {
     let (rig, mut supernode) = rig().await;
-    supernode.max_followers = 1;
+    supernode.reception.max_followers = 1;
     rig.run(supernode).await;
 
     let _first = rig.attach(1).await;
