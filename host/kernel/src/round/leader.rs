@@ -176,8 +176,11 @@ impl LeaderRounds {
         let round = self.rounds.front_mut().filter(|round| round.open.round == state.meta.settled.next())?;
         let mut awaited = state.meta.seats.iter().filter(|row| row.takes_part(&round.open));
         let all_arrived = awaited.all(|row| round.partials.contains_key(&row.seat));
-        let is_time = now_us >= round.deadline_us || all_arrived && now_us >= round.not_before_us;
-        if round.is_settling || !is_time {
+
+        // A super that is down must not stop the rounds, so the leader waits for its report only until the deadline.
+        let is_complete = all_arrived && now_us >= round.not_before_us;
+        let is_due = is_complete || now_us >= round.deadline_us;
+        if round.is_settling || !is_due {
             return None;
         }
 

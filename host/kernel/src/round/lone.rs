@@ -72,6 +72,7 @@ impl<'a> Lone<'a> {
             return has_lost_super || doubts_most_listed_members(state, report);
         }
 
+        // Any reply of a listed member shows that the link works. A silence needs evidence at each super that met it.
         let Some(checks) = report.checks.as_deref() else { return false };
         checks
             .failures(self.at)
@@ -92,7 +93,8 @@ impl<'a> Lone<'a> {
 fn was_working(state: &State, member: &Member) -> bool {
     let hot = &member.hot;
     let was_up = hot.last_up > RoundId(0) && hot.last_up.0.abs_diff(state.meta.trusted.0) <= RECENT_ANSWER_ROUNDS;
-    is_expected(state, member, 1) || was_up && !hot.standing.is_excluded()
+    let has_worked_lately = was_up && !hot.standing.is_excluded();
+    is_expected(state, member, 1) || has_worked_lately
 }
 
 /// Whether the supers doubt their links to most of the listed members that should pass.
@@ -174,6 +176,7 @@ impl LoneWatch {
         let since_us = earlier_us.unwrap_or_else(|| surroundings.now_us.saturating_sub(timing.timeout_us));
         self.silent_since_us = Some(since_us);
 
+        // A lost route is direct evidence. Validators that fell silent at the same time are the next best.
         if let Some(ip) = lone.address()
             && !(surroundings.has_route)(ip)
         {

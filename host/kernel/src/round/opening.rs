@@ -207,8 +207,11 @@ impl Availability {
             self.unsettled_reports.drain(..).partition(|(reported, _)| *reported <= round);
         self.unsettled_reports = later;
 
-        self.is_report_lost =
-            !row.reported && (self.is_report_lost || covered.iter().any(|(reported, _)| *reported == round));
+        // Only a report that is used ends the doubt. A round for which this super sent none is no evidence.
+        let has_sent_report = covered.iter().any(|(reported, _)| *reported == round);
+        self.is_report_lost = !row.reported && (self.is_report_lost || has_sent_report);
+
+        // The leader has not seen the lag in these reports, so the next one must repeat it.
         if !row.reported {
             covered.into_iter().for_each(|(_, lag_us)| self.note_lag(lag_us));
         }

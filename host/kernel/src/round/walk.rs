@@ -162,10 +162,10 @@ pub struct Walk {
     follows_cut: bool,
     spread_ms: u64,
     /// All pings in the order in which they are due. Pings before the index `next` were sent or skipped. The windows of
-    /// pings before the index `judged` are closed.
+    /// pings before the index `closed` are closed.
     schedule: Vec<ScheduledPing>,
     next: usize,
-    judged: usize,
+    closed: usize,
     /// For pings before this index, it is already decided whether control pings are needed.
     next_silence_check: usize,
     /// By nonce.
@@ -245,7 +245,7 @@ impl Walk {
             spread_ms: start.spread_ms,
             schedule,
             next: 0,
-            judged: 0,
+            closed: 0,
             next_silence_check: 0,
             controls: BTreeMap::new(),
             sent_controls: 0,
@@ -338,25 +338,35 @@ impl Walk {
             return;
         }
 
-        let void_lag_us = self.timing.void_lag_us();
-        let late_us = now_us.saturating_sub(self.due_us);
-        let stalled = late_us > void_lag_us;
         // A late tick shows that this super stalled, which must not count against the members.
+        let late_us = now_us.saturating_sub(self.due_us);
         self.handle_lag(now_us, late_us);
         self.close_windows(now_us);
 
-        let last_us = self.start_us.saturating_add(self.timing.span_us()).saturating_add(void_lag_us);
+        let has_stalled = late_us > self.timing.void_lag_us();
+        self.send_due_pings(now_us, has_stalled, pings);
+        self.send_control_pings(now_us, pings);
+
+        // A ping that was skipped may have no window to wait for.
+        self.close_windows(now_us);
+        self.due_us = self.next_us(now_us);
+    }
+
+    fn send_due_pings(&mut self, now_us: u64, has_stalled: bool, pings: &mut Vec<PingOut>) {
+        // The window of a later ping might end after the leader's deadline for the report.
+        let last_us = self.start_us.saturating_add(self.timing.span_us()).saturating_add(self.timing.void_lag_us());
+        let is_too_late = now_us >= last_us;
+
         let upcoming = self.schedule.get_mut(self.next..).unwrap_or_default();
         for ping in upcoming.iter_mut().take_while(|ping| self.start_us.saturating_add(ping.at_us) <= now_us) {
             let member = self.members.get(ping.position as usize);
-            let attached = member.is_some_and(|member| member.attached);
+            let has_stream = member.is_some_and(|member| member.attached);
             ping.sent_us = now_us;
-            ping.state = match attached {
-                // This ping is so late that its window might end after the leader's deadline for the report.
-                true if now_us >= last_us => PingState::Void,
+            ping.state = match has_stream {
+                true if is_too_late => PingState::Void,
                 true => PingState::Live,
                 // The member may have disconnected because this super was delayed.
-                false if stalled => PingState::Void,
+                false if has_stalled => PingState::Void,
                 false => PingState::Absent,
             };
 
@@ -365,17 +375,15 @@ impl Walk {
             {
                 pings.push(PingOut { node: *node, nonce: ping.nonce });
             }
+
+            // The answer of a member that usually answers shows that this super's link works.
             if ping.state != PingState::Void
                 && let Some(path) = member.and_then(|member| member.contact.witnessed_path())
             {
-                ping.attempt = Some(self.link.note_attempt(path, ping.position, now_us, attached));
+                ping.attempt = Some(self.link.note_attempt(path, ping.position, now_us, has_stream));
             }
             self.next += 1;
         }
-
-        self.send_control_pings(now_us, pings);
-        self.close_windows(now_us);
-        self.due_us = self.next_us(now_us);
     }
 
     /// When [`Walk::tick`] must be called next, µs; `None` when the walk is over.
@@ -385,7 +393,7 @@ impl Walk {
 
     /// The members whose pings a tick at `now_us` would count as missed.
     pub fn silent_members(&self, now_us: u64) -> impl Iterator<Item = &NodeId> {
-        let open = self.schedule.get(self.judged..self.next).unwrap_or_default().iter();
+        let open = self.schedule.get(self.closed..self.next).unwrap_or_default().iter();
         let ended = open.take_while(move |ping| ping.sent_us.saturating_add(self.timing.timeout_us) <= now_us);
         ended.filter(|ping| ping.state == PingState::Live).filter_map(|ping| self.queue.get(ping.position as usize))
     }
@@ -403,6 +411,8 @@ impl Walk {
             return;
         }
 
+        // The delay affects each ping whose window had not ended when it began. An answer stays valid, and so does an
+        // absence from before the delay.
         let since_us = now_us.saturating_sub(late_us);
         self.link.note_delay(since_us.saturating_sub(self.timing.timeout_us));
         for ping in self.schedule.get_mut(..self.next).unwrap_or_default().iter_mut().rev() {
@@ -419,7 +429,7 @@ impl Walk {
 
     /// Whether the last window has closed, so that the partial report can be sent.
     pub fn is_over(&self) -> bool {
-        self.judged == self.schedule.len()
+        self.closed == self.schedule.len()
     }
 
     /// Whether the partial report is built.
@@ -436,24 +446,25 @@ impl Walk {
     fn close_windows(&mut self, now_us: u64) {
         let timeout_us = self.timing.timeout_us;
         while let Some(ping) = self.oldest_open_ping().copied() {
-            if ping.state == PingState::Live && now_us < ping.sent_us.saturating_add(timeout_us)
-                || self.silence_due_us(&ping).is_some_and(|known_us| now_us < known_us)
-            {
+            // An absence has no window of its own, but waits for the witnesses that test the link at that moment.
+            let awaits_answer = ping.state == PingState::Live && now_us < ping.sent_us.saturating_add(timeout_us);
+            let awaits_witnesses = self.silence_due_us(&ping).is_some_and(|known_us| now_us < known_us);
+            if awaits_answer || awaits_witnesses {
                 break;
             }
 
-            if let Some(ping) = self.schedule.get_mut(self.judged)
+            if let Some(ping) = self.schedule.get_mut(self.closed)
                 && ping.state == PingState::Live
             {
                 ping.state = if ping.lost_stream { PingState::Absent } else { PingState::Missed };
             }
-            self.judged += 1;
+            self.closed += 1;
         }
     }
 
     /// The first ping that was sent or skipped, and whose window is not closed.
     fn oldest_open_ping(&self) -> Option<&ScheduledPing> {
-        self.schedule.get(self.judged..self.next)?.first()
+        self.schedule.get(self.closed..self.next)?.first()
     }
 
     fn next_us(&self, now_us: u64) -> u64 {

@@ -63,7 +63,8 @@ impl Walk {
                 return;
             }
             self.next_silence_check += 1;
-            if ping.state != PingState::Live && self.silence_due_us(&ping).is_none() {
+            let is_silent = ping.state == PingState::Live || self.silence_due_us(&ping).is_some();
+            if !is_silent {
                 continue;
             }
 
@@ -131,11 +132,14 @@ impl Walk {
         let Some((state, silence)) = states.min_by_key(|(state, _)| *state) else { return 0 };
 
         match state {
+            // Without a witness, nothing shows that this super could have reached the member.
             PathState::Untested if is_expected => fact::UNCONFIRMED,
             // The follower may have closed its stream during the cut, without a way to tell this super.
             PathState::Working | PathState::Untested if self.follows_cut => fact::LINK_DOUBTED,
             PathState::Working | PathState::Untested => 0,
             PathState::Lossy | PathState::MostlySilent | PathState::Silent => {
+                // Others on this path were silent too. If some path works, the doubt concerns only this member, and
+                // otherwise the whole round.
                 let answers =
                     |path| matches!(link.state_at(Silence { path, ..silence }), PathState::Working | PathState::Lossy);
                 let reaches_others = Path::FAMILIES.into_iter().any(answers);

@@ -59,6 +59,17 @@ pub struct Pong {
     pub address: String,
 }
 
+/// A pong, or a member's own ping.
+#[derive(Clone, Copy)]
+struct Answer {
+    round: RoundId,
+    term: Term,
+    nonce: u64,
+    /// When it was read from the socket, µs.
+    at_us: u64,
+    is_pong: bool,
+}
+
 impl Walk {
     /// Handles a pong that was read from the socket at `at_us`.
     pub fn receive_pong(&mut self, node: &NodeId, pong: &Pong, at_us: u64) -> MessageResult {
@@ -66,7 +77,8 @@ impl Walk {
             return self.receive_malformed(node);
         }
 
-        let result = self.receive_answer(node, (pong.round, pong.term), pong.nonce, at_us, true);
+        let Pong { round, term, nonce, .. } = *pong;
+        let result = self.receive_answer(node, Answer { round, term, nonce, at_us, is_pong: true });
         if result == MessageResult::Accepted
             && let Some(member) = self.member(node)
         {
@@ -82,11 +94,11 @@ impl Walk {
     pub fn receive_ping(
         &mut self,
         node: &NodeId,
-        round_term: (RoundId, Term),
+        (round, term): (RoundId, Term),
         nonce: u64,
         at_us: u64,
     ) -> MessageResult {
-        self.receive_answer(node, round_term, nonce, at_us, false)
+        self.receive_answer(node, Answer { round, term, nonce, at_us, is_pong: false })
     }
 
     /// Handles a valid message that nobody asked for and that has no effect.
@@ -114,80 +126,88 @@ impl Walk {
         if is_repeated { self.count_unsolicited(node, MessageResult::Dropped) } else { MessageResult::Noted }
     }
 
-    fn receive_answer(
-        &mut self,
-        node: &NodeId,
-        (round, term): (RoundId, Term),
-        nonce: u64,
-        at_us: u64,
-        is_pong: bool,
-    ) -> MessageResult {
-        if term < self.open.term {
+    fn receive_answer(&mut self, node: &NodeId, answer: Answer) -> MessageResult {
+        // An honest answer can be delayed for any time, and the nonces of earlier walks are no longer known.
+        if answer.term < self.open.term {
             return self.count_unsolicited(node, MessageResult::Dropped);
         }
-        if round < self.open.round {
+        if answer.round < self.open.round {
             return self.count_unsolicited(node, MessageResult::StaleNonce);
         }
 
-        let timeout_us = self.timing.timeout_us;
-        let is_current = (round, term) == (self.open.round, self.open.term);
-        let Some(member) = self.queue.binary_search(node).ok().and_then(|position| self.members.get_mut(position))
-        else {
+        // This super has sent no ping of a later round or term.
+        let is_of_this_walk = answer.round == self.open.round && answer.term == self.open.term;
+        if !is_of_this_walk {
             return self.count_unsolicited(node, MessageResult::UnknownNonce);
-        };
-
-        let index = member.pings.into_iter().flatten().find(|index| {
-            let ping = self.schedule.get(*index as usize);
-            ping.is_some_and(|m| m.nonce == nonce && m.state != PingState::Waiting)
-        });
-        let ping = match index {
-            Some(index) if is_current => self.schedule.get_mut(index as usize),
-            Some(_) | None => None,
-        };
-        let Some(ping) = ping else {
-            // A follower cannot tell a control from a ping, so no answer to one is out of turn.
-            return match is_current.then(|| self.note_control_answer(node, nonce, at_us)).flatten() {
-                Some(true) => MessageResult::Noted,
-                Some(false) => self.count_unsolicited(node, MessageResult::Dropped),
-                None => self.count_unsolicited(node, MessageResult::UnknownNonce),
-            };
-        };
-        // The member knows the nonce, so the ping has reached it before its stream was lost.
-        if ping.state == PingState::Absent {
-            return self.count_unsolicited(node, MessageResult::Dropped);
         }
 
+        let result = match self.sent_ping(node, answer.nonce) {
+            Some(index) => self.answer_ping(index, answer),
+            // A follower cannot tell a control from a ping, so an answer to one is as welcome.
+            None => match self.note_control_answer(node, answer.nonce, answer.at_us) {
+                Some(true) => MessageResult::Noted,
+                Some(false) => MessageResult::Dropped,
+                None => MessageResult::UnknownNonce,
+            },
+        };
+
+        // Only the first answer to a ping was asked for. All others count towards the limit, even if they add no fact.
+        let was_asked_for = matches!(result, MessageResult::Accepted | MessageResult::Late | MessageResult::Noted);
+        if was_asked_for { result } else { self.count_unsolicited(node, result) }
+    }
+
+    /// The index in the schedule of the member's ping with this nonce, if its time has come.
+    fn sent_ping(&self, node: &NodeId, nonce: u64) -> Option<usize> {
+        let member = self.members.get(self.queue.binary_search(node).ok()?)?;
+        let has_nonce = |index: &usize| {
+            self.schedule.get(*index).is_some_and(|ping| ping.nonce == nonce && ping.state != PingState::Waiting)
+        };
+        member.pings.into_iter().flatten().map(|index| index as usize).find(has_nonce)
+    }
+
+    /// Decides what an answer with the right nonce counts for.
+    fn answer_ping(&mut self, index: usize, answer: Answer) -> MessageResult {
+        let Some(ping) = self.schedule.get_mut(index) else { return MessageResult::Dropped };
+        let Some(member) = self.members.get_mut(ping.position as usize) else { return MessageResult::Dropped };
+
+        // The member knows the nonce, so the ping has reached it before its stream was lost.
+        if ping.state == PingState::Absent {
+            return MessageResult::Dropped;
+        }
+
+        // Even a late answer says something about this super's link.
         if let Some(attempt) = ping.attempt {
-            self.link.note_answer(attempt, at_us);
+            self.link.note_answer(attempt, answer.at_us);
             if let Some(last_rtt_us) = member.contact.last_rtt_us {
                 self.link.note_alive(attempt.path(), ping.position, last_rtt_us.into());
             }
         }
 
-        if at_us > ping.sent_us.saturating_add(timeout_us) {
-            match ping.state {
-                // The late answer is not the member's fault, so it adds no fact. It still counts as unsolicited, so
-                // that a member cannot repeat it without limit.
-                PingState::Void => return self.count_unsolicited(node, MessageResult::Dropped),
+        let is_late = answer.at_us > ping.sent_us.saturating_add(self.timing.timeout_us);
+        if is_late {
+            return match ping.state {
+                // This super was delayed, so the late answer is not the member's fault.
+                PingState::Void => MessageResult::Dropped,
                 PingState::Live | PingState::Missed if !ping.late => {
                     ping.late = true;
-                    return MessageResult::Late;
+                    MessageResult::Late
                 }
-                PingState::Live | PingState::Missed | PingState::Answered | PingState::Waiting | PingState::Absent => {}
-            }
-            return self.count_unsolicited(node, MessageResult::StaleNonce);
+                PingState::Live | PingState::Missed | PingState::Answered | PingState::Waiting | PingState::Absent => {
+                    MessageResult::StaleNonce
+                }
+            };
         }
 
-        // A void ping that was never sent has no answer, because nobody knows its nonce. A ping that became void after
-        // it was sent counts if it is answered in time.
-        let received = if is_pong { &mut ping.got_pong } else { &mut ping.got_ping };
-        if core::mem::replace(received, true) {
-            return self.count_unsolicited(node, MessageResult::StaleNonce);
+        // A member may answer with one pong and with one ping of its own.
+        let has_answered = if answer.is_pong { &mut ping.got_pong } else { &mut ping.got_ping };
+        if core::mem::replace(has_answered, true) {
+            return MessageResult::StaleNonce;
         }
 
+        // An answer in time also counts for a ping that has become void, because that can only help the member.
         ping.state = PingState::Answered;
-        if is_pong {
-            let rtt_us = at_us.saturating_sub(ping.sent_us).clamp(1, u64::from(u32::MAX)) as u32;
+        if answer.is_pong {
+            let rtt_us = answer.at_us.saturating_sub(ping.sent_us).clamp(1, u64::from(u32::MAX)) as u32;
             member.rtt_us = if member.rtt_us == 0 { rtt_us } else { member.rtt_us.min(rtt_us) };
         }
 

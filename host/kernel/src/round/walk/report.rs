@@ -58,13 +58,17 @@ impl Walk {
                 PingState::Void | PingState::Waiting | PingState::Live => partial.void.set(position),
             }
 
+            // The facts let the merge tell why a member was silent, and whether this super may be the cause.
             let late = if late { fact::LATE } else { 0 };
             let rejected = if member.refused && result == PingState::Void { fact::REJECTED } else { 0 };
             let facts = member.facts | late | rejected | self.doubt_silence(member, result, &link, &mut doubts);
-            self.carry.had_cut |= result == PingState::Missed && facts & fact::UNCONFIRMED != 0;
             if facts != 0 {
                 partial.facts.push(Indexed { index: at, value: facts });
             }
+
+            // During a cut, followers may close their streams unnoticed. The next walk must allow for that.
+            let is_unconfirmed = facts & fact::UNCONFIRMED != 0;
+            self.carry.had_cut |= result == PingState::Missed && is_unconfirmed;
 
             partial.rtt.push(if member.rtt_us == 0 { 0 } else { rtt_code(member.rtt_us) });
             if member.data != 0 {

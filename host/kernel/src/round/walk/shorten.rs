@@ -42,7 +42,7 @@ impl Walk {
 
         let timeout_us = self.timing.timeout_us.min(to.timeout_us.max(SHORTENED_TIMEOUT_US));
         if timeout_us < self.timing.timeout_us {
-            // Members that were already pinged may use the old, longer time to answer, so their pings cannot be judged.
+            // Members that were already pinged may use the old, longer time to answer, so their pings cannot count.
             let sent = self.schedule.get_mut(..self.next).unwrap_or_default();
             sent.iter_mut().filter(|ping| ping.state == PingState::Live).for_each(|ping| ping.state = PingState::Void);
         }
