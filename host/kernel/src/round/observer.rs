@@ -19,6 +19,7 @@
 
 mod machine;
 mod messages;
+mod turns;
 mod walks;
 
 use alloc::boxed::Box;
@@ -26,6 +27,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 
 pub use machine::{Machine, RoundChecks};
+use turns::Turns;
 use walks::OpenWalk;
 
 use super::link::Doubts;
@@ -104,6 +106,7 @@ pub struct Observer<C> {
     /// The value of [`Machine::rejected_handshakes`] at the last report.
     rejected_handshakes: u64,
     lone_watch: LoneWatch,
+    turns: Turns,
 
     /// How late the driver woke up the last time, µs.
     lag_us: u64,
@@ -130,6 +133,7 @@ impl<C: RoundChecks> Observer<C> {
             excused: BTreeMap::new(),
             rejected_handshakes,
             lone_watch: LoneWatch::default(),
+            turns: Turns::default(),
             lag_us: 0,
             oldest_message_us: None,
         };

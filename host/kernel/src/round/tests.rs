@@ -75,6 +75,8 @@ struct Sim {
     /// When each pong arrives, the seat of its super, and its sender.
     pongs: Vec<(u64, usize, NodeId, Pong)>,
     rounds: Vec<RoundRecord>,
+    /// The facts of each settled round, by position.
+    facts: Vec<Vec<u16>>,
     moves: Vec<Move>,
     /// When each round was first opened.
     opened: BTreeMap<RoundId, u64>,
@@ -96,6 +98,7 @@ impl Sim {
             followers: BTreeMap::new(),
             pongs: Vec::new(),
             rounds: Vec::new(),
+            facts: Vec::new(),
             moves: Vec::new(),
             opened: BTreeMap::new(),
             cut: None,
@@ -321,6 +324,7 @@ impl Sim {
                 }
                 LeaderStep::Settle(merge_input) => {
                     let settle = self.decide(&merge_input);
+                    self.facts.push(settle.report.facts.clone());
                     let reply = self.apply(Command::Settle(Box::new(settle)));
                     assert_eq!(reply, Reply::Settled { round: merge_input.open.round });
                 }
@@ -383,6 +387,7 @@ impl Sim {
 mod cuts;
 mod lone_follower;
 mod machine;
+mod turns;
 use cuts::Cut;
 use machine::{NoChecks, SimulatedMachine};
 

@@ -62,7 +62,7 @@ pub use start::{Carry, Contact, Timing, WalkStart, contacts, holdings_digest_aft
 
 use super::draw::{self, PlannedPing};
 use super::link::{AttemptId, Doubts, LinkTest};
-use super::{Bits, OpenRound};
+use super::{Bits, OpenRound, fact};
 use crate::{Digest, NodeId, Seat};
 
 /// A ping to send now.
@@ -227,6 +227,11 @@ impl Walk {
         for node in &start.carry.return_requests {
             if let Ok(position) = queue.binary_search(node) {
                 returns.set(position);
+            }
+        }
+        for position in start.carry.out_of_turn.iter().filter_map(|node| queue.binary_search(node).ok()) {
+            if let Some(member) = members.get_mut(position) {
+                member.facts |= fact::OUT_OF_TURN;
             }
         }
 

@@ -76,7 +76,7 @@ static STANDARD: [Docs; 9] = [
                 default_max_ms: Some(3_600_000),
                 ..key("ban_rounds", "60", "length of a ban, rounds; without it, 60 rounds but at most an hour")
             },
-            key("out_of_turn", "true", "whether a round with an answer that belongs to no ping counts as a miss"),
+            key("out_of_turn", "true", "whether a round with a ping or pong out of turn counts as a miss"),
         ],
     },
     Docs {

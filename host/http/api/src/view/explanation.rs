@@ -356,7 +356,7 @@ pub struct Paragraph {
 pub struct Advice {
     /// The cause, which stays the same in later releases: `no_connection`, `no_answer`, `late_answer`, `failed_check`,
     /// `invalid_messages`, `silent`, `unjudged`, `unchecked`, `outdated`, `left`, `refused`, `policy`, `operator`,
-    /// `recovering`, `banned`, `probation`, `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`,
+    /// `out_of_turn`, `recovering`, `banned`, `probation`, `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`,
     /// `earlier_ban` or `payout_address`. For a listed member also `dropped`, `checks_off`, `unclaimed` and `verify`.
     pub cause: Cow<'static, str>,
     /// Whole sentences, without the command. Their wording may change.

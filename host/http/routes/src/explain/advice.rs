@@ -7,14 +7,17 @@ use api::view::explanation::{Advice, Explanation};
 use api::view::{Cause, CauseKind};
 use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
-use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
+use kernel::round::{Presence, fact};
 
 use super::sentences::{enumerate, label};
 use super::{Background, checks, listed};
 
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;
+
+const OUT_OF_TURN: &str = "The node sends pings or pongs that no super has asked for. Change its program, so that it \
+    answers each ping once, with that ping's round, term and nonce. As a keep-alive, it can send an empty frame.";
 
 /// `command` is what follows the name of the program.
 pub(super) fn step(cause: &'static str, text: impl Into<String>, command: Option<String>) -> Advice {
@@ -107,6 +110,9 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let was_up_at_cause = at_cause.is_some_and(|grounds| grounds.presence == Presence::Up);
     let earlier_fault = if has_served { None } else { at_cause.and_then(CauseKind::of_miss) };
 
+    let facts_at_cause = at_cause.filter(|_| is_bad).map_or(0, |grounds| grounds.facts);
+    let is_out_of_turn = (background.facts | facts_at_cause) & fact::OUT_OF_TURN != 0;
+
     if background.is_outdated {
         let text = "The cluster does not accept the node's protocol version. Update it.";
         return Some(step("outdated", text, in_folder("doctor")));
@@ -133,6 +139,7 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
             in_folder("run"),
         ),
         Some(fault) => repair(fault, background),
+        None if is_out_of_turn => step("out_of_turn", OUT_OF_TURN, None),
         None if was_up_at_cause && incident.is_some_and(|incident| !incident.by_operator) => {
             let text = "The node was up, so the ban policy had another reason. Compare it with the network's rules.";
             linked(step("policy", text, None), "policies")

@@ -27,7 +27,7 @@ const TWO_UPTIMES: &str = "That figure covers all those days, including bans and
 const FACTS: [(u16, &str); 7] = [
     (fact::LATE, "An answer arrived too late."),
     (fact::STALE_NONCE, "It answered a ping of an earlier round, or answered twice."),
-    (fact::OUT_OF_TURN, "It sent an answer that belongs to no ping."),
+    (fact::OUT_OF_TURN, "It sent a ping or a pong out of turn: without a valid nonce, or again after its turn."),
     (fact::MALFORMED, "It sent an invalid message."),
     (fact::FLOOD, "It sent too many messages, so its connection was closed."),
     (fact::REJECTED, "A super had rejected it, because of load or a limit of the cluster. That gives no strike."),

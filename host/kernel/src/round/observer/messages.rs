@@ -17,6 +17,7 @@ impl<C: RoundChecks> Observer<C> {
 
     /// Notes that a member's newest stream has ended.
     pub fn detach(&mut self, node: &NodeId) {
+        self.turns.forget(node);
         self.open_walks().for_each(|walk| walk.detach(node));
     }
 
@@ -51,6 +52,9 @@ impl<C: RoundChecks> Observer<C> {
 
     /// Handles a pong that was read from the socket at `at_us`.
     pub fn receive_pong(&mut self, node: &NodeId, pong: &Pong, at_us: u64) -> Option<MessageResult> {
+        if self.turns.note_answer(node, pong.term, pong.nonce, at_us, self.timing.timeout_us) {
+            return Some(self.newest_walk()?.receive_out_of_turn(node));
+        }
         Some(self.walk_of((pong.round, pong.term))?.receive_pong(node, pong, at_us))
     }
 
@@ -58,11 +62,14 @@ impl<C: RoundChecks> Observer<C> {
     pub fn receive_ping(
         &mut self,
         node: &NodeId,
-        round: (RoundId, Term),
+        (round, term): (RoundId, Term),
         nonce: u64,
         at_us: u64,
     ) -> Option<MessageResult> {
-        Some(self.walk_of(round)?.receive_ping(node, round, nonce, at_us))
+        if self.turns.note_answer(node, term, nonce, at_us, self.timing.timeout_us) {
+            return Some(self.newest_walk()?.receive_out_of_turn(node));
+        }
+        Some(self.walk_of((round, term))?.receive_ping(node, (round, term), nonce, at_us))
     }
 
     pub fn receive_return_request(&mut self, node: &NodeId) -> Option<MessageResult> {

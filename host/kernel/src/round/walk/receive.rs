@@ -17,10 +17,10 @@ crate::named_enum! {
         Noted = "noted",
         /// It answers a ping, but only after the window of that ping.
         Late = "late",
-        /// It answers a ping of an earlier round, or repeats an answer.
+        /// It answers a ping of an earlier round, or repeats an answer within its turn.
         StaleNonce = "stale_nonce",
-        /// Its nonce belongs to no scheduled ping of this member and round.
-        UnknownNonce = "out_of_turn",
+        /// It answers no ping, or repeats an answer after the turn has ended.
+        OutOfTurn = "out_of_turn",
         /// It cannot be decoded, or it contains an invalid address.
         Malformed = "malformed",
         /// It has no effect. For example, it belongs to an earlier term or a void ping, or its sender is not in the queue.
@@ -34,7 +34,7 @@ impl MessageResult {
     const fn fact(self) -> u16 {
         match self {
             Self::StaleNonce => fact::STALE_NONCE,
-            Self::UnknownNonce => fact::OUT_OF_TURN,
+            Self::OutOfTurn => fact::OUT_OF_TURN,
             Self::Malformed => fact::MALFORMED,
             // The report contains a late answer only if the member missed the ping: see `combine_pings`.
             Self::Accepted | Self::Noted | Self::Late | Self::Dropped | Self::Flood => 0,
@@ -106,6 +106,11 @@ impl Walk {
         self.count_unsolicited(node, MessageResult::Dropped)
     }
 
+    /// Handles an answer that the caller knows to be out of turn.
+    pub fn receive_out_of_turn(&mut self, node: &NodeId) -> MessageResult {
+        self.count_unsolicited(node, MessageResult::OutOfTurn)
+    }
+
     /// Handles a message that cannot be decoded.
     pub fn receive_malformed(&mut self, node: &NodeId) -> MessageResult {
         self.count_unsolicited(node, MessageResult::Malformed)
@@ -138,7 +143,7 @@ impl Walk {
         // This super has sent no ping of a later round or term.
         let is_of_this_walk = answer.round == self.open.round && answer.term == self.open.term;
         if !is_of_this_walk {
-            return self.count_unsolicited(node, MessageResult::UnknownNonce);
+            return self.count_unsolicited(node, MessageResult::OutOfTurn);
         }
 
         let result = match self.sent_ping(node, answer.nonce) {
@@ -147,7 +152,7 @@ impl Walk {
             None => match self.note_control_answer(node, answer.nonce, answer.at_us) {
                 Some(true) => MessageResult::Noted,
                 Some(false) => MessageResult::Dropped,
-                None => MessageResult::UnknownNonce,
+                None => MessageResult::OutOfTurn,
             },
         };
 
@@ -224,6 +229,11 @@ impl Walk {
             *unsolicited = unsolicited.saturating_add(1);
             return if *unsolicited > UNSOLICITED_MESSAGES { MessageResult::Flood } else { MessageResult::Dropped };
         };
+
+        // A small network is walked long before its round ends. A follower must not be free to send in the remaining time.
+        if self.is_reported && result == MessageResult::OutOfTurn {
+            self.carry.out_of_turn.insert(*node);
+        }
 
         member.unsolicited = member.unsolicited.saturating_add(1);
         member.facts |= result.fact();

@@ -89,6 +89,8 @@ pub struct WalkStart {
 pub struct Carry {
     /// Members that asked to return from a suspension.
     pub return_requests: BTreeSet<NodeId>,
+    /// Members that answered out of turn.
+    pub out_of_turn: BTreeSet<NodeId>,
     /// Handshakes refused because of load.
     pub refused: u32,
     /// Whether a ping was missed while no address family worked.

@@ -200,9 +200,9 @@ fn messages_that_match_no_ping_are_facts_or_dropped() {
     for (pong, result) in [
         (pong_of(5, 1), MessageResult::Dropped),
         (pong_of(4, 2), MessageResult::StaleNonce),
-        (pong_of(6, 2), MessageResult::UnknownNonce),
-        (pong_of(5, 3), MessageResult::UnknownNonce),
-        (pong(ping.nonce ^ 1), MessageResult::UnknownNonce),
+        (pong_of(6, 2), MessageResult::OutOfTurn),
+        (pong_of(5, 3), MessageResult::OutOfTurn),
+        (pong(ping.nonce ^ 1), MessageResult::OutOfTurn),
         (Pong { address: "\u{7f}".into(), ..pong(ping.nonce) }, MessageResult::Malformed),
     ] {
         assert_eq!(walk.receive_pong(&ping.node, &pong, sent_us + 1), result, "{pong:?}");
@@ -211,7 +211,7 @@ fn messages_that_match_no_ping_are_facts_or_dropped() {
     let other = if ping.node == node { NodeId([1; 32]) } else { node };
     assert_eq!(
         walk.receive_pong(&other, &pong(ping.nonce), sent_us + 1),
-        MessageResult::UnknownNonce,
+        MessageResult::OutOfTurn,
         "the nonce of another member"
     );
 

@@ -116,7 +116,7 @@ fn ping_outcome(result: MessageResult) -> Option<PingOutcome> {
         MessageResult::Accepted => Some(PingOutcome::Kept),
         MessageResult::Late => Some(PingOutcome::Late),
         MessageResult::StaleNonce => Some(PingOutcome::StaleNonce),
-        MessageResult::UnknownNonce | MessageResult::Flood => Some(PingOutcome::OutOfTurn),
+        MessageResult::OutOfTurn | MessageResult::Flood => Some(PingOutcome::OutOfTurn),
         MessageResult::Malformed => Some(PingOutcome::Malformed),
         MessageResult::Noted | MessageResult::Dropped => None,
     }
