@@ -270,13 +270,15 @@ impl State {
     /// Whether the slot refers to a policy. A signing policy is also in use while an open batch refers to it.
     pub(crate) fn uses_policy(&self, slot: Slot, policy: &Digest) -> bool {
         let row = &self.slot(slot).row;
-        let judges_batch =
-            || slot == Slot::Signing && self.record_index.pending.iter().any(|batch| self.judges(*batch, policy));
-        row.policies().any(|used| used == *policy) || judges_batch()
+        let has_open_batch = || {
+            slot == Slot::Signing
+                && self.record_index.pending.iter().any(|batch| self.is_policy_of_batch(*batch, policy))
+        };
+        row.policies().any(|used| used == *policy) || has_open_batch()
     }
 
-    /// Whether a batch is judged by the policy.
-    fn judges(&self, batch: u64, policy: &Digest) -> bool {
+    /// Whether the policy evaluates a batch.
+    fn is_policy_of_batch(&self, batch: u64, policy: &Digest) -> bool {
         self.batches.get(&batch).is_some_and(|batch| batch.policy == *policy)
     }
 

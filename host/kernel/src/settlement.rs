@@ -4,7 +4,7 @@ pub mod ban;
 pub mod exceptions;
 pub mod grounds;
 pub mod guardrails;
-pub mod judge;
 mod pay;
 pub mod pay_flow;
 pub mod settle;
+pub mod standings;

@@ -113,8 +113,8 @@ impl Options {
 
         let mut fault = None;
         let (exchange, conclusion) = Exchange::deciding(visit, |replies| {
-            let judged = finish_call("judge", exchange::judge(&check.policy, &config, replies), seed);
-            judged.unwrap_or_else(|failure| {
+            let graded = finish_call("judge", exchange::grade(&check.policy, &config, replies), seed);
+            graded.unwrap_or_else(|failure| {
                 fault = Some(failure);
                 Vec::new()
             })

@@ -20,6 +20,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("node::records::directory_cache", "net::directory_cache"),
     ("node::records::record_server", "validator::record_server"),
     ("node::records::signer", "validator::signer"),
+    ("node::records::signer::judge", "validator::signer::evaluate"),
     ("node::records::super_streams", "validator::super_streams"),
     ("node::rest", "rest"),
     ("node::rest", "routes"),
@@ -50,6 +51,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("supernode::routes", "routes"),
     ("supernode::routes::backup", "routes::cluster::backup"),
     ("supernode::routes::payouts", "routes::points::payouts"),
+    ("validator::signer::judge", "validator::signer::evaluate"),
 ];
 
 /// Adds a directive for each module that the filter names by an alias.
@@ -105,7 +107,7 @@ mod tests {
     #[test]
     fn the_longest_target_applies_in_any_order() {
         for filter in ["node=debug,node::records=error", "node::records=error,node=debug"] {
-            for module in ["records::sync", "supernode::records::hub", "validator::signer::judge"] {
+            for module in ["records::sync", "supernode::records::hub", "validator::signer::evaluate"] {
                 assert!(!logs(filter, module, Level::WARN) && logs(filter, module, Level::ERROR), "{filter} {module}");
             }
             assert!(logs(filter, "validator::statements", Level::DEBUG), "{filter}");

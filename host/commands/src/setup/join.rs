@@ -170,7 +170,7 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
         let key = NodeKey::load(&config.key_file).map_err(anyhow::Error::new)?.id();
         note(&format!("its page on a super: {}", node_page(url, &key.to_string())));
     }
-    if let Some(warning) = machine::judge_link(&config, &key, &mut client, &description).await {
+    if let Some(warning) = machine::assess_link(&config, &key, &mut client, &description).await {
         note(&format!("warning: {warning}"));
     }
 

@@ -65,23 +65,23 @@ pub fn listen_ip(seen: IpAddr) -> IpAddr {
 }
 
 /// Why the link to a super that has answered will not do for a new node, and what helps.
-pub(crate) async fn judge_link(
+pub(crate) async fn assess_link(
     config: &Config,
     key: &NodeKey,
     client: &mut SetupClient,
     description: &Description,
 ) -> Option<String> {
     match config.role {
-        Role::Super => judge_round_trip(config, client, description).await,
+        Role::Super => assess_round_trip(config, client, description).await,
         Role::Follower if description.requires_declared_port => {
             let to = config.supers.iter().find(|to| to.key == Some(client.key))?;
-            judge_source_port(key, to).await
+            assess_source_port(key, to).await
         }
         Role::Follower | Role::Validator | Role::Bootstrap => None,
     }
 }
 
-async fn judge_round_trip(config: &Config, client: &mut SetupClient, description: &Description) -> Option<String> {
+async fn assess_round_trip(config: &Config, client: &mut SetupClient, description: &Description) -> Option<String> {
     // The first answer also waited for the connection.
     let round_trip = client.describe(None).await.ok()?.round_trip?.min(description.round_trip?);
     let needed = Timing::from_heartbeat(Duration::from_millis(config.heartbeat_ms)).heartbeat_needed_for(round_trip)?;
@@ -94,7 +94,7 @@ async fn judge_round_trip(config: &Config, client: &mut SetupClient, description
     ))
 }
 
-async fn judge_source_port(key: &NodeKey, to: &PeerAddress) -> Option<String> {
+async fn assess_source_port(key: &NodeKey, to: &PeerAddress) -> Option<String> {
     let port = free_port().ok()?;
     let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), to, port).await.ok()?;
     let seen = client.describe(None).await.ok()?.seen_as.port();

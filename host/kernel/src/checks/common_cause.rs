@@ -187,7 +187,7 @@ impl<'a> Evidence<'a> {
         data.failure.is_none_or(|failure| !failure.is_own) && (has_passed_before(member) || !self.knows_passes)
     }
 
-    /// Whether the member at a position, which has failed, sent any super a reply that the component could judge.
+    /// Whether the member at a position, which has failed, sent any super a reply that the component could grade.
     pub(crate) fn has_reply(&self, at: usize) -> bool {
         self.checks.failures(at).any(|(_, result)| result.verdict.is_by_component())
     }

@@ -166,9 +166,10 @@ pub fn prepare(check: &dyn Policy, config: &str, now_ms: u64, seeds: &[Seed]) ->
     Evaluation { result, fuel: run.fuel, log: run.log }
 }
 
-/// Calls `judge` once, with at most [`BATCH_CHECKS`] replies and [`BATCH_BYTES`], and checks the verdicts.
-pub fn judge(check: &dyn Policy, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
-    let run = check.judge_replies(config, replies);
+/// Calls the component's export `judge` once, with at most [`BATCH_CHECKS`] replies and [`BATCH_BYTES`], and
+/// checks the verdicts.
+pub fn grade(check: &dyn Policy, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+    let run = check.grade_replies(config, replies);
     let result = run.result.and_then(|verdicts| {
         check_count("verdicts", verdicts.len(), replies.len())?;
         verdicts.iter().try_for_each(|verdict| check_reason(verdict.reason, check.description()))?;
@@ -179,7 +180,7 @@ pub fn judge(check: &dyn Policy, config: &str, replies: &[Reply]) -> Evaluation<
 
 /// The verdicts on a batch of replies.
 #[derive(Clone, Debug, Default)]
-pub struct Judged {
+pub struct Grades {
     /// One for each reply.
     pub verdicts: Vec<Verdict>,
     /// The first fault that a single reply caused.
@@ -187,31 +188,31 @@ pub struct Judged {
     pub log: Vec<LogLine>,
 }
 
-/// Like [`judge`], but after a fault it judges each reply alone, so that one member's reply cannot void the checks of
+/// Like [`grade`], but after a fault it grades each reply alone, so that one member's reply cannot void the checks of
 /// others. It stops repeating when `has_time` returns false.
-pub fn judge_each(check: &dyn Policy, config: &str, replies: &[Reply], mut has_time: impl FnMut() -> bool) -> Judged {
-    let run = judge(check, config, replies);
-    let mut judged = Judged { log: run.log, ..Judged::default() };
+pub fn grade_each(check: &dyn Policy, config: &str, replies: &[Reply], mut has_time: impl FnMut() -> bool) -> Grades {
+    let run = grade(check, config, replies);
+    let mut graded = Grades { log: run.log, ..Grades::default() };
     let batch_fault = match run.result {
-        Ok(verdicts) => return Judged { verdicts, ..judged },
+        Ok(verdicts) => return Grades { verdicts, ..graded },
         Err(fault) => fault,
     };
 
     for reply in replies.chunks(1) {
         let result = match replies.len() {
             1 => Err(batch_fault.clone()),
-            _ if has_time() => judge(check, config, reply).result,
+            _ if has_time() => grade(check, config, reply).result,
             _ => Ok(Vec::from([HostReason::Busy.into()])),
         };
         match result {
-            Ok(verdicts) => judged.verdicts.extend(verdicts),
+            Ok(verdicts) => graded.verdicts.extend(verdicts),
             Err(fault) => {
-                judged.verdicts.push(HostReason::Fault.into());
-                judged.fault.get_or_insert(fault);
+                graded.verdicts.push(HostReason::Fault.into());
+                graded.fault.get_or_insert(fault);
             }
         }
     }
-    judged
+    graded
 }
 
 /// Voids the failures among the `verdicts` on these replies that pass if the clock is moved by one of `offsets_ms`.
@@ -236,7 +237,7 @@ pub fn void_failures_by_clock(
             return;
         }
 
-        for (verdict, again) in failed.into_iter().zip(judge(check, config, &replies).result.unwrap_or_default()) {
+        for (verdict, again) in failed.into_iter().zip(grade(check, config, &replies).result.unwrap_or_default()) {
             if again.outcome == CheckOutcome::Passed {
                 *verdict = HostReason::TimeJumped.into();
             }

@@ -88,7 +88,7 @@ impl Finding {
         Self::Passed(ip)
     }
 
-    /// Whether the component could judge a reply of the service.
+    /// Whether the component could grade a reply of the service.
     pub(super) fn has_reply(self) -> bool {
         match self {
             Self::Passed(_) => true,

@@ -309,15 +309,15 @@ impl CheckReport {
 
     fn is_mostly_faults(&self) -> bool {
         let mut faults = 0_usize;
-        let mut judged = 0_usize;
+        let mut graded = 0_usize;
         for result in self.seats.iter().flat_map(|(_, columns)| columns.results()) {
             match HostReason::from_code(result.verdict.reason) {
                 Some(HostReason::Fault) => faults += 1,
                 Some(_) => {}
-                None => judged += 1,
+                None => graded += 1,
             }
         }
-        faults > judged
+        faults > graded
     }
 
     pub(crate) fn is_well_formed(&self, len: usize) -> bool {

@@ -18,7 +18,7 @@ crate::named_enum! {
         Failed = "failed",
         #[n(1)]
         Passed = "passed",
-        /// The check is void, or the component could not judge the reply.
+        /// The check is void, or the component could not grade the reply.
         #[default]
         #[n(2)]
         Unknown = "unknown",
@@ -62,7 +62,7 @@ impl From<CheckOutcome> for Presence {
     }
 }
 
-/// The judgement on one check, by the component or by the host.
+/// The verdict on one check, by the component or by the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Verdict {
     #[n(0)]
@@ -90,7 +90,7 @@ impl Verdict {
             .replace("{micros}", &duration(value))
     }
 
-    /// Whether the component has judged a reply. Otherwise the host has ended the check.
+    /// Whether the component has graded a reply. Otherwise the host has ended the check.
     pub fn is_by_component(&self) -> bool {
         HostReason::from_code(self.reason).is_none()
     }

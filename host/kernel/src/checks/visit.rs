@@ -115,7 +115,7 @@ pub struct Redirect {
     pub url: String,
 }
 
-/// What a check got at all addresses, before the component has judged it.
+/// What a check got at all addresses, before the component has graded it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Visit {
     /// Ascending by address.
@@ -164,7 +164,7 @@ impl Visit {
         self.replies().map(Reply::bytes).sum()
     }
 
-    /// Whether the component has anything to judge.
+    /// Whether the component has anything to grade.
     pub fn has_reply(&self) -> bool {
         self.replies().next().is_some()
     }
@@ -175,8 +175,8 @@ impl Visit {
     }
 
     /// Like [`conclude`], for one visit.
-    pub fn conclude(self, judge: impl FnMut(&[Reply]) -> Vec<Verdict>) -> Conclusion {
-        conclude([self].into(), judge).pop().unwrap_or_default()
+    pub fn conclude(self, grade: impl FnMut(&[Reply]) -> Vec<Verdict>) -> Conclusion {
+        conclude([self].into(), grade).pop().unwrap_or_default()
     }
 
     /// `verdicts` has the component's verdict for each reply.
@@ -226,8 +226,8 @@ impl Attempt {
     }
 }
 
-/// The conclusion of each visit. `judge` gets their replies in batches that a component accepts.
-pub fn conclude(mut visits: Vec<Visit>, mut judge: impl FnMut(&[Reply]) -> Vec<Verdict>) -> Vec<Conclusion> {
+/// The conclusion of each visit. `grade` gets their replies in batches that a component accepts.
+pub fn conclude(mut visits: Vec<Visit>, mut grade: impl FnMut(&[Reply]) -> Vec<Verdict>) -> Vec<Conclusion> {
     let attempts = visits.iter_mut().flat_map(|visit| &mut visit.attempts);
     let mut replies = attempts.flat_map(|attempt| &mut attempt.replies).flatten().map(core::mem::take).peekable();
 
@@ -242,9 +242,9 @@ pub fn conclude(mut visits: Vec<Visit>, mut judge: impl FnMut(&[Reply]) -> Vec<V
             batch.push(reply);
         }
 
-        let mut judged = judge(&batch);
-        judged.resize(batch.len(), HostReason::Fault.into());
-        verdicts.append(&mut judged);
+        let mut graded = grade(&batch);
+        graded.resize(batch.len(), HostReason::Fault.into());
+        verdicts.append(&mut graded);
     }
 
     let mut verdicts = verdicts.into_iter();

@@ -1,7 +1,7 @@
 //! One super's checks in one round: when each member is checked, with which seed, and which results count.
 //!
 //! Each member's check is due at a random time in `[0, I - C - C/4)`. `I` is the interval between rounds, and `C` the time
-//! limit of a check; the last quarter is for judging. Times and seeds are derived from the secret of the round's
+//! limit of a check; the last quarter is for grading. Times and seeds are derived from the secret of the round's
 //! [`Walk`](crate::round::walk::Walk). No member can know them in advance, and anyone can derive them afterwards.
 //!
 //! # Duties of the caller
@@ -13,7 +13,7 @@
 //!
 //! Invariant: a failed exchange is reported only if this super's delays during it add up to at most `C`/4. An exchange
 //! has several steps, so an overloaded super can use up the time limit without one long delay. A reply that permits no
-//! judgement is void after any delay.
+//! verdict is void after any delay.
 
 mod control;
 
@@ -442,7 +442,7 @@ impl CheckWalk {
     }
 }
 
-/// Whether the component found that the reply permits no judgement.
+/// Whether the component found that the reply permits no verdict.
 fn is_inconclusive(CheckResult { verdict, .. }: CheckResult) -> bool {
     verdict.outcome == CheckOutcome::Unknown && verdict.is_by_component()
 }

@@ -205,7 +205,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// The failure of the member at a position after this round, and whether this round's is excused.
-    fn judge(&self, at: usize, member: &Member) -> (Option<Failure>, bool) {
+    fn assess(&self, at: usize, member: &Member) -> (Option<Failure>, bool) {
         let round = self.round;
         let stored = Failure::of(member);
         match self.checks.outcome(at) {
@@ -273,7 +273,7 @@ impl Report {
         let mut excused = Vec::new();
         let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts));
         for (at, ((_, member), (presence, facts))) in members.enumerate() {
-            if *facts & fact::FAILED_CHECK != 0 && evidence.judge(at, member).1 {
+            if *facts & fact::FAILED_CHECK != 0 && evidence.assess(at, member).1 {
                 (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK | fact::COMMON_CAUSE);
                 excused.push(at);
             }
@@ -293,7 +293,7 @@ impl State {
 
         let evidence = Evidence::gather(self, checks);
         let changes = self.queued().enumerate().filter_map(|(at, (node, member))| {
-            let (failure, _) = evidence.judge(at, member);
+            let (failure, _) = evidence.assess(at, member);
             if failure == Failure::of(member) { None } else { Some((*node, failure)) }
         });
         let changes = changes.collect();

@@ -73,8 +73,8 @@ impl Finding {
         let verdicts = checks.by_seat(at).map(|(_, result)| result.verdict);
         let mut failures = verdicts.filter(|verdict| verdict.outcome == CheckOutcome::Failed).peekable();
         if failures.peek().is_some() && (is_same_endpoint || !has_passed) {
-            let is_judged = failures.any(|verdict| HostReason::from_code(verdict.reason).is_none());
-            Self::Failed { is_wrong_reply: is_judged && is_same_endpoint && !has_passed }
+            let is_graded = failures.any(|verdict| HostReason::from_code(verdict.reason).is_none());
+            Self::Failed { is_wrong_reply: is_graded && is_same_endpoint && !has_passed }
         } else if is_trusted && member.hot.presence == Presence::Down {
             Self::Gone
         } else if checks.is_inconclusive(at) {

@@ -283,7 +283,7 @@ pub trait Policy: Send + Sync {
     }
 
     /// Returns one verdict per reply. Called for checks only, through [`exchange`](crate::checks::exchange).
-    fn judge_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+    fn grade_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
         let _ = (config, replies);
         other_slot()
     }

@@ -102,7 +102,7 @@ impl RenewAttempt {
 }
 
 impl Batch {
-    /// Whether a validator judges this copy of a batch in place of the one that it has. A deposed leader may still send
+    /// Whether a validator evaluates this copy of a batch instead of the one that it has. A deposed leader may still send
     /// an earlier attempt, and the new leader sends the current one only once.
     pub const fn replaces(&self, known: &Self) -> bool {
         self.attempt > known.attempt

@@ -5,7 +5,7 @@
 //! result with the batch.
 //!
 //! Invariant: the facts of a record are fixed when it is ordered. They do not depend on when, how often or with which
-//! other records it is judged.
+//! other records it is evaluated.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -84,7 +84,7 @@ impl State {
     }
 
     /// The contents of an open batch as validators get them: with the facts only if its policy reads them.
-    pub fn contents_to_judge(&self, batch: &Batch) -> Option<BatchContents> {
+    pub fn contents_to_evaluate(&self, batch: &Batch) -> Option<BatchContents> {
         let BatchContents { records, forwards, authors } = &**self.contents.get(&batch.number)?;
         let is_read = self.policies.get(&batch.policy).is_some_and(|row| row.description.reads_authors);
         let authors = authors.as_ref().filter(|_| is_read).cloned();

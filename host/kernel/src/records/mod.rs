@@ -10,12 +10,12 @@
 //! ```text
 //! author --> follower or --> supers ---------> validators -----> supers --------> followers and
 //!            validator                                                            validators
-//! signs      forwards        order the batch   judge, store,     seal the batch   store it with
+//! signs      forwards        order the batch   evaluate, store,  seal the batch   store it with
 //!                            in the log        sign the root     in the log       its certificate
 //! ```
 //!
 //! The flow of a record: its author signs it, and a follower or validator accepts and forwards it ([`record`]). The
-//! leader orders records into batches through the log ([`order`]). Validators judge a batch by the signing policy
+//! leader orders records into batches through the log ([`order`]). Validators evaluate a batch by the signing policy
 //! ([`review`]), which determines its root ([`tree`]), and sign the root ([`certificate`]). A quorum of signatures
 //! seals the batch ([`seal`]). The set of signers is in [`validators`], [`collector`] selects the collector of the
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.

@@ -1,4 +1,4 @@
-//! Judging of batches: the signing policy runs on all records at once, and its answer for each is the record's verdict.
+//! Evaluates batches: the signing policy runs on all records at once, and its answer for each is the record's verdict.
 //!
 //! Invariant: the verdicts depend only on the batch and the policy, so that all honest validators get the same ones. If
 //! a result depends on this machine (the policy hit the deadline, or is not compiled here), the validator abstains.
@@ -30,7 +30,7 @@ pub struct ReviewedRecord<'a> {
     pub digest: Digest,
     /// Latest time to order it, as set by its author, ms since 1970.
     pub expires_ms: u64,
-    /// The body to judge.
+    /// The body to evaluate.
     pub body: &'a [u8],
     /// May be `None` unless the policy [reads them](Description::reads_authors).
     pub facts: Option<AuthorFacts>,
@@ -99,7 +99,7 @@ pub fn check_verdicts(codes: &[u16], records: usize, description: &Description) 
 /// The fault of a policy that was called with one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordFault {
-    /// The record's index among those that were judged.
+    /// The record's index among those that were evaluated.
     pub index: usize,
     pub digest: Digest,
     pub fault: Fault,
@@ -111,9 +111,9 @@ impl fmt::Display for RecordFault {
     }
 }
 
-/// The result of [`judge`].
+/// The result of [`evaluate_batch`].
 #[derive(Clone, Debug)]
-pub struct JudgedBatch {
+pub struct EvaluatedBatch {
     /// For each record: 0 if it is signed, *i* if it is refused for reason *i*, or [`POLICY_FAULT`]. An error does not
     /// depend on the batch, so this validator abstains.
     pub codes: Result<Vec<u16>, Fault>,
@@ -126,37 +126,39 @@ pub struct JudgedBatch {
     pub log: Vec<LogLine>,
 }
 
-/// Judges a batch. If the policy fails on the batch, it runs again on each record, and the records on which it fails
+/// Evaluates a batch. If the policy fails on the batch, it runs again on each record, and the records on which it fails
 /// are refused.
-pub fn judge(policy: &dyn Policy, review: &Review<'_>) -> JudgedBatch {
+pub fn evaluate_batch(policy: &dyn Policy, review: &Review<'_>) -> EvaluatedBatch {
     let Evaluation { result, fuel, log } = review_checked(policy, review);
     let batch_fault = result.as_ref().err().cloned();
-    let mut judged = JudgedBatch { codes: result, batch_fault, record_faults: Vec::new(), fuel, log };
-    let Some(fault) = judged.batch_fault.clone().filter(|fault| fault.kind.is_deterministic()) else { return judged };
+    let mut evaluated = EvaluatedBatch { codes: result, batch_fault, record_faults: Vec::new(), fuel, log };
+    let Some(fault) = evaluated.batch_fault.clone().filter(|fault| fault.kind.is_deterministic()) else {
+        return evaluated;
+    };
 
     if let [record] = review.records {
-        judged.record_faults.push(RecordFault { index: 0, digest: record.digest, fault });
-        return JudgedBatch { codes: Ok(Vec::from([POLICY_FAULT])), ..judged };
+        evaluated.record_faults.push(RecordFault { index: 0, digest: record.digest, fault });
+        return EvaluatedBatch { codes: Ok(Vec::from([POLICY_FAULT])), ..evaluated };
     }
 
-    judged.log.clear();
+    evaluated.log.clear();
     let mut codes = Vec::with_capacity(review.records.len());
     for (index, record) in review.records.iter().enumerate() {
         let alone = review_checked(policy, &Review { records: core::slice::from_ref(record), ..*review });
-        judged.fuel += alone.fuel;
-        judged.log.extend(alone.log);
-        judged.log.truncate(MAX_LOG_LINES);
+        evaluated.fuel += alone.fuel;
+        evaluated.log.extend(alone.log);
+        evaluated.log.truncate(MAX_LOG_LINES);
 
         match alone.result {
             Ok(code) => codes.extend(code),
             Err(fault) if fault.kind.is_deterministic() => {
                 codes.push(POLICY_FAULT);
-                judged.record_faults.push(RecordFault { index, digest: record.digest, fault });
+                evaluated.record_faults.push(RecordFault { index, digest: record.digest, fault });
             }
-            Err(fault) => return JudgedBatch { codes: Err(fault), ..judged },
+            Err(fault) => return EvaluatedBatch { codes: Err(fault), ..evaluated },
         }
     }
-    JudgedBatch { codes: Ok(codes), ..judged }
+    EvaluatedBatch { codes: Ok(codes), ..evaluated }
 }
 
 /// Calls the policy once, and checks the shape of its answer.
@@ -235,23 +237,23 @@ pub(crate) mod tests {
         }
     }
 
-    fn judged(bodies: &[&str], kind: FaultKind) -> (Result<Vec<u16>, FaultKind>, u64) {
+    fn evaluated(bodies: &[&str], kind: FaultKind) -> (Result<Vec<u16>, FaultKind>, u64) {
         let policy = Picky(Description { reasons: vec!["negative".into()], ..Description::default() }, kind);
         let (context, sample) = sample();
         let records: Vec<_> = bodies.iter().map(|body| ReviewedRecord { body: body.as_bytes(), ..sample[0] }).collect();
-        let judged = judge(&policy, &Review { config: "{}", context, records: &records });
-        (judged.codes.map_err(|fault| fault.kind), judged.fuel)
+        let evaluated = evaluate_batch(&policy, &Review { config: "{}", context, records: &records });
+        (evaluated.codes.map_err(|fault| fault.kind), evaluated.fuel)
     }
 
     #[test]
     fn only_records_on_which_the_policy_fails_are_refused() {
         let trap = FaultKind::Trap;
-        assert_eq!(judged(&["a", "-b"], trap), (Ok(vec![0, 1]), 10));
-        assert_eq!(judged(&["a", "!", "-b"], trap), (Ok(vec![0, POLICY_FAULT, 1]), 40));
-        assert_eq!(judged(&["!"], trap), (Ok(vec![POLICY_FAULT]), 10));
+        assert_eq!(evaluated(&["a", "-b"], trap), (Ok(vec![0, 1]), 10));
+        assert_eq!(evaluated(&["a", "!", "-b"], trap), (Ok(vec![0, POLICY_FAULT, 1]), 40));
+        assert_eq!(evaluated(&["!"], trap), (Ok(vec![POLICY_FAULT]), 10));
         // An unknown code is a fault of the policy as well.
-        assert_eq!(judged(&["a", "?"], trap), (Ok(vec![0, POLICY_FAULT]), 30));
-        assert_eq!(judged(&[], trap), (Ok(vec![]), 10));
+        assert_eq!(evaluated(&["a", "?"], trap), (Ok(vec![0, POLICY_FAULT]), 30));
+        assert_eq!(evaluated(&[], trap), (Ok(vec![]), 10));
     }
 
     #[test]
@@ -259,17 +261,17 @@ pub(crate) mod tests {
         let (context, mut records) = sample();
         records[3].body = b"!";
         let policy = Picky(Description::default(), FaultKind::Trap);
-        let judged = judge(&policy, &Review { config: "{}", context, records: &records });
+        let evaluated = evaluate_batch(&policy, &Review { config: "{}", context, records: &records });
 
-        let faults: Vec<String> = judged.record_faults.iter().map(ToString::to_string).collect();
+        let faults: Vec<String> = evaluated.record_faults.iter().map(ToString::to_string).collect();
         assert_eq!(faults, [alloc::format!("record {}: trap: a body with !", records[3].digest)]);
-        assert_eq!(judged.log, vec![LogLine { level: 2, message: "1".into() }; 5]);
+        assert_eq!(evaluated.log, vec![LogLine { level: 2, message: "1".into() }; 5]);
     }
 
     #[test]
     fn faults_of_the_machine_give_no_verdict() {
         for kind in [FaultKind::Deadline, FaultKind::NotPrepared] {
-            assert_eq!(judged(&["a", "!"], kind).0, Err(kind));
+            assert_eq!(evaluated(&["a", "!"], kind).0, Err(kind));
         }
     }
 

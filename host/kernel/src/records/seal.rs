@@ -44,7 +44,7 @@ pub struct Seal {
     /// The version of the set that signed.
     #[n(2)]
     pub set_version: u64,
-    /// Codes of the policy, one per record: see [`judge`](super::review::judge).
+    /// Codes of the policy, one per record: see [`evaluate_batch`](super::review::evaluate_batch).
     #[n(3)]
     pub codes: Vec<u16>,
     /// Signatures over the attestation that results from these codes.

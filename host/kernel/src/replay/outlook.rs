@@ -154,8 +154,8 @@ impl Projection {
             let outcome = self.state.simulate_round(index, report, (now_ms, seed), Rules::default(), &mut |inputs| {
                 inputs.run(Some(policy), None, "").0
             });
-            let is_judged = |record: &&RoundRecord| record.slots.iter().all(|slot| slot.fault.is_none());
-            let Some(record) = record(&outcome).filter(is_judged) else { break };
+            let has_no_fault = |record: &&RoundRecord| record.slots.iter().all(|slot| slot.fault.is_none());
+            let Some(record) = record(&outcome).filter(has_no_fault) else { break };
 
             self.note_round(record, (misses, now_ms.saturating_sub(start_ms)), &mut outlooks);
             seed = Digest::of(&seed.0);

@@ -1,6 +1,6 @@
 //! The life cycle of a ban. See `protocol.md#standing`.
 //!
-//! 1. **Begin.** The ban policy asks for a ban, and [`judge`](crate::settlement::judge) applies it within the
+//! 1. **Begin.** The ban policy asks for a ban, and [`standings`](crate::settlement::standings) applies it within the
 //!    guardrails. Or an operator bans the member.
 //! 2. **While it lasts**, the member is out of the queue, and every hello is rejected: [`Member::ban`].
 //! 3. **Change.** New settings shorten bans that are longer than they allow. An operator can lift a ban.

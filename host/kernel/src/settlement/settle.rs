@@ -61,7 +61,7 @@ impl State {
         // Judging comes before paying, so that a member that is suspended or banned in this round earns nothing.
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
-        settlement.judge(fx);
+        settlement.apply_judgement(fx);
         settlement.pay(members_for_points, fx);
 
         if fx.mode != Mode::Simulated {

@@ -157,7 +157,7 @@ pub fn measure_review(
     Ok(Measurement { refused, ..times.finish(records.len() as u32) })
 }
 
-/// Calls a check for about `time`. One measured call prepares `checks` requests and judges as many replies, each with
+/// Calls a check for about `time`. One measured call prepares `checks` requests and grades as many replies, each with
 /// `body` as far as the request reads it.
 pub fn measure_check(
     check: &dyn Policy,
@@ -178,9 +178,9 @@ pub fn measure_check(
         prepared.result?;
         let mut fuel = prepared.fuel;
         for batch in replies.chunks((BATCH_BYTES / largest.max(1)).max(1)) {
-            let judged = exchange::judge(check, config, batch);
-            judged.result?;
-            fuel += judged.fuel;
+            let graded = exchange::grade(check, config, batch);
+            graded.result?;
+            fuel += graded.fuel;
         }
         times.add(began.elapsed(), fuel);
     }

@@ -110,12 +110,12 @@ pub(crate) fn description(description: types::Description) -> Description {
 }
 
 /// The result of a reward policy. The kernel checks it.
-pub(crate) fn settlement(settlement: reward::Settlement) -> Reward {
-    let reward::Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib } = settlement.tariff;
+pub(crate) fn reward(answer: reward::Settlement) -> Reward {
+    let reward::Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib } = answer.tariff;
     Reward {
-        points: settlement.points,
-        reasons: settlement.reasons,
-        memory: settlement.memory,
+        points: answer.points,
+        reasons: answer.reasons,
+        memory: answer.memory,
         tariff: Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib },
     }
 }

@@ -164,7 +164,7 @@ impl Program {
         run
     }
 
-    fn settle(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Reward> {
+    fn reward(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Reward> {
         let World::Reward(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             store.data_mut().wasi.time_ms = call.round.now_ms;
@@ -173,7 +173,7 @@ impl Program {
             let members = convert::members(call.members, &extra);
             let instance = world.instantiate(&mut *store)?;
             let policy = instance.pingward_policy_reward();
-            Ok(policy.call_settle(store, call.config, round, members, call.memory)?.map(convert::settlement))
+            Ok(policy.call_settle(store, call.config, round, members, call.memory)?.map(convert::reward))
         })
     }
 
@@ -232,7 +232,7 @@ impl Program {
         })
     }
 
-    fn judge_replies(&self, config: &str, replies: &[Reply], limits: &PolicyLimits) -> Evaluation<Vec<Verdict>> {
+    fn grade_replies(&self, config: &str, replies: &[Reply], limits: &PolicyLimits) -> Evaluation<Vec<Verdict>> {
         let World::Check(world) = self.world() else { return self.wrong_slot() };
         flatten(self.engine.run(limits, |store| {
             store.data_mut().wasi.time_ms = replies.iter().map(|reply| reply.received_us / 1_000).max().unwrap_or(0);
@@ -302,7 +302,7 @@ impl Policy for PreparedPolicy {
     }
 
     fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        self.program.settle(call, &self.limits_for_call(call))
+        self.program.reward(call, &self.limits_for_call(call))
     }
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
@@ -318,11 +318,11 @@ impl Policy for PreparedPolicy {
         self.program.prepare_checks(config, now_ms, seeds, &self.limits.scaled(count, 0, count * REQUEST_OUTPUT_BYTES))
     }
 
-    fn judge_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+    fn grade_replies(&self, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
         let count = replies.len() as u64;
         let bytes = replies.iter().map(Reply::bytes).sum::<usize>() as u64;
         // Verdicts are small, so the base of the output limit suffices.
-        self.program.judge_replies(config, replies, &self.limits.scaled(count + bytes / BODY_UNIT_BYTES, 0, 0))
+        self.program.grade_replies(config, replies, &self.limits.scaled(count + bytes / BODY_UNIT_BYTES, 0, 0))
     }
 }
 

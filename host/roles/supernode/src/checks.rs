@@ -1,7 +1,7 @@
 //! A super's checks of the members' services. The rules are in [`kernel::checks`].
 //!
 //! A pong shows only that a follower runs. A *check* shows that the member's service works, for example by fetching a
-//! file. The check policy, a WebAssembly *component*, builds the request and judges the reply. It has no network
+//! file. The check policy, a WebAssembly *component*, builds the request and grades the reply. It has no network
 //! access, so the super sends the request for it.
 //!
 //! The main loop starts the checks of a round with its walk, and adds their results to its partial report. The `engine`

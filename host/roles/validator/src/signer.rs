@@ -5,7 +5,7 @@
 //! and signs only its own result. The *collector* is the validator that the leader has chosen for this batch.
 //!
 //! ```text
-//! judge     every validator   checks the records, runs the policy, computes the root
+//! evaluate  every validator   checks the records, runs the policy, computes the root
 //! persist   every validator   writes records and root to the disk
 //! gather    the collector     asks the others to sign, and sends a quorum's signatures to the leader
 //! ```
@@ -17,8 +17,8 @@
 //! another root for the same batch and attempt.
 
 mod error;
+mod evaluate;
 mod gather;
-mod judge;
 mod persist;
 mod policy_log;
 
@@ -147,7 +147,7 @@ impl SignerState {
 struct BatchEvaluation {
     batch: Arc<Batch>,
     contents: Arc<BatchContents>,
-    result: watch::Receiver<JudgeResult>,
+    result: watch::Receiver<EvaluationResult>,
     task: AbortHandle,
 }
 
@@ -159,7 +159,7 @@ impl Drop for BatchEvaluation {
 
 /// The result of evaluating a batch.
 #[derive(Clone, Debug)]
-enum JudgeResult {
+enum EvaluationResult {
     Pending,
     /// The batch is persisted and may be signed.
     Persisted {

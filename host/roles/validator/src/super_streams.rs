@@ -350,7 +350,7 @@ impl SuperStreams {
                 }
                 ToValidator::Batch(open) => {
                     let (batch, contents) = Arc::unwrap_or_clone(open).into_parts();
-                    self.signer.judge(batch, contents);
+                    self.signer.start_evaluation(batch, contents);
                 }
                 ToValidator::BecomeCollector { batch, attempt } => {
                     let signer = self.signer.clone();

@@ -130,7 +130,7 @@ impl ListCheck {
 
         // As on a super, a reply that makes the check fail costs only its own result.
         let (exchange, conclusion) = Exchange::deciding(visit, |replies| {
-            exchange::judge_each(&check.policy, &self.config, replies, || true).verdicts
+            exchange::grade_each(&check.policy, &self.config, replies, || true).verdicts
         });
 
         let result = conclusion.result;

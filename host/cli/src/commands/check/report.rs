@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     fn report(url: &str, reply: Result<Reply, Verdict>, outcome: CheckOutcome) -> Report {
-        let judged = Verdict { outcome, reason: 1, value: reply.as_ref().map_or(0, |reply| reply.status.into()) };
+        let graded = Verdict { outcome, reason: 1, value: reply.as_ref().map_or(0, |reply| reply.status.into()) };
         let name = "mine".into();
         let version = "1.0".into();
         let reasons = vec!["answered {number}".into()];
@@ -212,7 +212,7 @@ mod tests {
             description: Description { name, version, reasons, ..Description::default() },
             config: "{}".into(),
             seed: [0xab; 32],
-            verdict: reply.as_ref().err().copied().unwrap_or(judged),
+            verdict: reply.as_ref().err().copied().unwrap_or(graded),
             exchange: Exchange {
                 reply,
                 duration_us: 1_200,

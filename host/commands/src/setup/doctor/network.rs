@@ -130,7 +130,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         Ok(_) => Finding::ok("node", "it is running and ready"),
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
     }];
-    findings.extend(status.own.as_ref().and_then(judge_member));
+    findings.extend(status.own.as_ref().and_then(assess_member));
     if let Some(why) = status.kept.as_ref().and_then(|kept| kept.records_incomplete.clone()) {
         let hint = if status.kept.as_ref().is_some_and(|kept| kept.records_budget_bytes == Some(0)) {
             "free disk space; the node earns without records too"
@@ -220,7 +220,7 @@ fn earlier_failures(policies: &PoliciesView, alerts: &[Alert]) -> Vec<Finding> {
 }
 
 /// Reports why a running follower earns nothing, or what threatens its pay.
-fn judge_member(own: &OwnStatus) -> Option<Finding> {
+fn assess_member(own: &OwnStatus) -> Option<Finding> {
     const HINT: &str = "`pingward explain` has the details";
     let standing = own.standing.as_deref().and_then(Standing::parse);
     match (standing.filter(|standing| !standing.is_paid()), &own.reason) {
@@ -287,10 +287,10 @@ async fn check_supers(
                 answering.push(peer.clone());
                 urls.extend(description.public_url.clone());
 
-                findings.push(judge_super(&to, &config.cluster_id, &description));
+                findings.push(assess_super(&to, &config.cluster_id, &description));
                 let follower_port = if config.role == Role::Follower { Some(port) } else { None };
-                let mismatch = advertised.as_ref().and_then(|advertised| advertised.judge(&to, &description));
-                findings.extend(mismatch.or_else(|| judge_reach(&to, &description, follower_port)));
+                let mismatch = advertised.as_ref().and_then(|advertised| advertised.assess(&to, &description));
+                findings.extend(mismatch.or_else(|| assess_reach(&to, &description, follower_port)));
             }
             Err(error) => {
                 let verdict = if has_contact { Verdict::Warning } else { Verdict::Problem };
@@ -312,7 +312,7 @@ async fn check_supers(
     }
 
     findings.push(match clock {
-        Some(clock) => judge_clock(clock),
+        Some(clock) => assess_clock(clock),
         None => Finding::warning(
             "clock",
             "not checked, nor the port from outside: that needs another super",
@@ -334,7 +334,7 @@ async fn check_supers(
     findings
 }
 
-fn judge_super(address: &str, cluster_id: &str, description: &Description) -> Finding {
+fn assess_super(address: &str, cluster_id: &str, description: &Description) -> Finding {
     let release = &description.release;
     match (&description.cluster, &description.accept_versions) {
         (None, _) => Finding::warning("super", format!("{address} belongs to no cluster yet"), "see its log"),
@@ -384,7 +384,7 @@ impl Advertised {
 
     /// A super calls back the address that the cluster has stored, or else the one from which the node has called. If
     /// that is another one, the call does not test this address.
-    fn judge(&self, super_address: &str, description: &Description) -> Option<Finding> {
+    fn assess(&self, super_address: &str, description: &Description) -> Option<Finding> {
         let (called, has_answered) = description.call_back.as_ref()?;
         if *called == self.address || called.parse::<SocketAddr>().is_ok_and(|called| self.resolved.contains(&called)) {
             return None;
@@ -399,7 +399,7 @@ impl Advertised {
 }
 
 /// `follower_port` is the port from which a follower has connected.
-fn judge_reach(address: &str, description: &Description, follower_port: Option<u16>) -> Option<Finding> {
+fn assess_reach(address: &str, description: &Description, follower_port: Option<u16>) -> Option<Finding> {
     let seen = description.seen_as;
     Some(match (&description.call_back, follower_port) {
         (Some((own, true)), _) => Finding::ok("port", format!("{address} reaches this node at {own}")),
@@ -421,7 +421,7 @@ fn judge_reach(address: &str, description: &Description, follower_port: Option<u
 }
 
 /// `suspected_ms`: see [`Description::suspected_offset_ms`].
-fn judge_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
+fn assess_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
     if ahead_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
         return Finding::ok("clock", "it agrees with the cluster's time");
     }
@@ -479,20 +479,20 @@ mod tests {
     #[tokio::test]
     async fn a_call_back_to_another_address_than_the_advertised_one_is_reported() {
         let node = NodeKey::from_seed(&[1; 32]).id();
-        let judge = async |advertise: &str, has_answered| {
+        let assess = async |advertise: &str, has_answered| {
             let advertised =
                 Advertised::resolve(&config::parse_address(advertise).unwrap(), Role::Validator, node).await;
             advertised
-                .judge("a:1", &Description { call_back: Some(("127.0.0.1:7".into(), has_answered)), ..description() })
+                .assess("a:1", &Description { call_back: Some(("127.0.0.1:7".into(), has_answered)), ..description() })
         };
 
-        assert!(judge("127.0.0.1:7", true).await.is_none() && judge("localhost:7", true).await.is_none());
+        assert!(assess("127.0.0.1:7", true).await.is_none() && assess("localhost:7", true).await.is_none());
 
-        let unchecked = judge("127.0.0.9:7", true).await.unwrap();
+        let unchecked = assess("127.0.0.9:7", true).await.unwrap();
         assert_eq!(unchecked.verdict, Verdict::Warning);
         assert_eq!(unchecked.detail, "a:1 reaches this node at 127.0.0.1:7, but listen.advertise is 127.0.0.9:7");
 
-        let moved = judge("127.0.0.1:8", false).await.unwrap();
+        let moved = assess("127.0.0.1:8", false).await.unwrap();
         assert_eq!(moved.verdict, Verdict::Problem);
         assert!(moved.hint.unwrap().ends_with(&format!("validators add {node}@127.0.0.1:8")));
     }
@@ -520,9 +520,9 @@ mod tests {
             reason: Some("far behind".into()),
             ..OwnStatus::default()
         };
-        let finding = judge_member(&own("suspended")).unwrap();
+        let finding = assess_member(&own("suspended")).unwrap();
         assert_eq!((finding.verdict, &*finding.detail), (Verdict::Problem, "it is suspended: far behind"));
-        assert!(judge_member(&own("good")).is_none());
+        assert!(assess_member(&own("good")).is_none());
     }
 
     #[test]
@@ -530,17 +530,17 @@ mod tests {
         let same = description();
         let newer = Description { release: "9.0.0".into(), ..same.clone() };
         let strict = Description { accept_versions: Some(">=9.0".parse().unwrap()), ..newer.clone() };
-        let verdicts = [&same, &newer, &strict].map(|description| judge_super("a:1", "lab", description).verdict);
+        let verdicts = [&same, &newer, &strict].map(|description| assess_super("a:1", "lab", description).verdict);
         assert_eq!(verdicts, [Verdict::Ok, Verdict::Warning, Verdict::Problem]);
-        assert_eq!(judge_super("a:1", "other", &same).verdict, Verdict::Problem);
-        let from_port = |port| judge_reach("a:1", &same, Some(port)).unwrap().verdict;
+        assert_eq!(assess_super("a:1", "other", &same).verdict, Verdict::Problem);
+        let from_port = |port| assess_reach("a:1", &same, Some(port)).unwrap().verdict;
         assert_eq!([4_000, 7_101].map(from_port), [Verdict::Ok, Verdict::Problem]);
     }
 
     #[test]
     fn the_hint_names_the_clock_that_is_wrong() {
-        assert_eq!(judge_clock((-7_200_000, None)).detail, "it is 2 h behind the cluster's time");
-        let blames_cluster = |suspected_ms| !format!("{:?}", judge_clock((-7_200_000, suspected_ms))).contains("NTP");
+        assert_eq!(assess_clock((-7_200_000, None)).detail, "it is 2 h behind the cluster's time");
+        let blames_cluster = |suspected_ms| !format!("{:?}", assess_clock((-7_200_000, suspected_ms))).contains("NTP");
         assert_eq!([None, Some(-7_260_000), Some(7_200_000)].map(blames_cluster), [false, true, false]);
     }
 }

@@ -64,7 +64,7 @@ pub(super) async fn ask_supers(
             {
                 return Vec::new();
             }
-            Ok(answer) => judge(&address, answer),
+            Ok(answer) => assess(&address, answer),
             Err(_) if config.service.is_none() => continue,
             Err(error) => describe_error(&address, &error),
         };
@@ -97,7 +97,7 @@ fn describe_error(address: &str, error: &SetupError) -> (Finding, bool) {
 }
 
 /// The finding, and whether it is about the service and not about the super.
-fn judge(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
+fn assess(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
     let line = match answer.result.map(read_line) {
         Some(Ok(line)) => line,
         Some(Err(malformed)) => return describe_error(address, &SetupError::Failed(format!("it sent {malformed}"))),
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn only_an_enforced_failure_is_a_problem() {
-        let verdict = |mode, outcome| judge("a:1", answer(mode, outcome, 1, "")).0.verdict;
+        let verdict = |mode, outcome| assess("a:1", answer(mode, outcome, 1, "")).0.verdict;
         assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Failed), Verdict::Problem);
         assert_eq!(verdict(CheckMode::Observe, CheckOutcome::Failed), Verdict::Warning);
         assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Unknown), Verdict::Warning);
@@ -216,12 +216,12 @@ mod tests {
 
     #[test]
     fn the_advice_follows_the_cause() {
-        let failed = |reason, text| judge("a:1", answer(CheckMode::Enforce, CheckOutcome::Failed, reason, text)).0;
+        let failed = |reason, text| assess("a:1", answer(CheckMode::Enforce, CheckOutcome::Failed, reason, text)).0;
         let stale = failed(2, "3 days behind");
         assert_eq!(stale.detail, "a:1 checked http://192.0.2.1:80; failed: 3 days behind");
         assert!(stale.hint.unwrap().contains("correct service.path"));
         let time_server = answer(CheckMode::Enforce, CheckOutcome::Failed, 2, "clock is 5 s off");
-        let wrong_clock = judge("a:1", CheckServiceAnswer { endpoint: "udp://192.0.2.1:123".into(), ..time_server }).0;
+        let wrong_clock = assess("a:1", CheckServiceAnswer { endpoint: "udp://192.0.2.1:123".into(), ..time_server }).0;
         assert!(wrong_clock.hint.unwrap().ends_with("repair the service"));
         assert!(failed(HostReason::Refused.code(), "").hint.unwrap().starts_with("start the service"));
     }

@@ -48,7 +48,7 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
         // A node raises its limit to the maximum when it starts.
         None => ("programs of this shell", getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX)),
     };
-    findings.push(judge_open_files(subject, limit, config));
+    findings.push(assess_open_files(subject, limit, config));
     findings
 }
 
@@ -89,7 +89,7 @@ fn check_budget(config: &Config, folder: &Path) -> Finding {
 
 fn check_space(folder: &Path, growth: u64) -> Finding {
     match Space::of(folder) {
-        Ok(space) => judge_space(space.free_bytes, growth),
+        Ok(space) => assess_space(space.free_bytes, growth),
         Err(error) => {
             let detail = format!("cannot measure the free space of {}: {error}", folder.display());
             Finding::warning("disk", detail, "check it with `df`")
@@ -99,7 +99,7 @@ fn check_space(folder: &Path, growth: u64) -> Finding {
 
 fn check_flush(folder: &Path, heartbeat_ms: u64) -> Finding {
     match time_flush(folder) {
-        Ok(flush) => judge_flush(flush, heartbeat_ms),
+        Ok(flush) => assess_flush(flush, heartbeat_ms),
         Err(error) => {
             let detail = format!("cannot write and flush a file in {}: {error}", folder.display());
             Finding::problem("disk", detail, "run as the node's user; check the disk, its quota and its free inodes")
@@ -107,7 +107,7 @@ fn check_flush(folder: &Path, heartbeat_ms: u64) -> Finding {
     }
 }
 
-fn judge_space(free: u64, growth: u64) -> Finding {
+fn assess_space(free: u64, growth: u64) -> Finding {
     let detail = format!("{} MiB free; the node's data can grow by about {} MiB", free >> 20, growth >> 20);
     let hint =
         "free disk space, or lower history.max_bytes on a super and records.keep_bytes on other nodes, and restart";
@@ -118,7 +118,7 @@ fn judge_space(free: u64, growth: u64) -> Finding {
     }
 }
 
-fn judge_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
+fn assess_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
     let detail = format!("a flush takes {:.1} ms", flush.as_secs_f64() * 1_000.0);
     if flush < Duration::from_millis(heartbeat_ms) {
         return Finding::ok("disk", detail);
@@ -131,7 +131,7 @@ fn judge_flush(flush: Duration, heartbeat_ms: u64) -> Finding {
     )
 }
 
-fn judge_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
+fn assess_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
     let mut hint = "raise it: LimitNOFILE= in a systemd unit, or nofile in /etc/security/limits.conf".to_owned();
     let (needed, purpose) = if config.role == Role::Super {
         hint += "; or lower listen.max_followers";
@@ -168,10 +168,10 @@ mod tests {
 
     #[test]
     fn scarce_resources_are_reported() {
-        let verdicts = [1 << 20, 1 << 29, 1 << 31].map(|free| judge_space(free, 1 << 30).verdict);
+        let verdicts = [1 << 20, 1 << 29, 1 << 31].map(|free| assess_space(free, 1 << 30).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok]);
         assert_eq!(
-            [3, 80].map(|ms| judge_flush(Duration::from_millis(ms), 50).verdict),
+            [3, 80].map(|ms| assess_flush(Duration::from_millis(ms), 50).verdict),
             [Verdict::Ok, Verdict::Warning]
         );
     }
@@ -180,7 +180,7 @@ mod tests {
     fn a_super_needs_an_open_file_for_each_follower() {
         let verdict = |role, max_followers, limit| {
             let config = Config { max_followers, ..Config::in_memory(role, "a", Path::new("data")) };
-            judge_open_files("the running node", limit, &config).verdict
+            assess_open_files("the running node", limit, &config).verdict
         };
         assert_eq!(verdict(Role::Super, 20_000, 65_536), Verdict::Ok);
         assert_eq!(verdict(Role::Super, 125_000, 65_536), Verdict::Warning);

@@ -36,7 +36,7 @@ kernel::named_enum! {
 impl HealthState {
     /// The verdict on a part of the network. `pool` is its part of the pool.
     pub fn of_group(members: &ConditionCounts, pool: Option<PoolHealth>) -> Self {
-        judge_active(members, pool.filter(|pool| pool.is_enforced), false, &[]).0
+        assess_active(members, pool.filter(|pool| pool.is_enforced), false, &[]).0
     }
 }
 
@@ -168,10 +168,10 @@ impl NetworkHealth {
             let caveat = format!("In its last round, {} {were} up.", of_expected(active.up, &active));
             (HealthState::Unknown, format!("The state of the network is unknown: {}.", trouble.text()), Some(caveat))
         } else if active.total() == 0 {
-            let (state, text) = judge_inactive(&inactive);
+            let (state, text) = assess_inactive(&inactive);
             (state, with_stoppages(text, stoppages), None)
         } else {
-            let (state, text) = judge_active(&active, enforced_pool, is_suspect, stoppages);
+            let (state, text) = assess_active(&active, enforced_pool, is_suspect, stoppages);
             (state, text, caveat_of_active(members, enforced_pool, is_suspect))
         };
 
@@ -234,7 +234,7 @@ fn caveat_of_active(members: &MembersByActivity, pool: Option<PoolHealth>, is_su
 }
 
 /// The verdict if no node has served within a day.
-fn judge_inactive(inactive: &ConditionCounts) -> (HealthState, String) {
+fn assess_inactive(inactive: &ConditionCounts) -> (HealthState, String) {
     if inactive.total() == 0 {
         return (HealthState::Empty, "The network has no nodes.".into());
     }
@@ -259,7 +259,7 @@ fn with_stoppages(verdict: String, stoppages: &[Stoppage]) -> String {
     format!("{verdict} Also, {}.", Stoppage::join(stoppages))
 }
 
-fn judge_active(
+fn assess_active(
     active: &ConditionCounts,
     pool: Option<PoolHealth>,
     is_suspect: bool,

@@ -11,7 +11,7 @@ use kernel::round::facts::Observation;
 use kernel::round::{Presence, cause, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::PingResult;
-use kernel::settlement::judge::BAN_DEFERRED;
+use kernel::settlement::standings::BAN_DEFERRED;
 
 use super::spans::Sentence;
 use super::stored::RecentRound;

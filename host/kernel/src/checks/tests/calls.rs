@@ -26,13 +26,13 @@ impl Policy for Native {
         Evaluation::native(Ok(vec![self.1.clone()]))
     }
 
-    fn judge_replies(&self, _: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
-        let judge = |reply: &Reply| match reply.status {
+    fn grade_replies(&self, _: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+        let grade = |reply: &Reply| match reply.status {
             500 => Err(Fault::new(FaultKind::Trap, "unreachable")),
             _ if reply.sent_us > 6_000 => Ok(NOT_FOUND),
             reason => Ok(Verdict { reason, ..PASSED }),
         };
-        Evaluation::native(replies.iter().map(judge).collect())
+        Evaluation::native(replies.iter().map(grade).collect())
     }
 }
 
@@ -65,7 +65,7 @@ fn a_request_cannot_choose_its_host_or_hide_a_second_one() {
 fn a_failure_is_void_if_it_passes_by_another_possible_time() {
     let check = Native::new(Transport::Http, Request::default());
     let replies = [6_000, 8_000, 8_001].map(|sent_us| Reply { sent_us, ..Reply::default() });
-    let mut verdicts = exchange::judge_each(&check, "{}", &replies, || true).verdicts;
+    let mut verdicts = exchange::grade_each(&check, "{}", &replies, || true).verdicts;
     exchange::void_failures_by_clock(&check, "{}", &replies, &mut verdicts, &[5, -2]);
     assert_eq!(verdicts, [PASSED, HostReason::TimeJumped.into(), NOT_FOUND]);
 }
@@ -74,9 +74,9 @@ fn a_failure_is_void_if_it_passes_by_another_possible_time() {
 fn a_reply_that_causes_a_fault_voids_only_its_own_check() {
     let check = Native::new(Transport::Http, Request::default());
     let replies = [0, 500, 1, HostReason::Timeout.code()].map(|status| Reply { status, ..Reply::default() });
-    let judged = exchange::judge_each(&check, "{}", &replies, || true);
+    let graded = exchange::grade_each(&check, "{}", &replies, || true);
     let fault = HostReason::Fault.into();
-    assert_eq!(judged.verdicts, [PASSED, fault, Verdict { reason: 1, ..PASSED }, fault]);
-    assert_eq!(judged.fault.unwrap().kind, FaultKind::Trap);
-    assert_eq!(exchange::judge_each(&check, "{}", &replies, || false).verdicts, [HostReason::Busy.into(); 4]);
+    assert_eq!(graded.verdicts, [PASSED, fault, Verdict { reason: 1, ..PASSED }, fault]);
+    assert_eq!(graded.fault.unwrap().kind, FaultKind::Trap);
+    assert_eq!(exchange::grade_each(&check, "{}", &replies, || false).verdicts, [HostReason::Busy.into(); 4]);
 }

@@ -24,7 +24,7 @@ fn visit(words: &str) -> Visit {
     Visit { attempts: attempts.collect(), lookup_us: 0, was_resolved: true }
 }
 
-fn judge(replies: &[Reply]) -> Vec<Verdict> {
+fn grade(replies: &[Reply]) -> Vec<Verdict> {
     assert!(replies.iter().map(Reply::bytes).sum::<usize>() <= BATCH_BYTES);
     let verdicts = replies.iter().map(|reply| match reply.body[0] {
         b'p' => PASSED,
@@ -52,7 +52,7 @@ fn an_address_that_answers_wrongly_fails_the_service_and_one_that_clients_skip_d
         ("up", (Unknown, 0, 0, 0)),
     ];
 
-    let conclusions = conclude(cases.iter().map(|(words, _)| visit(words)).collect(), judge);
+    let conclusions = conclude(cases.iter().map(|(words, _)| visit(words)).collect(), grade);
     for ((words, expected), Conclusion { result, request, passed, .. }) in cases.into_iter().zip(conclusions) {
         assert_eq!((result.verdict.outcome, result.duration_us, request, passed.len()), expected, "{words}");
     }

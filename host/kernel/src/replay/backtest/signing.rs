@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::policies::decide::{Fault, FaultKind, Policy};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
-use crate::records::review::{RecordFault, Review, judge, verdicts};
+use crate::records::review::{RecordFault, Review, evaluate_batch, verdicts};
 use crate::{Command, Digest, Effects, LogIndex, NodeId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.
@@ -42,12 +42,12 @@ impl PastBatch {
     }
 
     /// The verdicts of a policy, as a validator derives them, and its first fault.
-    pub fn judge(&self, policy: &dyn Policy, config: &str) -> Result<(Vec<Verdict>, Option<RecordFault>), Fault> {
+    pub fn evaluate(&self, policy: &dyn Policy, config: &str) -> Result<(Vec<Verdict>, Option<RecordFault>), Fault> {
         let records = self.contents.reviewed(&self.batch);
-        let judged = judge(policy, &Review { config, context: self.batch.context(), records: &records });
-        let verdicts = verdicts(&judged.codes?, &policy.description().reasons)
+        let evaluated = evaluate_batch(policy, &Review { config, context: self.batch.context(), records: &records });
+        let verdicts = verdicts(&evaluated.codes?, &policy.description().reasons)
             .ok_or_else(|| Fault::new(FaultKind::Code, "a code has no reason"))?;
-        Ok((verdicts, judged.record_faults.into_iter().next()))
+        Ok((verdicts, evaluated.record_faults.into_iter().next()))
     }
 }
 

@@ -1,5 +1,5 @@
 //! Cases with records: compares the verdict on each record of a batch with the expected one. The policy is called as on
-//! a validator: if it fails with the whole batch, it judges each record alone.
+//! a validator: if it fails with the whole batch, it evaluates each record alone.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY};
 use kernel::policies::decide::{Fault, LogLine, Policy};
 use kernel::records::author_facts::AuthorFacts;
 use kernel::records::certificate::Verdict;
-use kernel::records::review::{BatchContext, Review, ReviewedRecord, judge, verdicts};
+use kernel::records::review::{BatchContext, Review, ReviewedRecord, evaluate_batch, verdicts};
 use kernel::records::usage::Usage;
 use kernel::{Digest, NodeId, Standing};
 use policy::samples::NOW_MS;
@@ -79,13 +79,14 @@ impl Case {
             rows.map(|(at, (row, body))| record_input(at, row.get_ref(), body, &context, &mut authors)).collect();
 
         let batch = Review { config, context, records: &records };
-        let BatchJudgement { faults, log, codes } = BatchJudgement::of(policy, &batch);
+        let BatchEvaluation { faults, log, codes } = BatchEvaluation::of(policy, &batch);
 
         let mut differences: Vec<String> = Vec::new();
         match &codes {
             Ok(codes) => {
                 differences.extend(self.batch_fault_differences(&faults));
-                let actual = verdicts(codes, &policy.description().reasons).expect("`judge` has checked the codes");
+                let actual =
+                    verdicts(codes, &policy.description().reasons).expect("`evaluate_batch` has checked the codes");
                 differences.extend(self.record_differences(&actual));
             }
             Err(fault) => differences.push(format!("a validator would abstain: {fault}")),
@@ -128,8 +129,8 @@ impl Case {
     }
 }
 
-/// A validator's judgement of a batch.
-struct BatchJudgement {
+/// A validator's evaluation of a batch.
+struct BatchEvaluation {
     /// Faults of the policy, each with its input: the whole batch, or a single record.
     faults: Vec<(String, Fault)>,
     log: Vec<LogLine>,
@@ -137,14 +138,14 @@ struct BatchJudgement {
     codes: Result<Vec<u16>, Fault>,
 }
 
-impl BatchJudgement {
+impl BatchEvaluation {
     fn of(policy: &dyn Policy, batch: &Review<'_>) -> Self {
-        let judged = judge(policy, batch);
-        let mut faults = Vec::from_iter(judged.batch_fault.map(|fault| ("the batch".to_owned(), fault)));
-        for failed in judged.record_faults {
+        let evaluated = evaluate_batch(policy, batch);
+        let mut faults = Vec::from_iter(evaluated.batch_fault.map(|fault| ("the batch".to_owned(), fault)));
+        for failed in evaluated.record_faults {
             faults.push((format!("record {} alone", failed.index + 1), failed.fault));
         }
-        Self { faults, log: judged.log, codes: judged.codes }
+        Self { faults, log: evaluated.log, codes: evaluated.codes }
     }
 }
 

@@ -1,5 +1,5 @@
 //! Cases with replies: compares a check's requests and verdicts with the expected ones. The check is called as on a
-//! super: if it fails with all replies together, it judges each reply alone.
+//! super: if it fails with all replies together, it grades each reply alone.
 
 use std::collections::BTreeMap;
 
@@ -202,9 +202,9 @@ impl Case {
             return Err(self.error(format!("the replies have more than {BATCH_BYTES} bytes together: split the case")));
         }
 
-        if let Err(fault) = exchange::judge(check, config, &replies).result {
+        if let Err(fault) = exchange::grade(check, config, &replies).result {
             let alone = replies.chunks(1).enumerate().filter_map(|(at, reply)| {
-                Some((self.reply_label(at), exchange::judge(check, config, reply).result.err()?))
+                Some((self.reply_label(at), exchange::grade(check, config, reply).result.err()?))
             });
             run.faults.extend(alone);
             if run.faults.is_empty() {
@@ -212,9 +212,9 @@ impl Case {
             }
         }
 
-        let judged = exchange::judge_each(check, config, &replies, || true);
-        run.log.extend(judged.log);
-        Ok(Run { verdicts: judged.verdicts, ..run })
+        let graded = exchange::grade_each(check, config, &replies, || true);
+        run.log.extend(graded.log);
+        Ok(Run { verdicts: graded.verdicts, ..run })
     }
 
     fn reply_label(&self, at: usize) -> String {

@@ -81,13 +81,13 @@ fn test_check(check: &dyn Policy, config: &str) -> Result<(), Findings> {
     for (seed, request) in seeds.into_iter().zip(&requests) {
         batch.push(samples::reply(transport, seed, request, b"hello".to_vec()));
     }
-    let judge = |replies: &[Reply]| exchange::judge(check, config, replies).result;
-    call_twice(&format!("{} replies", batch.len()), REPLY_HINT, || judge(&batch))?;
+    let grade = |replies: &[Reply]| exchange::grade(check, config, replies).result;
+    call_twice(&format!("{} replies", batch.len()), REPLY_HINT, || grade(&batch))?;
 
     // One call for each reply, so that the finding can name it.
     for (seed, request) in seeds.into_iter().zip(&requests).take(1) {
         for (name, reply) in nonsense(transport, seed, request) {
-            judge(&[reply]).map_err(|fault| finding(name, &fault.to_string(), REPLY_HINT))?;
+            grade(&[reply]).map_err(|fault| finding(name, &fault.to_string(), REPLY_HINT))?;
         }
     }
     Ok(())

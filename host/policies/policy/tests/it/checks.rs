@@ -48,10 +48,10 @@ fn limits_grow_with_the_bytes_of_replies() {
     let check = admitted(Slot::Check, HTTP, FILES).policy;
     let reply = Reply { status: 200, body: vec![7; REPLY_BYTES as usize], ..Reply::default() };
     let replies = vec![reply; BATCH_BYTES / REPLY_BYTES as usize];
-    let judge = |limits| exchange::judge(&check.with_limits(limits), FILES, &replies).result;
+    let grade = |limits| exchange::grade(&check.with_limits(limits), FILES, &replies).result;
     let lowest_base = LimitSettings { fuel_base: 1_000_000, ..limits() };
-    judge(lowest_base).unwrap();
-    assert_eq!(judge(LimitSettings { fuel_member: 0, ..lowest_base }).unwrap_err().kind, FaultKind::Fuel);
+    grade(lowest_base).unwrap();
+    assert_eq!(grade(LimitSettings { fuel_member: 0, ..lowest_base }).unwrap_err().kind, FaultKind::Fuel);
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn no_page_makes_the_search_for_a_time_use_up_the_fuel() {
         for part in [&b"\n"[..], b"<", b"a", b"\xff", b"Jan Jan Jan Jan\n", b"date:a a a\n", b"<timestamp>1767171600"] {
             let body = part.iter().copied().cycle().take(bytes).collect();
             let replies = vec![Reply { status: 200, body, ..Reply::default() }; 16];
-            let result = exchange::judge(&check, config, &replies).result;
+            let result = exchange::grade(&check, config, &replies).result;
             assert!(result.is_ok(), "{config} {part:?}: {result:?}");
         }
     }

@@ -86,7 +86,7 @@ proptest! {
         let call = Call { config: &config, round: &round, members: &members, memory: &[] };
         let settlement = component.policy.reward(&call).result.unwrap();
         check_reward(&settlement, rows.len(), &component.description).unwrap();
-        prop_assert_eq!(settlement, native::settle::<reward_flat::Flat>(&call).unwrap());
+        prop_assert_eq!(settlement, native::reward::<reward_flat::Flat>(&call).unwrap());
     }
 }
 

@@ -74,10 +74,10 @@ fn self_test_names_the_reply_that_a_check_fails_on() {
 fn only_the_reply_that_causes_a_trap_is_void() {
     let checker = Checker { each_reply: TRAP_ON_THREE_BYTES, ..Checker::default() };
     let replies = ["a", "bad", ""].map(|body| Reply { body: body.into(), ..Reply::default() });
-    let judged = exchange::judge_each(&checker.admit().unwrap().policy, "{}", &replies, || true);
-    let outcomes: Vec<_> = judged.verdicts.iter().map(|verdict| verdict.outcome).collect();
+    let graded = exchange::grade_each(&checker.admit().unwrap().policy, "{}", &replies, || true);
+    let outcomes: Vec<_> = graded.verdicts.iter().map(|verdict| verdict.outcome).collect();
     assert_eq!(outcomes, [CheckOutcome::Passed, CheckOutcome::Unknown, CheckOutcome::Passed]);
-    assert_eq!((judged.verdicts[1], judged.fault.unwrap().kind), (HostReason::Fault.into(), FaultKind::Trap));
+    assert_eq!((graded.verdicts[1], graded.fault.unwrap().kind), (HostReason::Fault.into(), FaultKind::Trap));
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_full_batch_of_the_largest_requests_fits_the_lowest_output_limit() {
     let check = check.with_limits(kernel::policies::decide::LimitSettings { output_base_bytes: 65_536, ..limits() });
     let requests = exchange::prepare(&check, "{}", 0, &[[0; 32]; BATCH_CHECKS]).result.unwrap();
     assert!(requests.iter().all(|request| request.body.len() == REQUEST_BYTES));
-    exchange::judge(&check, "{}", &vec![Reply::default(); BATCH_CHECKS]).result.unwrap();
+    exchange::grade(&check, "{}", &vec![Reply::default(); BATCH_CHECKS]).result.unwrap();
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub fn judge<P: BanPolicy>(call: &Call<'_>) -> Result<Judgement, String> {
 }
 
 /// Calls a reward policy natively.
-pub fn settle<P: RewardPolicy>(call: &Call<'_>) -> Result<Reward, String> {
+pub fn reward<P: RewardPolicy>(call: &Call<'_>) -> Result<Reward, String> {
     let settlement =
         export::settle::<P>(call.config, &round(call.round), &members(call.members), call.memory.to_vec())?;
     let types::Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib } = settlement.tariff;
@@ -96,7 +96,7 @@ pub fn prepare_checks<C: Check>(config: &str, now_ms: u64, seeds: &[Seed]) -> Ve
 }
 
 /// Judges replies natively.
-pub fn judge_replies<C: Check>(config: &str, replies: &[Reply]) -> Vec<Verdict> {
+pub fn grade_replies<C: Check>(config: &str, replies: &[Reply]) -> Vec<Verdict> {
     let reply = |Reply { seed, status, headers, body, truncated, sent_us, received_us }| check::types::Reply {
         seed: seed.into(),
         status,

@@ -65,8 +65,8 @@ pub fn compare_with_native<C: Check>(component: &[u8], config: &str) {
         let seeds = replies.iter().map(|reply| reply.seed).collect::<Vec<_>>();
         let requests = exchange::prepare(&check, config, now_ms, &seeds).result.unwrap();
         prop_assert_eq!(requests, native::prepare_checks::<C>(config, now_ms, &seeds));
-        let verdicts = exchange::judge(&check, config, &replies).result.unwrap();
-        prop_assert_eq!(verdicts, native::judge_replies::<C>(config, &replies));
+        let verdicts = exchange::grade(&check, config, &replies).result.unwrap();
+        prop_assert_eq!(verdicts, native::grade_replies::<C>(config, &replies));
         Ok(())
     });
     compared.unwrap_or_else(|error| panic!("{config}: {error}"));

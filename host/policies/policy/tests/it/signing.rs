@@ -130,7 +130,7 @@ fn only_the_record_that_causes_a_trap_is_refused() {
     let (context, records) = records(&[b"a", b"!", b""]);
     let batch = Review { config: "{}", context, records: &records };
     assert_eq!(policy.review(&batch).result.unwrap_err().kind, FaultKind::Trap);
-    assert_eq!(review::judge(&policy, &batch).codes.unwrap(), [0, POLICY_FAULT, 0]);
+    assert_eq!(review::evaluate_batch(&policy, &batch).codes.unwrap(), [0, POLICY_FAULT, 0]);
 }
 
 #[test]
@@ -187,11 +187,12 @@ fn quota_gives_a_record_the_same_verdict_alone_and_none_without_facts() {
     assert!(policy.description().reads_authors && !prepared("{}").description().reads_authors);
 
     let (context, records) = review::sample();
-    let judge = |records: &[ReviewedRecord<'_>]| review::judge(&policy, &Review { config, context, records }).codes;
-    let codes = judge(&records).unwrap();
+    let evaluate =
+        |records: &[ReviewedRecord<'_>]| review::evaluate_batch(&policy, &Review { config, context, records }).codes;
+    let codes = evaluate(&records).unwrap();
     assert_eq!(codes, [1, 0, 0, 3, 2]);
-    assert_eq!(records.chunks(1).flat_map(|alone| judge(alone).unwrap()).collect::<Vec<_>>(), codes);
-    assert_eq!(judge(&[ReviewedRecord { facts: None, ..records[1] }]).unwrap_err().kind, FaultKind::NotPrepared);
+    assert_eq!(records.chunks(1).flat_map(|alone| evaluate(alone).unwrap()).collect::<Vec<_>>(), codes);
+    assert_eq!(evaluate(&[ReviewedRecord { facts: None, ..records[1] }]).unwrap_err().kind, FaultKind::NotPrepared);
 }
 
 #[test]

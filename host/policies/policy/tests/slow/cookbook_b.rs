@@ -212,13 +212,13 @@ proptest! {
         (grace, most, unit) in (1..9_u32, 1..30_u32, 1..200_000_u32),
     ) {
         let config = format!(r#"{{"grace":{grace},"most":{most},"unit_us":{unit}}}"#);
-        check_reward_policy(SOLANA_TVC, &config, &history, native::settle::<solana_tvc::TimelyCredits>)?;
+        check_reward_policy(SOLANA_TVC, &config, &history, native::reward::<solana_tvc::TimelyCredits>)?;
     }
 
     #[test]
     fn network_share_matches_its_native_build(history in history(), (full, points) in (1..4_u32, 1..2_000_u32)) {
         let config = format!(r#"{{"full_shares":{full},"points_per_round":{points}}}"#);
-        check_reward_policy(NETWORK_SHARE, &config, &history, native::settle::<network_share::NetworkShare>)?;
+        check_reward_policy(NETWORK_SHARE, &config, &history, native::reward::<network_share::NetworkShare>)?;
     }
 
     #[test]
@@ -229,7 +229,7 @@ proptest! {
         let config = format!(
             r#"{{"per_group":{group},"running_minutes":{running},"stable_minutes":{stable},"step_minutes":{step}}}"#
         );
-        check_reward_policy(TOR_FLAGS, &config, &history, native::settle::<tor_flags::Flags>)?;
+        check_reward_policy(TOR_FLAGS, &config, &history, native::reward::<tor_flags::Flags>)?;
     }
 }
 

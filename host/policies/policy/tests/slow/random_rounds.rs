@@ -165,7 +165,7 @@ pub fn check_reward_policy<P: RewardPolicy>(
 
         let settlement = component.policy.reward(&call).result.unwrap();
         check_reward(&settlement, members, &component.description).unwrap();
-        prop_assert_eq!(&settlement, &native::settle::<P>(&call).unwrap());
+        prop_assert_eq!(&settlement, &native::reward::<P>(&call).unwrap());
         cluster.memory = settlement.memory;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The task that carries out the checks of one round: it prepares requests, starts exchanges, and has replies judged.
+//! The task that carries out the checks of one round: it prepares requests, starts exchanges, and has replies graded.
 //!
 //! A call of a component costs much more than one request or verdict, so both are made in batches.
 
@@ -58,7 +58,7 @@ pub(super) struct Driver {
     datagram: Option<(Seed, Request)>,
     waiting: WaitingReplies,
     /// At most one batch at a time.
-    judging: JoinSet<JudgedBatch>,
+    grading: JoinSet<GradedBatch>,
     /// Cancelled when this task ends, because a thread cannot be aborted.
     stopped: CancellationToken,
 }
@@ -78,7 +78,7 @@ struct Answered {
     at_us: u64,
 }
 
-struct JudgedBatch {
+struct GradedBatch {
     checks: Vec<Answered>,
     conclusions: Vec<Conclusion>,
     fault: Option<Fault>,
@@ -130,7 +130,7 @@ impl Driver {
             controls: JoinSet::new(),
             datagram: None,
             waiting: WaitingReplies::default(),
-            judging: JoinSet::new(),
+            grading: JoinSet::new(),
             stopped: CancellationToken::new(),
         };
         (walk, driver)
@@ -152,7 +152,7 @@ impl Driver {
             tokio::select! {
                 biased;
                 () = &mut timer => {}
-                Some(judged) = self.judging.join_next() => if let Ok(batch) = judged {
+                Some(graded) = self.grading.join_next() => if let Ok(batch) = graded {
                     self.record_batch(batch);
                 },
                 Some(ended) = self.exchanges.join_next() => if let Ok((position, visit, _open)) = ended {
@@ -165,7 +165,7 @@ impl Driver {
 
             let now_us = self.walk.now_us();
             if self.batch_due_us().is_some_and(|due_us| due_us <= now_us) {
-                self.judge_batch();
+                self.grade_batch();
             }
 
             if tick_us <= now_us {
@@ -303,14 +303,14 @@ impl Driver {
         }
     }
 
-    /// When the next batch is judged; `None` if no reply waits, or the component is busy.
+    /// When the next batch is graded; `None` if no reply waits, or the component is busy.
     fn batch_due_us(&self) -> Option<u64> {
-        let (oldest, _) = self.waiting.replies.front().filter(|_| self.judging.is_empty())?;
+        let (oldest, _) = self.waiting.replies.front().filter(|_| self.grading.is_empty())?;
         let is_full = self.waiting.replies.len() >= BATCH_CHECKS || self.waiting.bytes >= BATCH_BYTES;
         Some(oldest.at_us + if is_full { 0 } else { BATCH_WAIT_US.min(self.timeout_us / 16) })
     }
 
-    fn judge_batch(&mut self) {
+    fn grade_batch(&mut self) {
         let Some(component) = self.component.clone() else { return };
         let mut checks = Vec::new();
         let mut visits = Vec::new();
@@ -328,18 +328,18 @@ impl Driver {
 
         let stopped = self.stopped.clone();
         let offsets_ms = Arc::clone(&self.clock_offsets_ms);
-        self.judging.spawn_blocking(move || {
+        self.grading.spawn_blocking(move || {
             let mut fault = None;
             let conclusions = conclude(visits, |replies| {
-                let judged = component.judge(replies, &offsets_ms(), || !stopped.is_cancelled());
-                fault = fault.take().or(judged.fault);
-                judged.verdicts
+                let graded = component.grade(replies, &offsets_ms(), || !stopped.is_cancelled());
+                fault = fault.take().or(graded.fault);
+                graded.verdicts
             });
-            JudgedBatch { checks, conclusions, fault }
+            GradedBatch { checks, conclusions, fault }
         });
     }
 
-    fn record_batch(&self, batch: JudgedBatch) {
+    fn record_batch(&self, batch: GradedBatch) {
         if let Some(fault) = batch.fault {
             self.walk.with(|walk| walk.note_fault(fault));
         }

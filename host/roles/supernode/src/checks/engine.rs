@@ -204,16 +204,16 @@ impl Component {
         run.result
     }
 
-    pub(super) fn judge(
+    pub(super) fn grade(
         &self,
         replies: &[Reply],
         offsets_ms: &[i64],
         has_time: impl FnMut() -> bool,
-    ) -> exchange::Judged {
-        let mut judged = exchange::judge_each(&*self.policy, &self.config, replies, has_time);
-        exchange::void_failures_by_clock(&*self.policy, &self.config, replies, &mut judged.verdicts, offsets_ms);
-        judged.log.iter().for_each(|line| log(Slot::Check, line));
-        judged
+    ) -> exchange::Grades {
+        let mut graded = exchange::grade_each(&*self.policy, &self.config, replies, has_time);
+        exchange::void_failures_by_clock(&*self.policy, &self.config, replies, &mut graded.verdicts, offsets_ms);
+        graded.log.iter().for_each(|line| log(Slot::Check, line));
+        graded
     }
 }
 

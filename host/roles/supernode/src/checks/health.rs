@@ -121,7 +121,7 @@ impl CheckWatch {
         }
         // If every super has many void checks, their alerts say enough.
         if problems.iter().filter(|alert| alert.code == AlertCode::ChecksVoid.name()).count() < checks.seats.len() {
-            problems.extend(unjudged(state, checked, &merged));
+            problems.extend(ungraded(state, checked, &merged));
         }
 
         problems.extend(common_cause(state, checked));
@@ -175,8 +175,8 @@ fn is_void(verdict: &Verdict) -> bool {
     verdict.outcome == CheckOutcome::Unknown && !matches!(reason, Some(HostReason::Fault | HostReason::Replaced))
 }
 
-/// The members that get no traffic because no super can judge them. They are not down, so nothing else reports them.
-fn unjudged(
+/// The members that get no traffic because no super can grade them. They are not down, so nothing else reports them.
+fn ungraded(
     state: &State,
     CheckedRound { queue, checks, .. }: &CheckedRound,
     merged: &[CheckOutcome],

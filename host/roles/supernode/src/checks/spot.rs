@@ -1,6 +1,6 @@
 //! Carries out [spot checks](kernel::checks::spot): the leader those that are due, and any super those on request.
 //!
-//! A batch is a short walk of the engine, so it is judged exactly like the checks of a round.
+//! A batch is a short walk of the engine, so it is graded exactly like the checks of a round.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -26,11 +26,11 @@ use crate::test_cluster::TestCluster;
 const HANG: Duration = Duration::from_secs(120);
 const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
 
-/// A check over TCP that passes each reply for which `judge` returns true, and traps on others.
+/// A check over TCP that passes each reply for which `passes` returns true, and traps on others.
 struct Native<F>(Description, F);
 
-fn native(judge: impl Fn(&Reply) -> bool + Send + Sync + 'static) -> Arc<dyn Policy> {
-    Arc::new(Native(Description { transport: Some(Transport::Tcp), ..Description::default() }, judge))
+fn native(passes: impl Fn(&Reply) -> bool + Send + Sync + 'static) -> Arc<dyn Policy> {
+    Arc::new(Native(Description { transport: Some(Transport::Tcp), ..Description::default() }, passes))
 }
 
 impl<F: Fn(&Reply) -> bool + Send + Sync> Policy for Native<F> {
@@ -50,7 +50,7 @@ impl<F: Fn(&Reply) -> bool + Send + Sync> Policy for Native<F> {
         Evaluation::native(Ok(vec![Request { reply_bytes: 16, ..Request::default() }; seeds.len()]))
     }
 
-    fn judge_replies(&self, _: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
+    fn grade_replies(&self, _: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
         let verdict = |reply| self.1(reply).then_some(PASSED).ok_or_else(|| Fault::new(FaultKind::Trap, "trapped"));
         Evaluation::native(replies.iter().map(verdict).collect())
     }

@@ -172,7 +172,7 @@ impl Trial {
         let timing = Timing::on_request(self.timeout);
         let visit = prober.visit(self.transport, &endpoint, Some(&filter), seed, &request, timing).await;
 
-        let conclude = move || visit.conclude(|replies| component.judge(replies, &[], || true).verdicts);
+        let conclude = move || visit.conclude(|replies| component.grade(replies, &[], || true).verdicts);
         let Conclusion { result, address, .. } = spawn_blocking(conclude).await.map_err(busy)?;
         let resolved = address.filter(|_| matches!(endpoint.host, Host::Name(_))).map(|address| address.ip().into());
         Ok((result, resolved))

@@ -17,7 +17,7 @@ use net::cluster_time::system_time_ms;
 use tokio::time::timeout;
 use wire::records::{AttestRequest, Attested};
 
-use super::{AttestError, GatherError, JudgeResult, SignatureError, Signer};
+use super::{AttestError, EvaluationResult, GatherError, SignatureError, Signer};
 
 /// Maximum time that a request for a signature waits for the evaluation of the batch.
 const MAX_ATTEST_WAIT: Duration = Duration::from_secs(10);
@@ -27,7 +27,12 @@ const TIME_WAIT: Duration = Duration::from_millis(250);
 
 impl Signer {
     /// Waits for a batch and the result of its evaluation; `None` after the timeout.
-    async fn wait_for_result(&self, number: u64, attempt: u32, within: Duration) -> Option<(Arc<Batch>, JudgeResult)> {
+    async fn wait_for_result(
+        &self,
+        number: u64,
+        attempt: u32,
+        within: Duration,
+    ) -> Option<(Arc<Batch>, EvaluationResult)> {
         let waiting = async {
             let mut changed = self.inner.changed.subscribe();
             loop {
@@ -37,7 +42,7 @@ impl Signer {
                     .map(|evaluation| (Arc::clone(&evaluation.batch), evaluation.result.clone()));
                 if let Some((batch, mut result)) = evaluation {
                     let result = result
-                        .wait_for(|result| !matches!(result, JudgeResult::Pending))
+                        .wait_for(|result| !matches!(result, EvaluationResult::Pending))
                         .await
                         .map(|result| result.clone());
                     // An error means that the evaluation was dropped: a new attempt replaced it, or the batch was
@@ -114,9 +119,9 @@ impl Signer {
         }
 
         let (batch, root) = match result {
-            Some((batch, JudgeResult::Persisted { root, .. })) => (batch, root),
-            Some((_, JudgeResult::Abstains(why))) => return Err(why.into()),
-            Some((_, JudgeResult::Pending)) | None => {
+            Some((batch, EvaluationResult::Persisted { root, .. })) => (batch, root),
+            Some((_, EvaluationResult::Abstains(why))) => return Err(why.into()),
+            Some((_, EvaluationResult::Pending)) | None => {
                 return Err(AttestError::Abstains(self.pending_reason(number, attempt).into()));
             }
         };
@@ -152,9 +157,9 @@ impl Signer {
         let pending = || GatherError::Abstains(self.pending_reason(number, attempt).into());
         let (batch, result) = self.wait_for_result(number, attempt, timeout_per_validator).await.ok_or_else(pending)?;
         let (codes, root) = match result {
-            JudgeResult::Persisted { codes, root } => (codes, root),
-            JudgeResult::Abstains(why) => return Err(why.into()),
-            JudgeResult::Pending => return Err(pending()),
+            EvaluationResult::Persisted { codes, root } => (codes, root),
+            EvaluationResult::Abstains(why) => return Err(why.into()),
+            EvaluationResult::Pending => return Err(pending()),
         };
         if batch.attempt != attempt {
             return Err(GatherError::AttemptEnded { requested: attempt, current: batch.attempt });

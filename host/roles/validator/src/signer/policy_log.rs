@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use kernel::Digest;
 use kernel::policies::decide::LogLine;
-use kernel::records::review::{JudgedBatch, POLICY_FAULT_REASON};
+use kernel::records::review::{EvaluatedBatch, POLICY_FAULT_REASON};
 
 const PERIOD: Duration = Duration::from_secs(60);
 /// Lines of one [`Kind`] in a period.
@@ -30,26 +30,26 @@ pub(super) struct LogLimiter {
 
 impl LogLimiter {
     /// The lines to log for a batch.
-    pub(super) fn select(&mut self, policy: Digest, judged: &JudgedBatch, now: Instant) -> Vec<LogLine> {
+    pub(super) fn select(&mut self, policy: Digest, evaluated: &EvaluatedBatch, now: Instant) -> Vec<LogLine> {
         if self.period.is_none_or(|(known, start)| known != policy || now.duration_since(start) >= PERIOD) {
             self.period = Some((policy, now));
             self.counts.clear();
         }
 
         let mut lines = Vec::new();
-        for line in &judged.log {
+        for line in &evaluated.log {
             lines.extend(self.admit(Kind::Line { level: line.level }, &line.message));
         }
-        if judged.codes.is_err() {
+        if evaluated.codes.is_err() {
             return lines;
         }
 
-        for fault in &judged.record_faults {
+        for fault in &evaluated.record_faults {
             let message = format!("the policy failed; refusing with `{POLICY_FAULT_REASON}` the {fault}");
             lines.extend(self.admit(Kind::RecordFault, &message));
         }
-        if let Some(fault) = &judged.batch_fault
-            && judged.record_faults.is_empty()
+        if let Some(fault) = &evaluated.batch_fault
+            && evaluated.record_faults.is_empty()
         {
             let message = format!("the policy failed on a batch, and has judged each record alone: {fault}");
             lines.extend(self.admit(Kind::BatchFault, &message));
@@ -85,7 +85,7 @@ mod tests {
     fn many_lines_are_cut_and_hide_no_fault() {
         let [policy, other] = [b"a", b"b"].map(|name| Digest::of(name));
         let fault = Fault::new(FaultKind::Trap, "no currency");
-        let judged = JudgedBatch {
+        let evaluated = EvaluatedBatch {
             codes: Ok(vec![POLICY_FAULT]),
             batch_fault: Some(fault.clone()),
             record_faults: vec![RecordFault { index: 0, digest: other, fault }],
@@ -95,11 +95,11 @@ mod tests {
         let start = Instant::now();
         let mut limiter = LogLimiter::default();
 
-        let first = limiter.select(policy, &judged, start);
+        let first = limiter.select(policy, &evaluated, start);
         assert!(first[MAX_LINES].message.contains("omitting"));
         assert!(first[MAX_LINES + 1].message.ends_with("trap: no currency"));
-        assert_eq!(limiter.select(policy, &judged, start), first[MAX_LINES + 1..]);
-        assert_eq!(limiter.select(policy, &judged, start + PERIOD), first);
-        assert_eq!(limiter.select(other, &judged, start + PERIOD), first);
+        assert_eq!(limiter.select(policy, &evaluated, start), first[MAX_LINES + 1..]);
+        assert_eq!(limiter.select(policy, &evaluated, start + PERIOD), first);
+        assert_eq!(limiter.select(other, &evaluated, start + PERIOD), first);
     }
 }

@@ -62,9 +62,9 @@ impl SigningReport {
         in_parallel(batches.iter().zip(&mut results).collect(), threads, |(batch, result)| {
             for (candidate, _) in &self.policies {
                 result.push(match candidate {
-                    Some(candidate) => {
-                        batch.judge(&candidate.policy, &candidate.row.config).map_err(|fault| machine_fault(&fault))?
-                    }
+                    Some(candidate) => batch
+                        .evaluate(&candidate.policy, &candidate.row.config)
+                        .map_err(|fault| machine_fault(&fault))?,
                     None => (batch.verdicts.clone(), None),
                 });
             }

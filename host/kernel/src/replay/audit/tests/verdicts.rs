@@ -102,7 +102,7 @@ fn a_quota_is_backtested_on_history_of_other_policies_and_levels() {
         let mut state = State::default();
         let quota = NativePolicy::parse("quota");
         let replay = |(command, after): &(Command, State)| PastBatch::replay(&mut state, after.meta.applied, command);
-        let verdicts = cluster.log.iter().filter_map(replay).flat_map(|past| past.judge(&quota, "{}").unwrap().0);
+        let verdicts = cluster.log.iter().filter_map(replay).flat_map(|past| past.evaluate(&quota, "{}").unwrap().0);
         assert_eq!(verdicts.map(|verdict| verdict == Verdict::Signed).collect::<Vec<_>>(), [false, true, true]);
     }
 }
@@ -120,7 +120,7 @@ fn a_quota_needs_level_8_and_can_then_judge_an_older_batch() {
     cluster.activate_signing("quota");
 
     let sent_count = |state: &State, batch: u64| {
-        state.contents_to_judge(&state.batches[&batch]).unwrap().authors.map(|facts| facts[0].today.records)
+        state.contents_to_evaluate(&state.batches[&batch]).unwrap().authors.map(|facts| facts[0].today.records)
     };
     assert_eq!(sent_count(&cluster.state, 4), None, "the batch keeps its policy, which does not read the facts");
     for batch in [1, 4, 1] {

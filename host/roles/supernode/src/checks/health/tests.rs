@@ -125,8 +125,8 @@ fn faults_on_a_few_replies_are_an_alert() {
 
 #[test]
 fn replies_that_permit_no_judgement_are_void_checks() {
-    let unjudged = Verdict { outcome: CheckOutcome::Unknown, reason: 1, value: 3_600 };
-    let found = alerts(&[[unjudged, unjudged, PASSED, PASSED]]);
+    let ungraded = Verdict { outcome: CheckOutcome::Unknown, reason: 1, value: 3_600 };
+    let found = alerts(&[[ungraded, ungraded, PASSED, PASSED]]);
     assert_eq!(found.len(), 1);
     assert!(found[0].summary.starts_with("2 of 4 checks by super-1 do not count"), "{found:?}");
     assert!(found[0].hint.starts_with("the replies permit no judgement"), "{found:?}");
@@ -153,7 +153,7 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
 }
 
 /// The alert about one of nine nodes, whose checks are void for this reason.
-fn unjudged_alert(reason: HostReason) -> Alert {
+fn ungraded_alert(reason: HostReason) -> Alert {
     let mut state = TestCluster::new(Settings::default(), 9).state;
     state.meta.settings.set("checks.mode", "observe").unwrap();
     let mut columns = CheckColumns::unchecked(9);
@@ -173,10 +173,10 @@ fn unjudged_alert(reason: HostReason) -> Alert {
 
 #[test]
 fn a_single_node_that_no_super_can_judge_is_an_alert() {
-    let Alert { summary, hint, .. } = unjudged_alert(HostReason::NoRoute);
+    let Alert { summary, hint, .. } = ungraded_alert(HostReason::NoRoute);
     assert!(summary.starts_with("no super can judge") && summary.ends_with("no route to the address"), "{summary}");
     assert!(hint.contains("correct its address"), "{hint}");
 
-    let hint = unjudged_alert(HostReason::Busy).hint;
+    let hint = ungraded_alert(HostReason::Busy).hint;
     assert!(hint.contains("more CPU time") && !hint.contains("address"), "{hint}");
 }

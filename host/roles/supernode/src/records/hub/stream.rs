@@ -160,7 +160,7 @@ impl ValidatorStream {
                 continue;
             }
 
-            let Some(contents) = state.contents_to_judge(batch) else { continue };
+            let Some(contents) = state.contents_to_evaluate(batch) else { continue };
             let open =
                 shared.entry(batch.number).or_insert_with(|| Arc::new(OpenBatch::new(Batch::clone(batch), contents)));
             if !self.send(ToValidator::Batch(Arc::clone(open))) {

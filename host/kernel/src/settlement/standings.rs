@@ -35,9 +35,9 @@ const PROBATION_OVER: &str = "the probation is over";
 
 impl<'a> Settlement<'a> {
     /// Applies the ban policy's decisions, within the guardrails.
-    pub(crate) fn judge(&mut self, fx: &mut Effects) {
+    pub(crate) fn apply_judgement(&mut self, fx: &mut Effects) {
         if self.settle.report.guard_result.is_suspect() {
-            return self.judge_answers(fx);
+            return self.apply_recoveries(fx);
         }
 
         self.count_probation();

@@ -32,7 +32,7 @@ impl State {
 
 impl Settlement<'_> {
     /// Applies the ban policy's decisions about members that [can recover](can_recover), except for penalties.
-    pub(super) fn judge_answers(&mut self, fx: &mut Effects) {
+    pub(super) fn apply_recoveries(&mut self, fx: &mut Effects) {
         if !self.meta.level.has(Feature::RecoveryInSuspectRounds) {
             return;
         }

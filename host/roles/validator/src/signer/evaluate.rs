@@ -8,7 +8,7 @@ use compiler::policy_log::log;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
-use kernel::records::review::{Review, judge, verdicts};
+use kernel::records::review::{Review, evaluate_batch, verdicts};
 use kernel::records::tree;
 use kernel::{ClusterId, Digest};
 use policy::{LoadStatus, PreparedPolicy};
@@ -17,7 +17,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use super::persist::PendingWrite;
-use super::{Abstention, BatchEvaluation, JudgeResult, MAX_EVALUATIONS, PendingReason, Signer};
+use super::{Abstention, BatchEvaluation, EvaluationResult, MAX_EVALUATIONS, PendingReason, Signer};
 
 /// Wait before a failed evaluation is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -38,7 +38,7 @@ impl From<Abstention> for Undecided {
 impl Signer {
     /// Starts the evaluation of a batch. Does nothing if this or a later attempt was received before, or if too many
     /// batches are in progress.
-    pub fn judge(&self, batch: Batch, contents: BatchContents) {
+    pub fn start_evaluation(&self, batch: Batch, contents: BatchContents) {
         let number = batch.number;
         let mut state = self.lock();
         let is_known = state.evaluations.get(&number).is_some_and(|evaluation| !batch.replaces(&evaluation.batch));
@@ -48,7 +48,7 @@ impl Signer {
 
         let batch = Arc::new(batch);
         let contents = Arc::new(contents);
-        let (result_tx, result) = watch::channel(JudgeResult::Pending);
+        let (result_tx, result) = watch::channel(EvaluationResult::Pending);
         let signer = self.clone();
         let evaluated_batch = Arc::clone(&batch);
         let records = Arc::clone(&contents);
@@ -56,11 +56,11 @@ impl Signer {
 
         let task = self.spawn(async move {
             let outcome = if abstains {
-                JudgeResult::Abstains(Abstention::LostAttempt)
+                EvaluationResult::Abstains(Abstention::LostAttempt)
             } else {
                 signer.evaluate(evaluated_batch, records).await
             };
-            if let JudgeResult::Abstains(why) = &outcome
+            if let EvaluationResult::Abstains(why) = &outcome
                 && !signer.is_sealed(number)
             {
                 tracing::warn!(batch = number, why = why.to_string(), "not signing this batch");
@@ -81,10 +81,10 @@ impl Signer {
         matches!(self.inner.store.has_batch(batch), Ok(true))
     }
 
-    async fn evaluate(&self, batch: Arc<Batch>, contents: Arc<BatchContents>) -> JudgeResult {
+    async fn evaluate(&self, batch: Arc<Batch>, contents: Arc<BatchContents>) -> EvaluationResult {
         let (codes, root) = match self.decide(&batch, &contents).await {
             Ok(decision) => decision,
-            Err(why) => return JudgeResult::Abstains(why),
+            Err(why) => return EvaluationResult::Abstains(why),
         };
 
         let result = loop {
@@ -94,7 +94,7 @@ impl Signer {
             let contents = Arc::clone(&contents);
             let write = PendingWrite::Persist { batch: number, attempt, root, contents, answer: answer_tx };
             if self.inner.writes.send(write).await.is_err() {
-                return JudgeResult::Abstains(Abstention::Stopping);
+                return EvaluationResult::Abstains(Abstention::Stopping);
             }
 
             let answer = answer.await;
@@ -108,18 +108,18 @@ impl Signer {
         };
 
         match result {
-            Ok(Ok(SignPermission::Sign)) => JudgeResult::Persisted { codes: Arc::new(codes), root },
-            Ok(Ok(SignPermission::AlreadySealed)) => JudgeResult::Abstains(Abstention::AlreadySealed),
+            Ok(Ok(SignPermission::Sign)) => EvaluationResult::Persisted { codes: Arc::new(codes), root },
+            Ok(Ok(SignPermission::AlreadySealed)) => EvaluationResult::Abstains(Abstention::AlreadySealed),
             Ok(Ok(SignPermission::ConflictingRoot(signed))) => {
                 tracing::error!(
                     batch = batch.number, attempt = batch.attempt, %signed, %root,
                     "refusing to sign: this validator signed another root for this batch before. A validator's data \
                      folder was copied, or the log of this cluster was forked"
                 );
-                JudgeResult::Abstains(Abstention::SignedOtherRoot(signed))
+                EvaluationResult::Abstains(Abstention::SignedOtherRoot(signed))
             }
-            Ok(Err(error)) => JudgeResult::Abstains(Abstention::Store(error)),
-            Err(_) => JudgeResult::Abstains(Abstention::Stopping),
+            Ok(Err(error)) => EvaluationResult::Abstains(Abstention::Store(error)),
+            Err(_) => EvaluationResult::Abstains(Abstention::Stopping),
         }
     }
 
@@ -134,22 +134,22 @@ impl Signer {
         loop {
             let (policy, config) = self.wait_for_policy(&batch.policy).await;
             let signer = self.clone();
-            let judged = Arc::clone(batch);
+            let evaluated = Arc::clone(batch);
             let contents = Arc::clone(contents);
             let permit = self.inner.evaluation_permits.acquire().await;
 
             // All steps share one thread. For a small batch, a switch between threads takes longer than a step.
             let decided = tokio::task::spawn_blocking(move || {
                 if !is_checked {
-                    check_records(&signer.inner.cluster, &judged, &contents)?;
+                    check_records(&signer.inner.cluster, &evaluated, &contents)?;
                 }
 
                 let review =
-                    Review { config: &config, context: judged.context(), records: &contents.reviewed(&judged) };
-                let codes = signer.run_policy(&policy, &judged, &review).map_err(Undecided::Fault)?;
+                    Review { config: &config, context: evaluated.context(), records: &contents.reviewed(&evaluated) };
+                let codes = signer.run_policy(&policy, &evaluated, &review).map_err(Undecided::Fault)?;
                 let verdicts = verdicts(&codes, &policy.description().reasons).ok_or(Abstention::UnknownCode)?;
-                let digests = judged.records.iter().map(|record| record.digest);
-                Ok((codes, tree::root(leaves(judged.first_sequence, digests.zip(&verdicts)))))
+                let digests = evaluated.records.iter().map(|record| record.digest);
+                Ok((codes, tree::root(leaves(evaluated.first_sequence, digests.zip(&verdicts)))))
             });
             let decided = decided.await;
             // Release the permit before the wait, so that other batches can be evaluated.
@@ -172,13 +172,13 @@ impl Signer {
 
     /// Returns the codes of a batch, and logs the policy's lines and faults.
     fn run_policy(&self, policy: &dyn Policy, batch: &Batch, review: &Review<'_>) -> Result<Vec<u16>, Fault> {
-        let judged = judge(policy, review);
-        let lines = self.inner.log_limiter.lock().select(batch.policy, &judged, Instant::now());
+        let evaluated = evaluate_batch(policy, review);
+        let lines = self.inner.log_limiter.lock().select(batch.policy, &evaluated, Instant::now());
         for line in &lines {
             log(Slot::Signing, line);
         }
 
-        let mut codes = judged.codes?;
+        let mut codes = evaluated.codes?;
         #[cfg(feature = "testing")]
         if self.inner.faults.has_small_stack.load(std::sync::atomic::Ordering::Relaxed) {
             for (code, _) in codes.iter_mut().zip(review.records).filter(|(_, record)| record.body.starts_with(b"deep"))
