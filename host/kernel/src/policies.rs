@@ -43,6 +43,7 @@ use crate::{
 };
 
 pub mod approval;
+pub mod calls;
 pub mod change;
 pub mod columns;
 pub mod decide;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use kernel::base::random::Random;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::round::{Bits, OpenRound, PartialReport, merge, rtt_code};
 use kernel::{Answer, Command, NodeId, RoundId, Seat, Settings, Settle, StartTerm, Term, testing};
 use net::keys::NodeKey;

@@ -3,7 +3,7 @@
 use anyhow::{Result, anyhow, bail};
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::random::Random;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::round::{
     GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact, rtt_code,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::{Command, FeatureLevel, Settings};
 use routes::explain::{Reader, explain};
 use routes::outages::recent::Recent;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use kernel::Command;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use policy::Admitted;
 use store::{Disk, Store};
 

@@ -9,7 +9,7 @@ use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use super::service::{Endpoint, Service};
 use super::target::Targets;
 use super::walk::CheckWalk;
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward, Slot};
 use crate::round::fixture::{self, partial_from, presence_letters};
 use crate::round::{Indexed, OpenRound, PartialReport, Presence, Report, fact, merge};

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::base::format::pluralize;
-use crate::policies::columns::{DecisionInputs, Inputs};
+use crate::policies::calls::{DecisionInputs, Inputs};
 use crate::policies::decide::{Fault, Policy, Slot, Tariff, presence};
 use crate::round::Report;
 use crate::{Digest, NodeId, Standing, State};

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::iter::Peekable;
 
 use crate::members::{Member, QueueState};
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Slot, presence};
 use crate::policies::{PolicyRow, ScheduledActivation};
 use crate::round::{Bits, Indexed, Presence, Report, fact};

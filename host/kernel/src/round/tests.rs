@@ -11,7 +11,7 @@ use super::leader::{LeaderRounds, LeaderStep, MergeInput};
 use super::observer::{Action, Observer};
 use super::walk::Pong;
 use super::*;
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Fault, Slot};
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{

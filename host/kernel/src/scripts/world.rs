@@ -10,7 +10,7 @@ use crate::members::{Member, QueueState};
 use crate::operator::idempotency::request_digest;
 use crate::points::ledger::Account;
 use crate::points::payout::rows_digest;
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Call, Fault, FaultKind, Judgement, Policy as _, Reward, Slot};
 use crate::policies::encode_delta;
 use crate::round::{GuardResult, Presence, Report, SeatReport};

@@ -7,7 +7,7 @@ use super::clock::{Clock, Reading, StateTime};
 use super::*;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::points::ledger::{LastTransfer, Wallet};
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 use crate::supers::permits::TrustedRole;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use kernel::Settings;
 use kernel::base::plain;
-use kernel::policies::columns::Inputs;
+use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use policy::round_calls;
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::ShadowStatus;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
 use kernel::replay::shadow::{RoundDifference, Shadow};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use kernel::base::random::Random;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::round::{Indexed, OpenRound, PartialReport, merge, rtt_code};
 use kernel::{Command, FeatureLevel, NodeId, RoundId, Seat, Settings, Super, testing};
 use net::keys::NodeKey;

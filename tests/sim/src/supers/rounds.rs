@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel::checks::report::PartialChecks;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::leader::{LeaderStep, MergeInput};

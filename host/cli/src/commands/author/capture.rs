@@ -12,7 +12,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{note, pluralize, print};
-use kernel::policies::columns::Inputs;
+use kernel::policies::calls::Inputs;
 use kernel::policies::decide::WasiAnswers;
 use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
 use kernel::{Digest, Settings};

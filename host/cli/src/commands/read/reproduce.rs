@@ -14,7 +14,7 @@ use commands::files::{Destination, Existing, read_text};
 use commands::options::output::OutputOptions;
 use commands::text::pluralize;
 use kernel::base::format::hex;
-use kernel::policies::columns::Inputs;
+use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, Policy, Slot};
 use kernel::{Digest, Standing};
 use policy::{Environment, Purpose};

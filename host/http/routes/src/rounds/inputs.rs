@@ -9,7 +9,7 @@ use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use kernel::State as Cluster;
 use kernel::base::format::hex;
-use kernel::policies::columns::{DecisionInputs, Inputs};
+use kernel::policies::calls::{DecisionInputs, Inputs};
 use kernel::policies::decide::{Fault, Slot};
 use kernel::policies::{PolicyRow, inflate_delta};
 use kernel::{Answer, Digest, NodeId, RoundId, Settle, SlotRecord};

@@ -7,7 +7,7 @@ use crate::checks::service::{Endpoint, ServiceError};
 use crate::checks::target::Targets;
 use crate::checks::tests::{NOT_FOUND, PASSED, checked};
 use crate::members::labels::{LabelError, LabelFilter};
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Slot, presence};
 use crate::round::Indexed;
 use crate::round::blame::ExcuseKind;

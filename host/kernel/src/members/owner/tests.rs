@@ -5,7 +5,7 @@ use super::maintenance::MaintenanceError;
 use super::objection::ObjectionError;
 use super::*;
 use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_CHARS, OPEN_OBJECTIONS};
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::round::guard;
 use crate::scripts::world::{SimulatedRound, World, node};

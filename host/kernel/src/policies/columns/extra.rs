@@ -137,7 +137,7 @@ pub fn is_extra(name: &str) -> bool {
     Extra::parse(name).is_some()
 }
 
-pub(super) fn extra_column(name: &str, state: &State, report: &Report) -> Vec<i64> {
+pub(in crate::policies) fn extra_column(name: &str, state: &State, report: &Report) -> Vec<i64> {
     // Admission rejects all other names.
     Extra::parse(name).map_or_else(|| alloc::vec![0; report.len()], |extra| extra.values(state, report))
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use super::compare::{Compared, column, fields, optional, value};
 use super::{Difference, Policies, Totals};
 use crate::legacy::first_merge;
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{FaultKind, Policy, Slot};
 use crate::policies::inflate_delta;
 use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, merge};

@@ -6,7 +6,7 @@ use super::*;
 use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
 use crate::machine::command::*;
 use crate::points::statement::{SealStatement, SignedStatement};
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Fault, FaultKind, presence};
 use crate::records::validators::Validator;
 use crate::round::fixture::{key, partial_from, row, sign};

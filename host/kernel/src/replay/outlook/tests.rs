@@ -1,6 +1,6 @@
 use super::*;
 use crate::members::owner::maintenance::Window;
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, flag, presence};
 use crate::round::cause;
 use crate::scripts::world::{SimulatedRound, World, node};

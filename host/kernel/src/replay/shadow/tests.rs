@@ -3,7 +3,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, OBJECTION_TYPE};
 use crate::policies::ShadowRun;
-use crate::policies::columns::DecisionInputs;
+use crate::policies::calls::DecisionInputs;
 use crate::policies::decide::Policy;
 use crate::round::{Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, policy};

@@ -92,7 +92,7 @@ fn is_worse(requested: Option<Standing>, current: Standing) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policies::columns::DecisionInputs;
+    use crate::policies::calls::DecisionInputs;
     use crate::policies::decide::presence;
     use crate::round::cause;
     use crate::scripts::world::{SimulatedRound, World, node};

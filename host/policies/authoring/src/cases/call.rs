@@ -2,7 +2,8 @@
 //! cluster, but applies no guardrails.
 
 use kernel::base::format::hex;
-use kernel::policies::columns::{Extra, Groups, Inputs, Observed};
+use kernel::policies::calls::Inputs;
+use kernel::policies::columns::{Extra, Groups, Observed};
 use kernel::policies::decide::{
     Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
 };

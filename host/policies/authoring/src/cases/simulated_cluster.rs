@@ -7,7 +7,7 @@ use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::members::QueueState;
 use kernel::members::owner::maintenance::Window;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
 use kernel::{

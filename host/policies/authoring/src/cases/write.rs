@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use kernel::base::format::hex;
 use kernel::base::plain;
-use kernel::policies::columns::Inputs;
+use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{FaultKind, Judgement, Reward, flag, presence};
 use kernel::round::fact;
 use kernel::{Settings, Standing};

@@ -3,7 +3,7 @@
 
 use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measure};
 use kernel::Settings;
-use kernel::policies::columns::Inputs;
+use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{Policy, Slot, sample};
 use policy::{Environment, Purpose, admit, prepare};
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use kernel::base::format::{format_duration, pluralize};
-use kernel::policies::columns::Inputs;
+use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
 use kernel::{Digest, Settings, Standing};
 

@@ -2,7 +2,7 @@
 
 use api::view::AlertCode;
 use cluster::kit::{Site, last_round, start_followers, start_group, start_super, try_get, until, wait_for_rounds};
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::{OpenRound, merge};
 use kernel::{Answer, Command, NodeId, Points, Rejection, Reply, RowWrite, testing};

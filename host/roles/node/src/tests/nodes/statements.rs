@@ -4,7 +4,7 @@ use config::Storage;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::PayoutRow;
-use kernel::policies::columns::DecisionInputs;
+use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::Policy;
 use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};

@@ -7,10 +7,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::revert_members_not_up;
 use crate::policies::decide::{
     Call, Description, Evaluation, Fault, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement,
-    check_reward,
+    check_reward, presence,
 };
 use crate::policies::encode_delta;
 use crate::settlement::guardrails::{check_delta, check_points, plain_delta};
@@ -138,6 +137,30 @@ pub(super) fn reward_delta(
         revert_members_not_up(reward, &members.presence, memory);
     }
     memory_delta(memory, &reward.memory, members.len(), settings, mode)
+}
+
+/// In a suspect round only members that are up get points and new memory. The others keep their memory.
+fn revert_members_not_up(reward: &mut Reward, presences: &[u8], before: &[u8]) {
+    let row_bytes = before.len().checked_div(presences.len()).unwrap_or_default();
+    for (at, code) in presences.iter().enumerate() {
+        if *code == presence::UP {
+            continue;
+        }
+
+        if let Some(points) = reward.points.get_mut(at)
+            && let Some(reason) = reward.reasons.get_mut(at)
+        {
+            *points = 0;
+            *reason = 0;
+        }
+
+        let row = at * row_bytes..(at + 1) * row_bytes;
+        if let Some(after) = reward.memory.get_mut(row.clone())
+            && let Some(before) = before.get(row)
+        {
+            after.copy_from_slice(before);
+        }
+    }
 }
 
 fn memory_delta(
