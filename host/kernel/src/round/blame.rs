@@ -81,7 +81,7 @@ pub struct Excuse {
     pub until: Option<RoundId>,
 }
 
-/// The judgement on one member's round.
+/// Whether one member is to blame for a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Blame {
     /// What policies get in a trusted round.
@@ -89,7 +89,7 @@ pub struct Blame {
     pub excuse: Option<Excuse>,
 }
 
-/// What the judgements of one round have in common.
+/// What [`blame`] needs for every member of a round.
 pub(super) struct Circumstances<'a> {
     pub state: &'a State,
     /// Has the merged observations, and no presence yet.
@@ -103,92 +103,147 @@ pub(super) struct Circumstances<'a> {
     pub without: Option<ExcuseKind>,
 }
 
-/// Judges the member at a position of the report.
-pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings: Pings) -> Blame {
-    use ExcuseKind::{CommonCause, CutOff, Leaving, NeverPassed, NoResult, OtherSuper, Outage, Patience, Reconnecting};
-    let Circumstances { state, report, grace, .. } = *round;
-    let allows = |kind| round.without != Some(kind);
-    let excused = |kind, until| Blame { presence: Presence::Unknown, excuse: Some(Excuse { kind, until }) };
+impl Circumstances<'_> {
+    fn allows(&self, kind: ExcuseKind) -> bool {
+        self.without != Some(kind)
+    }
+}
 
-    let observation = report.observation(at);
+/// Decides the presence of the member at a position of the report.
+pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings: Pings) -> Blame {
+    let observation = round.report.observation(at);
     if observation == Observation::Served {
         return Blame { presence: Presence::Up, excuse: None };
     }
 
+    let excuse = find_excuse(round, at, member, pings, observation);
+    let presence = if excuse.is_some() { Presence::Unknown } else { Presence::Down };
+    Blame { presence, excuse }
+}
+
+/// The first excuse that applies to a member that did not serve.
+fn find_excuse(
+    round: &Circumstances<'_>,
+    at: usize,
+    member: &Member,
+    pings: Pings,
+    observation: Observation,
+) -> Option<Excuse> {
+    use ExcuseKind::{CutOff, Leaving, NeverPassed, NoResult, Outage, Reconnecting};
+    let Circumstances { report, grace, .. } = *round;
+    let hot = &member.hot;
     let is_absent = observation == Observation::NotSeen;
     let is_silent = is_absent || observation == Observation::NoAnswer;
-    if allows(NoResult) && (observation == Observation::Unobserved || is_silent && pings.void != 0) {
-        return excused(NoResult, None);
-    }
-    if allows(Leaving) && is_leaving(member, round.base) {
-        return excused(Leaving, None);
+
+    // One answer at any super would be enough, and a super with a void result may have lost that answer.
+    let may_have_answered = is_silent && pings.void != 0;
+    let has_no_result = observation == Observation::Unobserved || may_have_answered;
+    if round.allows(NoResult) && has_no_result {
+        return Some(Excuse { kind: NoResult, until: None });
     }
 
-    if allows(CutOff)
+    // A member that was told to go, or has said goodbye, is not expected to answer.
+    if round.allows(Leaving) && is_leaving(member, round.base) {
+        return Some(Excuse { kind: Leaving, until: None });
+    }
+
+    // A super with a broken link cannot tell a dead member from a working one.
+    if round.allows(CutOff)
         && is_silent
         && let Some(until) = link_excuse_end(round, member, pings)
     {
-        return excused(CutOff, Some(until));
-    }
-    if allows(Reconnecting) && is_absent && grace.excuses(pings, &member.hot) {
-        return excused(Reconnecting, Some(grace.last_round(report.round, &member.hot)));
+        return Some(Excuse { kind: CutOff, until: Some(until) });
     }
 
-    // For a member that was up, the guard makes the round suspect instead.
-    if allows(CutOff) && is_silent && report.has_fact(at, fact::UNCONFIRMED) && !member.hot.trusted_up {
-        return excused(CutOff, None);
+    // A follower needs time to connect, when it is new or its super had trouble.
+    if round.allows(Reconnecting) && is_absent && grace.excuses(pings, hot) {
+        return Some(Excuse { kind: Reconnecting, until: Some(grace.last_round(report.round, hot)) });
     }
-    if allows(Outage) && is_absent && member.hot.is_unseen_since_outage {
-        return excused(Outage, None);
+
+    // The supers reached hardly anyone, so the silence shows nothing. For a member that was up, the guard makes the
+    // whole round suspect instead.
+    let is_unconfirmed = is_silent && report.has_fact(at, fact::UNCONFIRMED);
+    if round.allows(CutOff) && is_unconfirmed && !hot.trusted_up {
+        return Some(Excuse { kind: CutOff, until: None });
+    }
+
+    // The member may have said goodbye while no super could store that.
+    if round.allows(Outage) && is_absent && hot.is_unseen_since_outage {
+        return Some(Excuse { kind: Outage, until: None });
     }
 
     // A new list always has dead rows. Their suspensions would use up the guardrail that protects the others.
-    if allows(NeverPassed) && member.is_listed() && member.hot.last_up == RoundId(0) {
-        return excused(NeverPassed, None);
+    let has_never_passed = member.is_listed() && hot.last_up == RoundId(0);
+    if round.allows(NeverPassed) && has_never_passed {
+        return Some(Excuse { kind: NeverPassed, until: None });
     }
 
-    if observation == Observation::FailedCheck
-        && let Some(evidence) = &round.evidence
-        && let Some(service) = member.profile.service.as_deref()
-        && let Some(failure) = evidence.failure(at, member)
-        && let Some(deadline) = failure.excuse_deadline(&state.meta.settings, report.round)
-    {
-        if allows(OtherSuper) && evidence.witnesses(at, member).next().is_none() {
-            return excused(OtherSuper, Some(deadline));
-        }
-        let is_doubted = report.checks.as_deref().is_some_and(|checks| checks.is_doubted(at));
-        if allows(CutOff) && (is_doubted || member.is_listed() && pings.is_link_doubted) {
-            return excused(CutOff, None);
-        }
+    if observation == Observation::FailedCheck { excuse_failed_check(round, at, member, pings) } else { None }
+}
 
-        if allows(CommonCause) && failure.is_explained(report.round, evidence.has_reply(at)) {
-            return excused(CommonCause, Some(failure.catch_up_end().unwrap_or(deadline).min(deadline)));
-        }
-        if allows(Patience) && service.patience_used < PATIENCE_ROUNDS {
-            let further_rounds = PATIENCE_ROUNDS - service.patience_used - 1;
-            return excused(Patience, Some(report.round.plus(further_rounds.into())));
-        }
+/// The first excuse that applies to a member whose service failed its check.
+fn excuse_failed_check(round: &Circumstances<'_>, at: usize, member: &Member, pings: Pings) -> Option<Excuse> {
+    use ExcuseKind::{CommonCause, CutOff, OtherSuper, Patience};
+    let Circumstances { state, report, .. } = *round;
+    let evidence = round.evidence.as_ref()?;
+    let service = member.profile.service.as_deref()?;
+    let failure = evidence.failure(at, member)?;
+
+    // A dead service must not stay excused for ever. After the deadline, or `rounds accept`, nothing below applies.
+    let deadline = failure.excuse_deadline(&state.meta.settings, report.round)?;
+
+    // A super at which the service has not passed may use a route on which it never worked.
+    let has_failed_where_it_passed = evidence.witnesses(at, member).next().is_some();
+    if round.allows(OtherSuper) && !has_failed_where_it_passed {
+        return Some(Excuse { kind: OtherSuper, until: Some(deadline) });
     }
 
-    Blame { presence: Presence::Down, excuse: None }
+    // The super's own link may have failed the check. For a follower, a doubt in `pings` is only about its pings.
+    let is_check_doubted = report.checks.as_deref().is_some_and(|checks| checks.is_doubted(at));
+    let is_listed_and_doubted = member.is_listed() && pings.is_link_doubted;
+    let is_link_doubted = is_check_doubted || is_listed_and_doubted;
+    if round.allows(CutOff) && is_link_doubted {
+        return Some(Excuse { kind: CutOff, until: None });
+    }
+
+    // When most services fail in the same way, the likely cause is their origin or a super.
+    if round.allows(CommonCause) && failure.is_explained(report.round, evidence.has_reply(at)) {
+        let until = failure.catch_up_end().unwrap_or(deadline).min(deadline);
+        return Some(Excuse { kind: CommonCause, until: Some(until) });
+    }
+
+    // The first service that fails from a common cause looks as if it failed alone.
+    let has_patience_left = service.patience_used < PATIENCE_ROUNDS;
+    if round.allows(Patience) && has_patience_left {
+        let further_rounds = PATIENCE_ROUNDS - service.patience_used - 1;
+        return Some(Excuse { kind: Patience, until: Some(report.round.plus(further_rounds.into())) });
+    }
+    None
 }
 
 /// The last round in which a doubted [link](super::link) excuses a silent follower; `None` if it does not.
 fn link_excuse_end(round: &Circumstances<'_>, member: &Member, pings: Pings) -> Option<RoundId> {
     let hot = &member.hot;
     let now = round.report.round;
-    // `rounds accept` ends `trusted_up`, and with it the long excuse.
+
+    // When the path returns, its followers reconnect one by one. So a doubt lasts for a grace period, and without a new
+    // doubt the excuse of the previous round continues to its end.
+    let until = if pings.is_link_doubted {
+        now.plus(round.grace.rounds)
+    } else {
+        let previous = hot.last_seen?.facts.excuse?;
+        if previous.kind != ExcuseKind::CutOff {
+            return None;
+        }
+        previous.until?
+    };
+
+    // A dead member must not hide behind a bad link for ever, so the excuse is limited from its last answer on.
+    // `rounds accept` ends `trusted_up`, and with it the long limit.
     let longest = if hot.trusted_up {
         MAX_EXCUSE_MS / round.state.meta.settings.interval_ms.max(1)
     } else {
         RECENT_ANSWER_ROUNDS
-    };
-
-    let until = if pings.is_link_doubted {
-        // When the path returns, its followers reconnect one by one.
-        now.plus(round.grace.rounds)
-    } else {
-        hot.last_seen?.facts.excuse.filter(|excuse| excuse.kind == ExcuseKind::CutOff)?.until?
     };
     let until = until.min(hot.last_up.plus(longest));
     if until >= now { Some(until) } else { None }
@@ -196,11 +251,12 @@ fn link_excuse_end(round: &Circumstances<'_>, member: &Member, pings: Pings) -> 
 
 /// Whether the supers closed the member's stream, or the member did so properly, while a round with this base was open.
 pub(crate) fn is_leaving(member: &Member, base: RoundId) -> bool {
-    matches!(member.hot.queue_state, QueueState::Leaving | QueueState::Outdated)
-        // Coming back before the settlement must not be worse than staying away.
-        || member.has_returned_since(base)
-        // In the queue, only an operator's ban since the last settlement gives this standing.
-        || member.hot.standing == Standing::Banned
+    let leaves_queue = matches!(member.hot.queue_state, QueueState::Leaving | QueueState::Outdated);
+    // Coming back before the settlement must not be worse than staying away.
+    let has_returned = member.has_returned_since(base);
+    // In the queue, only an operator's ban since the last settlement gives this standing.
+    let is_banned_by_operator = member.hot.standing == Standing::Banned;
+    leaves_queue || has_returned || is_banned_by_operator
 }
 
 impl ExcuseKind {
@@ -295,11 +351,15 @@ impl Report {
             return None;
         }
 
+        // The guard runs after `blame`, so its excuse is not stored. It replaces patience, because a suspect round uses
+        // up none.
         let stored = self.stored_excuse(at);
-        // A suspect round uses up no patience.
-        if self.guard_result.is_suspect() && stored.is_none_or(|excuse| excuse.kind == ExcuseKind::Patience) {
+        let has_own_excuse = stored.is_some_and(|excuse| excuse.kind != ExcuseKind::Patience);
+        if self.guard_result.is_suspect() && !has_own_excuse {
             return Some(Excuse { kind: ExcuseKind::SuspectRound, until: None });
         }
+
+        // The ban policy decides what maintenance is worth, so the member is still down in the report.
         if stored.is_none() && has_maintenance {
             return Some(Excuse { kind: ExcuseKind::Maintenance, until: None });
         }
@@ -335,11 +395,13 @@ impl Report {
             *rounds = u32::try_from(until.since(self.round)).unwrap_or(u32::MAX).saturating_add(1);
         }
 
-        if let Some(checks) = &mut self.checks
-            && let Some(facts) = self.facts.get_mut(at).filter(|facts| **facts & fact::FAILED_CHECK != 0)
-        {
+        // Policies also see the results of single checks, and must not punish an excused failure through those.
+        let has_failed_check = self.has_fact(at, fact::FAILED_CHECK);
+        if has_failed_check && let Some(checks) = &mut self.checks {
             checks.excused.set(at);
-            if excuse.kind == ExcuseKind::CommonCause {
+            if excuse.kind == ExcuseKind::CommonCause
+                && let Some(facts) = self.facts.get_mut(at)
+            {
                 *facts |= fact::COMMON_CAUSE;
             }
         }

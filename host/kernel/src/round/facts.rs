@@ -19,6 +19,7 @@
 use minicbor::{Decode, Encode};
 
 use super::blame::{Excuse, ExcuseKind};
+use super::merge::bit;
 use super::{Presence, Report, fact};
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
@@ -91,7 +92,10 @@ impl Condition {
         if observation == Observation::Unobserved {
             return Self::Unobserved;
         }
-        if is_suspect || excuse.is_some_and(|excuse| excuse.kind.doubts_silence()) {
+
+        // Other excuses spare the member a strike, but leave no doubt that it did not serve.
+        let is_silence_doubted = excuse.is_some_and(|excuse| excuse.kind.doubts_silence());
+        if is_suspect || is_silence_doubted {
             return Self::Doubtful;
         }
         Self::Down
@@ -144,11 +148,16 @@ impl Report {
     /// The supers that looked for the member at a position, and those that found it, one bit per seat. Every super that has a
     /// result for a listed member has done both.
     pub(crate) fn contacts(&self, at: usize) -> (u8, u8) {
-        if let Some(checks) = self.checks.as_deref().filter(|_| self.is_listed(at)) {
-            let seats = checks.by_seat(at).fold(0, |seats, (seat, _)| seats | super::merge::bit(seat));
+        if self.is_listed(at)
+            && let Some(checks) = self.checks.as_deref()
+        {
+            let seats = checks.by_seat(at).fold(0, |seats, (seat, _)| seats | bit(seat));
             return (seats, seats);
         }
-        (self.pinged.get(at).copied().unwrap_or_default(), self.answered.get(at).copied().unwrap_or_default())
+
+        let pinged = self.pinged.get(at).copied().unwrap_or_default();
+        let answered = self.answered.get(at).copied().unwrap_or_default();
+        (pinged, answered)
     }
 
     /// What the supers saw of the member at a position.
@@ -159,7 +168,9 @@ impl Report {
             return Observation::Served;
         }
 
-        if self.is_listed(at) || self.answered.get(at).is_some_and(|seats| *seats != 0) {
+        // One answer outweighs silence at the other supers, and a listed member needs none. Only its check can still fail.
+        let has_answered = self.answered.get(at).is_some_and(|seats| *seats != 0);
+        if has_answered || self.is_listed(at) {
             return match self.deciding_checks(at).map(|checks| checks.outcome(at)) {
                 None if self.is_listed(at) => Observation::Unobserved,
                 None | Some(CheckOutcome::Passed) => Observation::Served,
@@ -168,6 +179,7 @@ impl Report {
             };
         }
 
+        // The member answered nobody. That is an observation only if a super had a fair chance to hear it.
         if self.has_fact(at, fact::MISSED) {
             return Observation::NoAnswer;
         }

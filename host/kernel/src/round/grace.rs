@@ -57,14 +57,20 @@ impl Grace {
 
     /// Whether the absence of a member is excused.
     pub(crate) fn excuses(self, pings: Pings, hot: &Hot) -> bool {
-        if pings.absent & !self.seats == 0 {
+        // The member had no time to connect to a super that is in its grace period.
+        let absent_at_steady_supers = pings.absent & !self.seats;
+        if absent_at_steady_supers == 0 {
             return true;
         }
+
+        // A member that is gone must not hide behind supers that keep failing, so the remaining cases have a limit.
         let Absence::Excused(rounds) = hot.absence else { return false };
-        if u64::from(rounds) >= self.reconnect_rounds {
+        let has_had_time_to_connect = u64::from(rounds) >= self.reconnect_rounds;
+        if has_had_time_to_connect {
             return false;
         }
 
+        // The member could have connected to a steady super, but may still be on its way there.
         let was_never_pinged = hot.last_pinged_by == 0;
         let has_lost_its_super = self.seats & hot.last_pinged_by != 0;
         let may_have_lost_the_next = rounds > 0 && self.seats != 0;
@@ -73,10 +79,11 @@ impl Grace {
 
     /// The last round in which an absence that is excused in `round` stays excused, unless another super fails.
     pub(super) fn last_round(self, round: RoundId, hot: &Hot) -> RoundId {
-        if let Absence::Excused(rounds) = hot.absence
-            && hot.last_pinged_by == 0
-        {
-            return self.until.max(round.plus(self.reconnect_rounds.saturating_sub(u64::from(rounds) + 1)));
+        // The excuse of a new member does not depend on any super's grace period, so it can outlast them all.
+        let was_never_pinged = hot.last_pinged_by == 0;
+        if was_never_pinged && let Absence::Excused(rounds) = hot.absence {
+            let rounds_left = self.reconnect_rounds.saturating_sub(u64::from(rounds) + 1);
+            return self.until.max(round.plus(rounds_left));
         }
         self.until
     }
@@ -107,28 +114,32 @@ pub fn seat_report(
         seat.refused = partial.refused;
     }
 
-    let until = round.plus(grace_rounds);
-    let started = seat.open_since_ms != row.open_since_ms;
-    let failed = !seat.reported && row.reported;
-    // Followers disconnect from a super that is silent for a whole round. The limit here is only half an interval,
-    // because the measured lag is shorter than the pause: it begins at the first deadline that the super missed.
-    let paused = seat.lag_ms >= interval_ms / 2;
-    if started || failed || paused {
-        seat.grace_until = seat.grace_until.max(until);
+    // A super that starts, fails or pauses has lost its followers. They disconnect from a super that is silent for a
+    // whole round. The limit here is only half an interval, because the measured lag is shorter than the pause: it
+    // begins at the first deadline that the super missed.
+    let has_started = seat.open_since_ms != row.open_since_ms;
+    let has_failed = row.reported && !seat.reported;
+    let was_paused = seat.lag_ms >= interval_ms / 2;
+    if has_started || has_failed || was_paused {
+        seat.grace_until = seat.grace_until.max(round.plus(grace_rounds));
     }
 
     // A series of loaded rounds continues until its grace period ends. After that, each quiet round reduces the count
     // by one. If one quiet round reset the count, a super could extend its grace period without end.
-    let loaded = seat.refused > 0;
-    let continues = row.load_rounds > 0 && row.grace_until >= round;
-    seat.load_rounds = if loaded || continues {
+    let is_loaded = seat.refused > 0;
+    let is_in_series = row.load_rounds > 0 && row.grace_until >= round;
+    seat.load_rounds = if is_loaded || is_in_series {
         row.load_rounds.saturating_add(1).min(LOAD_GRACE_ROUNDS + 1)
     } else {
         row.load_rounds.saturating_sub(1)
     };
-    if loaded && seat.load_rounds <= LOAD_GRACE_ROUNDS {
-        let left = u64::from(LOAD_GRACE_ROUNDS - seat.load_rounds);
-        seat.grace_until = seat.grace_until.max(round.plus(grace_rounds.min(left)));
+
+    // A refused follower is not to blame for its absence. But a flood of connections must not excuse every absence for
+    // as long as it lasts.
+    let has_load_grace_left = seat.load_rounds <= LOAD_GRACE_ROUNDS;
+    if is_loaded && has_load_grace_left {
+        let rounds_left = u64::from(LOAD_GRACE_ROUNDS - seat.load_rounds);
+        seat.grace_until = seat.grace_until.max(round.plus(grace_rounds.min(rounds_left)));
     }
     seat
 }

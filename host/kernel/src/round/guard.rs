@@ -3,7 +3,7 @@
 //! When many members are missing in the same round, the likeliest cause is a super's network, a paused super, or a
 //! change of leader during the round. In a small network, "many" means nearly all. If a super's network fails only for
 //! a part of a round, few members are missing, but the super reports their silence as unconfirmed. The guard marks all
-//! these rounds as suspect, and `settle` applies the consequences.
+//! these rounds as suspect, and the settlement applies the consequences.
 //!
 //! One missing member is no mass loss. The [only working member](super::lone) is judged unless the link is in doubt.
 //!
@@ -25,6 +25,8 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     let settings = &state.meta.settings;
     let mut result = GuardResult { term_before: state.meta.settled_term, ..GuardResult::default() };
 
+    // Only members that worked can show a new loss. The comparison is with the last *trusted* round, because a long
+    // outage would otherwise be suspect once, and then count against everybody.
     let mut is_cut_off = false;
     for at in expected_positions(state) {
         result.trusted_up += 1;
@@ -34,24 +36,37 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
         }
     }
 
+    // A slow super sends pings and reads answers late.
     for seat in report.seats.iter().filter(|seat| seat.reported) {
         result.partials += 1;
         result.lagging += u32::from(is_lagging(seat.lag_ms, settings));
     }
 
-    for (pinged, answered) in report.pinged.iter().zip(&report.answered).filter(|(pinged, _)| pinged.count_ones() >= 2)
-    {
-        result.pinged_twice += 1;
-        result.disputed += u32::from(*answered != 0 && answered & pinged != *pinged);
+    // A member that answers one super works. If many such members miss another super, that super is the likely cause.
+    for (pinged, answered) in report.pinged.iter().zip(&report.answered) {
+        let is_pinged_twice = pinged.count_ones() >= 2;
+        if is_pinged_twice {
+            let has_answered = *answered != 0;
+            let has_missed = pinged & !answered != 0;
+            result.pinged_twice += 1;
+            result.disputed += u32::from(has_answered && has_missed);
+        }
     }
 
     result.causes = causes(&result, report.term, settings);
-    if Lone::of(state).is_some_and(|lone| lone.is_only_member && !report.is_cut_off(lone.at)) {
+
+    // The only working member is "nearly all" whenever it is missing, so it could otherwise never get a strike.
+    let is_lone_loss = Lone::of(state).is_some_and(|lone| lone.is_only_member && !report.is_cut_off(lone.at));
+    if is_lone_loss {
         result.causes &= !cause::MISSING;
     }
+
+    // A network that fails for a part of a round loses too few members for the limits, but the super's test shows it.
     if is_cut_off {
         result.causes |= cause::CUT_OFF;
     }
+
+    // Rounds of earlier feature levels have one more cause, and must replay with it.
     if !state.has(Feature::Blame) && legacy::guard::doubts_checks(report, state) {
         result.causes |= cause::CHECKS;
     }
@@ -77,28 +92,39 @@ pub fn is_lagging(lag_ms: u64, settings: &Settings) -> bool {
 
 /// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`] and [`cause::CHECKS`].
 pub fn causes(result: &GuardResult, term: Term, settings: &Settings) -> u8 {
-    let reached = |part: u32, whole: u32, share_bp: u64, min: u64| {
-        let share = BasisPoints(u32::try_from(share_bp).unwrap_or(u32::MAX));
-        u64::from(part) >= min && share.reached_by(part.into(), whole.into())
-    };
-
     let mut causes = 0;
-    if reached(result.missing, result.trusted_up, settings.suspect_share_bp, settings.suspect_min)
-        || nearly_all(result.missing, result.trusted_up)
-    {
+
+    // Independent members rarely fail together. A small network never reaches the minimum, so it has a second rule.
+    let are_many_missing = reaches(result.missing, result.trusted_up, settings.suspect_share_bp, settings.suspect_min);
+    if are_many_missing || nearly_all(result.missing, result.trusted_up) {
         causes |= cause::MISSING;
     }
-    if result.lagging > 0 && 2 * u64::from(result.lagging) >= u64::from(result.partials) {
+
+    // The other supers can make up for a few slow ones.
+    let is_half_lagging = 2 * u64::from(result.lagging) >= u64::from(result.partials);
+    if result.lagging > 0 && is_half_lagging {
         causes |= cause::LAG;
     }
-    // Before the first settlement there was no leader that could have changed.
-    if result.term_before != Term(0) && term != result.term_before {
+
+    // A new leader often means that a super has failed. Before the first settlement no leader could have changed.
+    let had_leader = result.term_before != Term(0);
+    if had_leader && term != result.term_before {
         causes |= cause::LEADER;
     }
-    if reached(result.disputed, result.pinged_twice, settings.disagree_share_bp, settings.disagree_min) {
+
+    // A super that misses working members is also wrong about those that have no other super.
+    let are_many_disputed =
+        reaches(result.disputed, result.pinged_twice, settings.disagree_share_bp, settings.disagree_min);
+    if are_many_disputed {
         causes |= cause::DISAGREEMENT;
     }
     causes
+}
+
+/// Whether `part` is at least `min`, and at least the given share of `whole`.
+fn reaches(part: u32, whole: u32, share_bp: u64, min: u64) -> bool {
+    let share = BasisPoints(u32::try_from(share_bp).unwrap_or(u32::MAX));
+    u64::from(part) >= min && share.reached_by(part.into(), whole.into())
 }
 
 /// Whether more than two thirds are missing. That is no coincidence, even in a small network.

@@ -157,17 +157,22 @@ impl LinkTest {
     pub(crate) fn choose_controls(&self, silence: Silence, random: u64, is_spared: impl Fn(u32) -> bool) -> Vec<u32> {
         let Some(log) = self.paths.get(&silence.path) else { return Vec::new() };
         let Some(last) = log.witnesses.last() else { return Vec::new() };
-        let asked: Vec<u32> = log.attempts_at(silence).take(CONTROLS).map(|attempt| attempt.position).collect();
 
+        // Attempts that began at about the same time test the path as well as controls do.
+        let asked: Vec<u32> = log.attempts_at(silence).take(CONTROLS).map(|attempt| attempt.position).collect();
+        let needed = CONTROLS - asked.len();
+
+        // Members that knew their witnesses could fall silent together, so the choice begins at a random one. In a large
+        // outage of members, that would miss the few that show that the path works. The last one that answered is first.
         let first = (random % (u64::from(*last) + 1)) as u32;
         let drawn = log.witnesses.range(first..).chain(log.witnesses.range(..first)).copied();
-        // In a large outage of members, a random choice would miss the few that show that the path works.
         let candidates = log.last_answered.into_iter().chain(drawn.filter(|at| Some(*at) != log.last_answered));
-
         let free = candidates.filter(|at| *at != silence.position && !asked.contains(at));
-        let chosen: Vec<u32> = free.clone().filter(|at| !is_spared(*at)).take(CONTROLS - asked.len()).collect();
-        // Without any witness, the member would be blamed for a lost path.
-        if chosen.is_empty() && asked.is_empty() { free.take(1).collect() } else { chosen }
+        let chosen: Vec<u32> = free.clone().filter(|at| !is_spared(*at)).take(needed).collect();
+
+        // Without any witness, the member would be blamed for a lost path. So a spared one is asked after all.
+        let has_no_witness = chosen.is_empty() && asked.is_empty();
+        if has_no_witness { free.take(1).collect() } else { chosen }
     }
 
     /// Notes an attempt to reach a witness. One without a stream is silent as well, although nothing `is_sent`.
@@ -211,6 +216,7 @@ impl LinkTest {
 }
 
 impl PathLog {
+    /// The attempts at other members that began soon enough after a silence to test the path for it.
     fn attempts_at(&self, silence: Silence) -> impl Iterator<Item = &Attempt> {
         let until_us = silence.since_us.saturating_add(silence.timeout_us / 4);
         let first = self.attempts.partition_point(|attempt| attempt.sent_us < silence.since_us);
@@ -228,14 +234,18 @@ impl PathLog {
             // A witness that has never answered may be dead.
             let Some(fastest_us) = self.fastest_us.get(&attempt.position) else { continue };
             let limit_us = fastest_us.saturating_mul(2).saturating_add(RETRANSMISSION_US);
+            let has_lost_packet =
+                attempt.answered_us.is_none_or(|at_us| at_us.saturating_sub(attempt.sent_us) > limit_us);
             attempts += 1;
-            if attempt.answered_us.is_none_or(|at_us| at_us.saturating_sub(attempt.sent_us) > limit_us) {
+            if has_lost_packet {
                 losses += 1;
                 members.insert(attempt.position);
             }
         }
 
-        members.len() >= LOSSY_MEMBERS && losses * LOSS_SHARE >= attempts
+        let are_losses_widespread = members.len() >= LOSSY_MEMBERS;
+        let are_losses_frequent = losses * LOSS_SHARE >= attempts;
+        are_losses_widespread && are_losses_frequent
     }
 }
 
@@ -250,19 +260,26 @@ impl LinkResults<'_> {
         self.lossy.contains(&path)
     }
 
+    /// What the witnesses show about the path at the time of a silence.
     pub(crate) fn state_at(&self, silence: Silence) -> PathState {
+        let Some(log) = self.test.paths.get(&silence.path) else { return PathState::Untested };
+
+        // A later answer could also come from a path that returned when the member's time was over.
         let mut asked = 0;
         let mut answered = 0;
-        for attempt in self.test.paths.get(&silence.path).into_iter().flat_map(|log| log.attempts_at(silence)) {
+        for attempt in log.attempts_at(silence) {
+            let is_in_time = attempt.answered_us.is_some_and(|at_us| at_us <= silence.deadline_us());
             asked += 1;
-            answered += usize::from(attempt.answered_us.is_some_and(|at_us| at_us <= silence.deadline_us()));
+            answered += usize::from(is_in_time);
         }
 
+        // Witnesses can be dead themselves, so a share of answers is enough for a working path.
+        let have_enough_answered = answered * ANSWER_SHARE >= asked;
         if asked == 0 {
             PathState::Untested
         } else if answered == 0 {
             PathState::Silent
-        } else if answered * ANSWER_SHARE < asked {
+        } else if !have_enough_answered {
             PathState::MostlySilent
         } else if self.is_lossy(silence.path) {
             PathState::Lossy

@@ -19,140 +19,28 @@
 //! needs a new feature level.
 
 use alloc::boxed::Box;
-use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
-use core::fmt;
 
 use super::blame::{Circumstances, ExcuseKind, blame};
 use super::grace::{Grace, grace_rounds, seat_report};
 use super::lone::Lone;
-use super::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard};
-use crate::base::envelope::{PARTIAL_TYPE, verify};
-use crate::base::limits::{PONG_ADDRESS_CHARS, SEATS};
+use super::{Bits, GuardResult, Indexed, OpenRound, PartialReport, Report, SeatReport, fact, guard};
+use crate::base::limits::SEATS;
 use crate::checks::common_cause::Evidence;
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
-use crate::members::is_printable;
-use crate::{ClusterId, Feature, FeatureLevel, NodeId, RoundId, Seat, State, legacy};
+use crate::{Feature, FeatureLevel, NodeId, Seat, State, legacy};
 
-/// The reason for rejecting a partial report. The leader then treats the report as missing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PartialError {
-    /// Its signer has no seat.
-    NoSeat,
-    /// It names another seat than its signer's.
-    WrongSeat {
-        /// The signer's seat.
-        expected: Seat,
-        /// The seat in the report.
-        found: Seat,
-    },
-    /// The signature is not valid for these bytes and this key.
-    Signature,
-    /// The bytes cannot be decoded.
-    Encoding,
-    /// It belongs to another cluster, or to another incarnation of this one.
-    Cluster {
-        /// The cluster in the report.
-        found: String,
-    },
-    /// Its signer was promoted after the round's base was settled.
-    TooNew {
-        /// The signer takes part only in rounds with this base or a later one.
-        from: RoundId,
-    },
-    /// Its round, term and base are not open.
-    NotOpen {
-        /// The round in the report.
-        found: OpenRound,
-    },
-    /// A column or list does not fit the queue, contradicts another one, or contains an invalid value.
-    Length {
-        /// The name of that column or list.
-        what: &'static str,
-    },
-    /// The seat's report has already arrived, or the round is already being settled.
-    Duplicate,
-}
+mod positions;
+mod validate;
 
-impl fmt::Display for PartialError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSeat => f.write_str("the signer is not a super of this cluster"),
-            Self::WrongSeat { expected, found } => {
-                write!(f, "the report names seat {found}, but its signer has seat {expected}")
-            }
-            Self::Signature => f.write_str("the signature is not valid"),
-            Self::Encoding => f.write_str("the report cannot be decoded; do both supers run the same release?"),
-            Self::Cluster { found } => write!(f, "the report is for the cluster {found}"),
-            Self::TooNew { from } => write!(f, "the signer takes part only in rounds with base {from} or later"),
-            Self::NotOpen { found } => {
-                write!(f, "round {} of term {} with base {} is not open", found.round, found.term, found.base)
-            }
-            Self::Length { what } => write!(f, "the column `{what}` is invalid or does not fit the queue"),
-            Self::Duplicate => f.write_str("the seat has already reported, or the round is already being settled"),
-        }
-    }
-}
+use positions::PositionMap;
+pub(crate) use validate::check_signer;
+pub use validate::{PartialError, check, check_lengths};
 
-impl core::error::Error for PartialError {}
-
-/// Checks who signed a partial report, and that it belongs to this cluster.
-pub fn check(signed: &SignedPartialReport, state: &State) -> Result<PartialReport, PartialError> {
-    check_signer(signed, &state.meta.seats, &state.meta.cluster)
-}
-
-/// Like [`check`], for the seats of an earlier state.
-pub(crate) fn check_signer(
-    signed: &SignedPartialReport,
-    seats: &[SeatRow],
-    cluster: &ClusterId,
-) -> Result<PartialReport, PartialError> {
-    let row = seats.iter().find(|row| row.holder.node == signed.signer).ok_or(PartialError::NoSeat)?;
-    if !verify(&signed.signer, PARTIAL_TYPE, &signed.payload, &signed.signature) {
-        return Err(PartialError::Signature);
-    }
-
-    let partial: PartialReport = minicbor::decode(&signed.payload).map_err(|_| PartialError::Encoding)?;
-    if partial.seat != row.seat {
-        return Err(PartialError::WrongSeat { expected: row.seat, found: partial.seat });
-    }
-    if partial.cluster != cluster.to_string() {
-        return Err(PartialError::Cluster { found: partial.cluster });
-    }
-    if !row.takes_part(&partial.open) {
-        return Err(PartialError::TooNew { from: row.first_base });
-    }
-    Ok(partial)
-}
-
-/// Checks that columns and lists are valid and fit a queue of `len` members.
-pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialError> {
-    fn fits<T>(list: &[Indexed<T>], len: usize) -> bool {
-        list.is_sorted_by(|a, b| a.index < b.index) && list.last().is_none_or(|last| (last.index as usize) < len)
-    }
-
-    let addresses = &partial.addresses;
-    let columns = [
-        ("pinged", partial.pinged.is_well_formed(len)),
-        ("answered", partial.answered.is_well_formed(len) && partial.answered.is_subset(&partial.pinged)),
-        ("void", partial.void.is_well_formed(len) && partial.void.is_disjoint(&partial.pinged)),
-        ("return_requests", partial.return_requests.is_well_formed(len)),
-        ("rtt", partial.rtt.len() == len),
-        ("facts", fits(&partial.facts, len)),
-        ("checks", partial.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))),
-        ("data", fits(&partial.data, len)),
-        ("addresses", fits(addresses, len) && addresses.iter().all(|a| is_printable(&a.value, PONG_ADDRESS_CHARS))),
-    ];
-
-    for (what, is_valid) in columns {
-        if !is_valid {
-            return Err(PartialError::Length { what });
-        }
-    }
-    Ok(())
-}
+/// The facts about a member's messages. One super that saw such a message is enough.
+const MESSAGE_FACTS: u16 = fact::LATE | fact::STALE_NONCE | fact::OUT_OF_TURN | fact::MALFORMED | fact::FLOOD;
 
 /// Merges the partial reports of the round `open`, and adds the guard's result. `queue` is the queue after the
 /// settlement of `open.base`, which the supers walked. The merged report follows the queue of `state`, in which the
@@ -170,31 +58,20 @@ pub fn merge_without(
     queue: &[NodeId],
     partials: &[PartialReport],
 ) -> Report {
-    let mut partials: Vec<&PartialReport> = partials.iter().collect();
     // The result must not depend on the order in which the reports arrived.
+    let mut partials: Vec<&PartialReport> = partials.iter().collect();
     partials.sort_by_key(|partial| partial.seat);
-    let settings = &state.meta.settings;
-    let len = state.queue.len();
-
-    // A round can open before the previous one is settled. That settlement can add or remove members, so a position in
-    // a partial report may differ from the member's position now.
     let positions = PositionMap::between(queue, &state.queue);
 
-    // Followers that lost a super reconnect within the spread that the other supers announce.
+    // Followers that lost a super reconnect within the spread that the other supers announce. The supers' own trouble
+    // therefore decides for how long an absence is excused.
     let spread_ms = partials.iter().map(|partial| partial.spread_ms).max().unwrap_or_default();
-    let grace_rounds = grace_rounds(settings, spread_ms);
-    let partial_of = |row: &SeatRow| partials.iter().find(|partial| partial.seat == row.seat).copied();
-    let takes_part = state.meta.seats.iter().filter(|row| row.takes_part(open));
-    let seats: Vec<SeatReport> = takes_part
-        .chain(&state.meta.removed_seats)
-        .map(|row| {
-            let mut seat = seat_report(row, partial_of(row), open.round, grace_rounds, settings.interval_ms);
-            seat.rtt = partial_of(row).map(|partial| positions.column(&partial.rtt, len)).unwrap_or_default();
-            seat
-        })
-        .collect();
+    let grace_rounds = grace_rounds(&state.meta.settings, spread_ms);
+    let seats = merge_seats(state, open, &partials, &positions, grace_rounds);
     let grace = Grace::of(&seats, open.round, grace_rounds);
 
+    // No excuse may change what the supers saw, so the observations come first.
+    let len = state.queue.len();
     let mut report = Report {
         round: open.round,
         term: open.term,
@@ -206,52 +83,23 @@ pub fn merge_without(
         addresses: Vec::new(),
         return_requests: Bits::zeros(len),
         seats,
-        guard_result: super::GuardResult::default(),
+        guard_result: GuardResult::default(),
         checks: CheckReport::merge(state, open.base, &partials, |at| positions.to_base(at)).map(Box::new),
         excuses: None,
     };
-
-    let unconfirmed = seats_with_fact(fact::UNCONFIRMED, &partials, &positions);
-    let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, &partials, &positions);
-    let can_confirm =
-        if state.has(Feature::ConfirmationNeedsMembers) { seats_with_expected_members(state) } else { u8::MAX };
-    let doubted_lone = Lone::of(state).filter(|lone| {
-        lone.is_doubted(state, &report, doubting.get(lone.at).copied().unwrap_or_default(), grace_rounds)
-    });
-
-    let mut all_pings = Vec::with_capacity(len);
-    for (at, (_, member)) in state.queued().enumerate() {
-        let mut pings = match positions.to_base(at) {
-            Some(position) if !member.is_listed() => Pings::of(&partials, position),
-            Some(_) | None => Pings::default(),
-        };
-        let mut facts = if member.is_listed() { fact::LISTED } else { pings.facts() };
-        // These are sets of seats. An absence counts as silence only at the supers that pinged the member last.
-        let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
-        let all_agree =
-            |seats: &[u8]| seats.get(at).is_some_and(|seats| silent & seats != 0 && silent & can_confirm & !seats == 0);
-        if all_agree(&unconfirmed) {
-            facts |= fact::UNCONFIRMED;
-        } else if state.has(Feature::LinkDoubts) {
-            pings.is_link_doubted = all_agree(&doubting) || doubted_lone.is_some_and(|lone| lone.at == at);
-        }
-
-        report.facts.push(facts);
-        report.pinged.push(pings.pinged);
-        report.answered.push(pings.answered);
-        all_pings.push(pings);
-    }
-
+    let all_pings = merge_pings(&mut report, state, &partials, &positions, grace_rounds);
     for partial in &partials {
         merge_lists(&mut report, partial, &positions, state.meta.level);
     }
 
+    // Rounds of earlier feature levels must replay with the rules that they had.
     if !state.has(Feature::Blame) {
         legacy::presence::decide(&mut report, state, open.base, grace, &all_pings);
         legacy::presence::guard_and_excuse(&mut report, state, &partials, |at| positions.to_base(at));
         return report;
     }
 
+    // Policies do not know how supers fail, so they get a presence that already includes the excuses.
     note_failed_checks(&mut report);
     assign_blame(&mut report, state, open, grace, &all_pings, without);
 
@@ -262,8 +110,92 @@ pub fn merge_without(
         }
     }
 
+    // The guard counts missing members, so it needs every presence and excuse.
     report.guard_result = guard::evaluate(&report, state);
     report
+}
+
+/// One report for each super that takes part in the round, even if it sent none. Removed supers are included, because
+/// their followers may still be reconnecting.
+fn merge_seats(
+    state: &State,
+    open: &OpenRound,
+    partials: &[&PartialReport],
+    positions: &PositionMap,
+    grace_rounds: u64,
+) -> Vec<SeatReport> {
+    let taking_part = state.meta.seats.iter().filter(|row| row.takes_part(open));
+
+    let mut seats = Vec::new();
+    for row in taking_part.chain(&state.meta.removed_seats) {
+        let partial = partials.iter().find(|partial| partial.seat == row.seat).copied();
+        let mut seat = seat_report(row, partial, open.round, grace_rounds, state.meta.settings.interval_ms);
+        if let Some(partial) = partial {
+            seat.rtt = positions.column(&partial.rtt);
+        }
+        seats.push(seat);
+    }
+    seats
+}
+
+/// Fills in which supers pinged each member, which of them it answered, and the facts that follow from that. Returns
+/// the pings in the order of the queue.
+fn merge_pings(
+    report: &mut Report,
+    state: &State,
+    partials: &[&PartialReport],
+    positions: &PositionMap,
+    grace_rounds: u64,
+) -> Vec<Pings> {
+    // At a silence, each super has tested its own link. If it reached hardly anyone, the silence is *unconfirmed*. If
+    // it only had trouble on the path to that member, it *doubts the link*. An unconfirmed silence implies that doubt.
+    let unconfirmed = seats_with_fact(fact::UNCONFIRMED, partials, positions);
+    let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, partials, positions);
+    let can_confirm =
+        if state.has(Feature::ConfirmationNeedsMembers) { seats_with_expected_members(state) } else { u8::MAX };
+
+    // The only working member has no others with which a super could test its link, so it has a test of its own.
+    let lone = Lone::of(state);
+    let doubted_lone = lone.filter(|lone| lone.is_doubted(state, report, seats_at(&doubting, lone.at), grace_rounds));
+
+    let mut all_pings = Vec::with_capacity(state.queue.len());
+    for (at, (_, member)) in state.queued().enumerate() {
+        // Nobody has pinged a listed member, nor one that entered the queue after the round opened.
+        let mut pings = match positions.to_base(at) {
+            Some(position) if !member.is_listed() => Pings::of(partials, position),
+            Some(_) | None => Pings::default(),
+        };
+        let mut facts = if member.is_listed() { fact::LISTED } else { pings.facts() };
+
+        // One super with a working link is enough to show that the silence is the member's own.
+        let silent = pings.silent_seats(member.hot.last_pinged_by);
+        let is_unconfirmed = is_doubt_unanimous(silent, seats_at(&unconfirmed, at), can_confirm);
+        if is_unconfirmed {
+            facts |= fact::UNCONFIRMED;
+        } else if state.has(Feature::LinkDoubts) {
+            let is_doubted_lone = doubted_lone.is_some_and(|lone| lone.at == at);
+            pings.is_link_doubted = is_doubted_lone || is_doubt_unanimous(silent, seats_at(&doubting, at), can_confirm);
+        }
+
+        report.facts.push(facts);
+        report.pinged.push(pings.pinged);
+        report.answered.push(pings.answered);
+        all_pings.push(pings);
+    }
+    all_pings
+}
+
+/// Whether a super doubts a member's silence, and no other super confirms it. The arguments are sets of seats: the
+/// supers at which the member was silent, those that doubt their own link, and those that can test their link at all.
+const fn is_doubt_unanimous(silent: u8, doubting: u8, can_confirm: u8) -> bool {
+    let doubted_at = silent & doubting;
+    let confirmed_at = silent & can_confirm & !doubting;
+    doubted_at != 0 && confirmed_at == 0
+}
+
+/// The set of seats at a position of a column.
+fn seats_at(column: &[u8], at: usize) -> u8 {
+    column.get(at).copied().unwrap_or_default()
 }
 
 /// Fills in each member's presence, and its excuse if it has one. `all_pings` is in queue order.
@@ -275,6 +207,7 @@ fn assign_blame(
     all_pings: &[Pings],
     without: Option<ExcuseKind>,
 ) {
+    // The comparison of all services is costly, and only a failed check needs it.
     let has_failures = report.facts.iter().any(|facts| facts & fact::FAILED_CHECK != 0);
     let evidence = match report.checks.as_deref() {
         Some(checks) if has_failures => Some(Evidence::gather(state, checks)),
@@ -282,6 +215,7 @@ fn assign_blame(
     };
     let round = Circumstances { state, report: &*report, base: open.base, grace, evidence, without };
 
+    // The report changes only after the loop, so no member's blame depends on that of another.
     let mut blames = Vec::with_capacity(state.queue.len());
     for (at, (_, member)) in state.queued().enumerate() {
         let pings = all_pings.get(at).copied().unwrap_or_default();
@@ -299,11 +233,16 @@ fn assign_blame(
 /// Marks the members whose failed check counts. Their silence at another super does not matter.
 fn note_failed_checks(report: &mut Report) {
     for at in 0..report.facts.len() {
-        if report.contacts(at).1 != 0
-            && report.deciding_checks(at).is_some_and(|checks| checks.outcome(at) == CheckOutcome::Failed)
-            && let Some(facts) = report.facts.get_mut(at)
-        {
-            *facts = *facts & !fact::UNCONFIRMED | fact::FAILED_CHECK;
+        // A follower that answered no ping is silent, whatever its service did.
+        let (_, reached_by) = report.contacts(at);
+        if reached_by == 0 {
+            continue;
+        }
+
+        let has_failed = report.deciding_checks(at).is_some_and(|checks| checks.outcome(at) == CheckOutcome::Failed);
+        if has_failed && let Some(facts) = report.facts.get_mut(at) {
+            *facts &= !fact::UNCONFIRMED;
+            *facts |= fact::FAILED_CHECK;
         }
     }
 }
@@ -316,9 +255,13 @@ pub(crate) const fn bit(seat: Seat) -> u8 {
 /// The reports of all supers on one member, one bit per seat.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pings {
+    /// The supers with a ping that counts, answered or not.
     pub pinged: u8,
+    /// The supers of `pinged` whose pings it answered in time.
     pub answered: u8,
+    /// The supers whose result does not count, for example because they were delayed.
     pub void: u8,
+    /// The supers that accepted followers during the whole round, and had no stream to it.
     pub absent: u8,
     /// Whether the supers at which it was silent doubt their links to it, without [`fact::UNCONFIRMED`].
     pub is_link_doubted: bool,
@@ -347,13 +290,26 @@ impl Pings {
     /// only a few supers, so it is always absent at the others.
     const fn facts(self) -> u16 {
         let mut facts = 0;
-        if self.absent != 0 && self.pinged == 0 && self.void == 0 {
+        let may_have_had_stream = self.pinged != 0 || self.void != 0;
+        if self.absent != 0 && !may_have_had_stream {
             facts |= fact::ABSENT;
         }
-        if self.pinged & !self.answered != 0 {
+        if self.missed_seats() != 0 {
             facts |= fact::MISSED;
         }
         facts
+    }
+
+    /// The supers that pinged the member, and got no answer in time.
+    const fn missed_seats(self) -> u8 {
+        self.pinged & !self.answered
+    }
+
+    /// The supers at which the member was silent. An absence counts only at the supers that pinged the member last,
+    /// because the others had no stream to lose.
+    const fn silent_seats(self, last_pinged_by: u8) -> u8 {
+        let lost_stream = self.absent & last_pinged_by;
+        self.missed_seats() | lost_stream
     }
 }
 
@@ -380,106 +336,44 @@ fn seats_with_fact(wanted: u16, partials: &[&PartialReport], positions: &Positio
 /// Adds the lists of a partial report that contain only some members. The data and address of a member come from the
 /// lowest seat whose pings it answered.
 fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &PositionMap, level: FeatureLevel) {
-    const OBSERVED: u16 = fact::LATE | fact::STALE_NONCE | fact::OUT_OF_TURN | fact::MALFORMED | fact::FLOOD;
-    let bit = bit(partial.seat);
-    for Indexed { index: at, value } in &partial.facts {
-        let Some(at) = positions.to_current(*at) else { continue };
+    for Indexed { index: position, value: reported } in &partial.facts {
+        let Some(at) = positions.to_current(*position) else { continue };
         let Some(facts) = report.facts.get_mut(at) else { continue };
-        *facts |= value & OBSERVED;
-        if level.has(Feature::RejectedInReports) && report.answered.get(at) == Some(&0) {
-            *facts |= value & fact::REJECTED;
+        *facts |= reported & MESSAGE_FACTS;
+
+        // A refusal by one super did no harm if the member answered another.
+        let answered_nobody = seats_at(&report.answered, at) == 0;
+        if answered_nobody && level.has(Feature::RejectedInReports) {
+            *facts |= reported & fact::REJECTED;
         }
     }
 
-    let is_lowest = |answered: &[u8], at: usize| {
-        answered.get(at).is_some_and(|seats| seats.trailing_zeros() == bit.trailing_zeros())
-    };
-    for Indexed { index: at, value } in &partial.data {
-        if let Some(at) = positions.to_current(*at)
-            && is_lowest(&report.answered, at)
+    // A member can tell each super something else. A fixed choice gives the same report wherever the merge is repeated.
+    let own_bit = bit(partial.seat);
+    let is_lowest_seat = |answered: &[u8], at| seats_at(answered, at).trailing_zeros() == own_bit.trailing_zeros();
+    for Indexed { index: position, value } in &partial.data {
+        if let Some(at) = positions.to_current(*position)
+            && is_lowest_seat(&report.answered, at)
             && let Some(data) = report.data.get_mut(at)
         {
             *data = *value;
         }
     }
-    for Indexed { index: at, value } in &partial.addresses {
-        if let Some(at) = positions.to_current(*at)
-            && is_lowest(&report.answered, at)
+    for Indexed { index: position, value } in &partial.addresses {
+        if let Some(at) = positions.to_current(*position)
+            && is_lowest_seat(&report.answered, at)
         {
             report.addresses.push(Indexed { index: at as u32, value: value.clone() });
         }
     }
 
-    for at in (0..partial.return_requests.len()).filter(|at| partial.return_requests.get(*at)) {
-        if let Some(at) = positions.to_current(at as u32) {
+    // A suspended member may ask any super to return.
+    for position in 0..partial.return_requests.len() {
+        if partial.return_requests.get(position)
+            && let Some(at) = positions.to_current(position as u32)
+        {
             report.return_requests.set(at);
         }
-    }
-}
-
-/// Maps positions between two queues. Both are in ascending order of key.
-struct PositionMap {
-    /// The position in the base queue for each position in the current one; empty if both queues are the same.
-    base: Vec<Option<u32>>,
-    /// The inverse of `base`.
-    current: Vec<Option<u32>>,
-    len: usize,
-}
-
-impl PositionMap {
-    fn between(base: &[NodeId], current: &[NodeId]) -> Self {
-        let mut map = Self { base: Vec::new(), current: Vec::new(), len: current.len() };
-        if base == current {
-            return map;
-        }
-
-        map.base = vec![None; current.len()];
-        map.current = vec![None; base.len()];
-        let mut position = 0;
-        for (at, node) in current.iter().enumerate() {
-            while base.get(position).is_some_and(|old| old < node) {
-                position += 1;
-            }
-            if base.get(position) == Some(node)
-                && let Some(to_base) = map.base.get_mut(at)
-                && let Some(to_current) = map.current.get_mut(position)
-            {
-                *to_base = Some(position as u32);
-                *to_current = Some(at as u32);
-                position += 1;
-            }
-        }
-        map
-    }
-
-    fn is_same(&self) -> bool {
-        self.base.is_empty() && self.current.is_empty()
-    }
-
-    fn to_base(&self, at: usize) -> Option<usize> {
-        if self.is_same() {
-            return Some(at);
-        }
-        let position = self.base.get(at).copied().flatten()?;
-        Some(position as usize)
-    }
-
-    fn to_current(&self, position: u32) -> Option<usize> {
-        let position = position as usize;
-        if self.is_same() {
-            return if position < self.len { Some(position) } else { None };
-        }
-        let at = self.current.get(position).copied().flatten()?;
-        Some(at as usize)
-    }
-
-    fn column(&self, column: &[u16], len: usize) -> Vec<u16> {
-        if self.is_same() {
-            return column.to_vec();
-        }
-        (0..len)
-            .map(|at| self.to_base(at).and_then(|position| column.get(position)).copied().unwrap_or_default())
-            .collect()
     }
 }
 

@@ -4,15 +4,15 @@ use proptest::prelude::*;
 use test_support::seeds;
 
 use super::*;
-use crate::Signature;
+use crate::base::envelope::PARTIAL_TYPE;
 use crate::base::limits::SEATS;
 use crate::members::{Absence, QueueState};
-use crate::round::Presence;
 use crate::round::fixture::{
     OPEN, merge_at_each_level, node, partial, partial_from, presence_letters, requeue, row, sign, state,
 };
 use crate::round::grace::reconnect_rounds;
-use crate::{Settings, Standing};
+use crate::round::{Presence, SignedPartialReport};
+use crate::{RoundId, Settings, Signature, Standing};
 
 fn merged(state: &State, letters: &[&str]) -> Report {
     let partials: Vec<PartialReport> =
