@@ -148,8 +148,8 @@ impl RoundRecord {
     }
 
     /// Records why a member did not get the points that the reward policy asked for.
-    pub(super) fn note_payment(&mut self, member: &Member, is_included: bool, requested: Points, granted: Points) {
-        let exception = if !is_included {
+    pub(super) fn note_payment(&mut self, member: &Member, is_eligible: bool, requested: Points, granted: Points) {
+        let exception = if !is_eligible {
             Exception::of_departure(member)
         } else if granted == requested {
             None

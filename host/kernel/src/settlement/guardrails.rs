@@ -65,7 +65,8 @@ pub(crate) fn plain_delta(
 ) -> Result<Vec<u8>, Fault> {
     let xor = xor(before, after);
     // Deflating adds far less than an eighth, so only a change that may exceed the limit must be deflated.
-    if (xor.len() + xor.len() / 8) as u64 > delta_limit(population, settings) && before != after {
+    let may_exceed_limit = (xor.len() + xor.len() / 8) as u64 > delta_limit(population, settings);
+    if may_exceed_limit && before != after {
         check_delta(&deflate_delta(&xor), population, settings)?;
     }
     Ok(xor)
@@ -239,6 +240,28 @@ fn memory_change<'a>(
         .ok_or_else(|| Fault::new(FaultKind::Delta, &format!("the change of memory does not inflate to {size} bytes")))
 }
 
+/// The rounds whose exclusions count towards the limit of the last `moves_rounds` rounds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExclusionWindow {
+    round: RoundId,
+    moves_rounds: u64,
+    /// An operator has accepted the exclusions up to this round.
+    accepted: RoundId,
+}
+
+impl ExclusionWindow {
+    pub(crate) const fn new(round: RoundId, settings: &Settings, accepted: RoundId) -> Self {
+        Self { round, moves_rounds: settings.moves_rounds, accepted }
+    }
+
+    /// Whether a member counts that a policy last excluded in this round.
+    pub(crate) fn counts(self, excluded_at: RoundId) -> bool {
+        let is_recent = self.round.since(excluded_at) < self.moves_rounds;
+        let is_accepted = excluded_at <= self.accepted;
+        is_recent && !is_accepted
+    }
+}
+
 /// A member that the ban policy wants to exclude: to suspend or to ban.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ExclusionRequest {
@@ -276,14 +299,18 @@ pub(crate) fn limit_exclusions(
     let mut moves_left = cap(settings.moves_bp, settings.moves_min).saturating_sub(counted as u64);
     let mut bans_left = cap(settings.bans_round_bp, settings.bans_round_min);
 
+    // The members that have been missing longest are the most likely to be gone, so they get the limited places.
     requests.sort_by_key(|request| (request.last_up, request.index));
     let mut ruling = |request: ExclusionRequest| {
+        // Each member uses the limit over time only once, so a suspension can still become a ban.
         if !request.counted {
             if moves_left == 0 {
                 return Ruling::Held;
             }
             moves_left -= 1;
         }
+
+        // A ban removes the member from the queue, so bans have a second limit in each round.
         if request.ban {
             if bans_left == 0 {
                 return Ruling::Deferred;

@@ -1,9 +1,9 @@
 use super::*;
 use crate::policies::decide::Tariff;
 use crate::policies::encode_delta;
-use crate::round::{Indexed, cause};
+use crate::round::{Indexed, Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::{BanColumns, Command, Operation, RewardColumns, Seat, Settings, Standing};
+use crate::{BanColumns, Command, Operation, RewardColumns, RowWrite, Seat, Settings, Standing};
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);

@@ -11,8 +11,9 @@ use alloc::collections::BTreeSet;
 use crate::members::Member;
 use crate::policies::decide::Slot;
 use crate::round::{Presence, Report};
-use crate::settlement::guardrails::{self, Ruling};
-use crate::settlement::settle::{Settlement, apply_memory_change};
+use crate::settlement::answers::apply_memory_change;
+use crate::settlement::guardrails::Ruling;
+use crate::settlement::settle::Settlement;
 use crate::{Effects, Feature, FeatureLevel, Standing, State};
 
 impl State {
@@ -39,34 +40,32 @@ impl Settlement<'_> {
         if self.meta.level.has(Feature::AnswerClearsStrikes) {
             self.drop_answered_strikes(fx);
         }
-
-        let answer = match self.check_answer(self.ban.row.active, &self.settle.ban.answer, guardrails::check_ban) {
-            Ok(Some(answer)) => answer,
-            Ok(None) => return,
-            Err(fault) => return self.set_fault(Slot::Ban, fault),
-        };
+        let Some(answer) = self.checked_judgement() else { return };
 
         let mut judged = BTreeSet::new();
         let requests = self.requested_standings(answer.columns);
         for (at, (request, strikes)) in requests.into_iter().zip(&answer.columns.strikes).enumerate() {
             let Some((_, member)) = self.rows.get(at) else { continue };
             let number = member.profile.summary().number;
+
+            // The policy is not told that the round is suspect, so the host drops what such a round must not do.
             let is_penalty = is_worse(request.standing, member.hot.standing) || *strikes > member.hot.strikes;
-            if can_recover(member, member.hot.presence, self.meta.level)
-                && !is_penalty
-                && let Some(decision) = self.decide_standing(at, request, &answer, Ruling::Allowed)
-            {
+            let is_recovery = can_recover(member, member.hot.presence, self.meta.level) && !is_penalty;
+            if !is_recovery {
+                self.record.note_ignored(member, request.standing, request.is_pending, *strikes);
+                continue;
+            }
+
+            // A recovery excludes nobody, so it needs no ruling of the guardrails.
+            if let Some(decision) = self.decide_standing(at, request, &answer, Ruling::Allowed) {
                 self.apply_decision(at, &decision, fx);
                 judged.insert(number);
             } else if let Some((_, member)) = self.rows.get(at) {
-                if can_recover(member, member.hot.presence, self.meta.level) && !is_penalty {
-                    self.record.note_unjudged(member);
-                } else {
-                    self.record.note_ignored(member, request.standing, request.pending, *strikes);
-                }
+                self.record.note_unjudged(member);
             }
         }
 
+        // For all other members, the policy must not remember that this round took place.
         let Self { rows, ban, .. } = self;
         let was_judged = |member: &Member| judged.contains(&member.profile.summary().number);
         apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, was_judged, fx);
@@ -76,8 +75,10 @@ impl Settlement<'_> {
 /// Whether a member has answered, and has something that an answer can end.
 fn can_recover(member: &Member, presence: Presence, level: FeatureLevel) -> bool {
     let hot = &member.hot;
-    let has_misses = level.has(Feature::AnswerClearsStrikes) && (hot.strikes > 0 || hot.standing == Standing::Warned);
-    presence == Presence::Up && (hot.standing == Standing::Suspended || has_misses)
+    let is_suspended = hot.standing == Standing::Suspended;
+    let has_misses = hot.strikes > 0 || hot.standing == Standing::Warned;
+    let can_clear_misses = has_misses && level.has(Feature::AnswerClearsStrikes);
+    presence == Presence::Up && (is_suspended || can_clear_misses)
 }
 
 fn is_worse(requested: Option<Standing>, current: Standing) -> bool {
