@@ -168,7 +168,7 @@ impl Report {
             return Observation::Served;
         }
 
-        // One answer outweighs silence at the other supers, and a listed member needs none. Only its check can still fail.
+        // One answer outweighs silence at the other supers, and a listed member needs none. Only a check can fail it.
         let has_answered = self.answered.get(at).is_some_and(|seats| *seats != 0);
         if has_answered || self.is_listed(at) {
             return match self.deciding_checks(at).map(|checks| checks.outcome(at)) {

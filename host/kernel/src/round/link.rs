@@ -162,8 +162,9 @@ impl LinkTest {
         let asked: Vec<u32> = log.attempts_at(silence).take(CONTROLS).map(|attempt| attempt.position).collect();
         let needed = CONTROLS - asked.len();
 
-        // Members that knew their witnesses could fall silent together, so the choice begins at a random one. In a large
-        // outage of members, that would miss the few that show that the path works. The last one that answered is first.
+        // Members that knew their witnesses could fall silent together, so the choice begins at a random one.
+        // In a large outage of members, that would miss the few that show that the path works. The last one that
+        // answered therefore comes first.
         let first = (random % (u64::from(*last) + 1)) as u32;
         let drawn = log.witnesses.range(first..).chain(log.witnesses.range(..first)).copied();
         let candidates = log.last_answered.into_iter().chain(drawn.filter(|at| Some(*at) != log.last_answered));

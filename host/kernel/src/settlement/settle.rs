@@ -114,7 +114,7 @@ impl State {
         Ok(())
     }
 
-    /// Stores the [facts](crate::round::facts) that people read. A simulation needs only the decisions, so it skips them.
+    /// Stores the [facts](crate::round::facts) that people read. A simulation needs only the decisions.
     fn store_facts(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
         if fx.mode != Mode::Simulated {
             self.renew_lone_excuse(report);

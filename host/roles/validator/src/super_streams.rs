@@ -1,14 +1,15 @@
 //! A validator's streams to the supers. The leader sends batches to sign, and the validator returns the signatures that
 //! it has gathered as the collector. It has a stream to every super, so that a new leader can reach it at once.
+//!
+//! This file decides which streams exist, and reconnects them. `stream.rs` has what happens on one of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::records::attempts::LostAttempts;
-use kernel::{ClusterId, FeatureLevel, NodeId};
+use kernel::{ClusterId, NodeId};
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
 use net::directory_cache::Supers;
@@ -16,23 +17,15 @@ use net::retry::RetryDelay;
 use parking_lot::Mutex;
 use records::sync::RecordSync;
 use store::StoreError;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::Channel;
-use wire::pb::intake_client::IntakeClient;
-use wire::records::{
-    FromValidator, MESSAGE_BYTES, ToValidator, UnsealedBatch, ValidatorHello, read_super_message,
-    write_validator_message,
-};
-use wire::rejection::{RecordRejection, RejectionCode};
+use wire::rejection::RecordRejection;
 
-use crate::policy_loader::PolicyLoader;
-use crate::reports::Reports;
 use crate::signer::Signer;
+
+mod stream;
 
 /// The first wait between two attempts.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -40,11 +33,6 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A stream that ends sooner counts as a failure, because each new one carries the policies and open batches again.
 const STABLE_AFTER: Duration = Duration::from_secs(3);
-/// Maximum number of messages that wait for one super.
-const OUTBOUND_CAPACITY: usize = 256;
-/// After this time without a message, the validator sends a heartbeat. If no answer arrives within the same time, it
-/// disconnects.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why a stream to a super failed.
@@ -91,18 +79,6 @@ impl ValidatorView {
 impl server::SuperLinks for ValidatorView {
     fn leader(&self) -> Option<NodeId> {
         self.leader
-    }
-}
-
-/// Removes a super from the view when its stream ends, also if the stream's task is aborted.
-struct ViewEntry<'a> {
-    streams: &'a SuperStreams,
-    address: &'a str,
-}
-
-impl Drop for ViewEntry<'_> {
-    fn drop(&mut self) {
-        self.streams.change_view(|view| view.disconnect(self.address));
     }
 }
 
@@ -154,6 +130,7 @@ impl SuperStreams {
         let mut supers = self.supers.clone();
 
         loop {
+            // Supers join and leave, so the streams follow the latest list of them.
             let wanted: BTreeMap<String, PeerAddress> =
                 supers.borrow_and_update().iter().map(|to| (to.to_string(), to.clone())).collect();
             streams.retain(|entry, task| {
@@ -196,25 +173,14 @@ impl SuperStreams {
 
         loop {
             let began = Instant::now();
-            let result = match self.dialer.connect(&to).await {
-                Ok((_, key)) if self.dialer.known.is_removed(key) => Err(StreamError::Removed),
-                Ok((channel, key)) => match locks.of(key).try_lock_owned() {
-                    Ok(_guard) => self.stream(&to, channel, key).await,
-                    Err(_) => {
-                        drop(channel);
-                        drop(locks.of(key).lock_owned().await);
-                        Ok(())
-                    }
-                },
-                Err(error) => Err(error.into()),
-            };
-
-            match result {
+            match self.connect(&to, &locks).await {
                 Ok(()) if began.elapsed() >= STABLE_AFTER => retry.reset(),
                 Ok(()) => {}
+                // A super that is down fails every attempt in the same way, which would fill the log.
                 Err(error) => {
                     let why = error.to_string();
-                    if last_error.as_ref() != Some(&why) {
+                    let is_new_error = last_error.as_ref() != Some(&why);
+                    if is_new_error {
                         tracing::warn!(%address, why, "stream to a super failed; reconnecting");
                         last_error = Some(why);
                     }
@@ -224,194 +190,19 @@ impl SuperStreams {
         }
     }
 
-    /// Runs one stream from its hello to its end. Returns an error if the super refuses the stream, does not answer, or
-    /// sends an invalid message.
-    async fn stream(&self, to: &PeerAddress, channel: Channel, key: NodeId) -> Result<(), StreamError> {
-        let address = &host_port(to);
-        let _entry = ViewEntry { streams: self, address };
-        let mut client = IntakeClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES)
-            .max_encoding_message_size(MESSAGE_BYTES);
-        let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
-        let send = |message: FromValidator| out.try_send(write_validator_message(&message)).is_ok();
-
-        // A super needs this index only when it becomes the leader, to send the later seals. So it is not sent with
-        // each batch, but while the super does not lead.
-        let complete_to = self.signer.feed().complete_to();
-        let report_stored = || send(FromValidator::StoredUpTo(*complete_to.borrow()));
-
-        let mut handshake = Some(self.handshake_lock.lock().await);
-        let stores = self.sync.stores();
-        let known_lost = stores.current().lost_attempts()?;
-        let holdings = stores.holdings()?;
-        send(FromValidator::Hello(ValidatorHello {
-            cluster: self.cluster.to_string(),
-            lost: known_lost.clone(),
-            stored_up_to: holdings.as_of,
-            name: self.name.clone(),
-            software: env!("CARGO_PKG_VERSION").to_owned(),
-            level: FeatureLevel::NEWEST,
-            holdings: Some(holdings.clone()),
-        }));
-
-        // The timeout matters, because the other streams wait for this handshake.
-        let answer = timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound)))
-            .await
-            .map_err(|_| StreamError::NoAnswer)?;
-        let answer = answer.map_err(CallError::Status)?;
-        self.dialer.known.time().update_from(answer.metadata());
-        let mut inbound = answer.into_inner();
-
-        let folder = self.folder.clone();
-        let cluster = self.cluster.clone();
-        let imported_keys = self.sync.imported_keys().subscribe();
-        let reports =
-            Reports { out: out.clone(), stores: stores.clone(), reported: holdings, folder, cluster, imported_keys };
-        let _reporting = AbortOnDropHandle::new(tokio::spawn(reports.run()));
-        let loader = PolicyLoader::new(
-            self.signer.clone(),
-            self.dialer.clone(),
-            PeerAddress { key: Some(key), ..to.clone() },
-            out.clone(),
-        );
-
-        let mut is_accepted = false;
-        let mut heartbeat_sent = false;
-        // Whether this super is the leader, and the validators whose equivocation was reported to it.
-        let mut is_leader = false;
-        let mut reported = BTreeSet::new();
-        loop {
-            let next = match timeout(HEARTBEAT_INTERVAL, inbound.message()).await {
-                Ok(Ok(Some(next))) => {
-                    heartbeat_sent = false;
-                    next
-                }
-                Ok(Ok(None)) => break,
-                Ok(Err(status)) if !is_accepted => return Err(CallError::Status(status).into()),
-                Ok(Err(_)) => break,
-                Err(_) if !is_accepted || heartbeat_sent => return Err(StreamError::NoAnswer),
-                Err(_) => {
-                    heartbeat_sent = true;
-                    if !(report_stored() && send(FromValidator::Alive)) {
-                        break;
-                    }
-                    continue;
-                }
-            };
-
-            match read_super_message(next).map_err(CallError::Malformed)? {
-                ToValidator::Welcome { cluster, lost } => {
-                    if cluster != self.cluster.to_string() {
-                        return Err(StreamError::OtherCluster { theirs: cluster, ours: self.cluster.clone() });
-                    }
-                    self.handle_welcome(known_lost.as_ref(), lost).await?;
-                    is_accepted = true;
-                    drop(handshake.take());
-                    tracing::info!(%address, "connected to a super");
-                    self.change_view(|view| {
-                        view.supers.push(address.to_owned());
-                        view.refused = None;
-                    });
-                }
-                ToValidator::Refused(rejection) => {
-                    if rejection.code == RejectionCode::WrongCluster {
-                        // The cluster may have been restored from a backup. If so, a new directory shows it.
-                        self.stale.notify_one();
-                    }
-                    let error = StreamError::Refused(rejection);
-                    self.change_view(|view| view.refused = Some(error.to_string()));
-                    return Err(error);
-                }
-                ToValidator::IsLeader(leads) => {
-                    is_leader = leads;
-                    reported = BTreeSet::new();
-                    if !leads {
-                        report_stored();
-                    }
-                    self.change_view(|view| {
-                        if leads {
-                            view.leader = Some(key);
-                            view.leader_address = Some(address.to_owned());
-                        } else if view.leader == Some(key) {
-                            view.leader = None;
-                        }
-                    });
-                }
-                ToValidator::SigningSetup(set) => {
-                    // The leader sends the setup again when the validators or the supers have changed.
-                    self.stale.notify_one();
-                    self.signer.apply_setup(*set);
-                }
-                ToValidator::Policy { digest, component, config, wasi_answers } => {
-                    self.signer.spawn(Arc::clone(&loader).prepare(digest, component, config, wasi_answers));
-                }
-                ToValidator::LargePolicy { digest, component, config, wasi_answers } => {
-                    self.signer.spawn(Arc::clone(&loader).prepare_large(digest, component, config, wasi_answers));
-                }
-                ToValidator::Batch(open) => {
-                    let (batch, contents) = Arc::unwrap_or_clone(open).into_parts();
-                    self.signer.start_evaluation(batch, contents);
-                }
-                ToValidator::BecomeCollector { batch, attempt } => {
-                    let signer = self.signer.clone();
-                    let out = out.clone();
-                    self.signer.spawn(async move {
-                        let result = match signer.gather(batch, attempt).await {
-                            Ok(seal) => FromValidator::Seal(Box::new(seal)),
-                            Err(reason) => FromValidator::Unsealed(UnsealedBatch::new(
-                                batch,
-                                attempt,
-                                reason.to_string(),
-                                reason.into_codes(),
-                            )),
-                        };
-                        let _gone = out.send(write_validator_message(&result)).await;
-                    });
-                }
-                ToValidator::Sealed(batch) => {
-                    self.signer.detect_equivocation(&batch);
-                    // Store the batch in the background. Batches that arrive meanwhile can then share its transaction.
-                    let signer = self.signer.clone();
-                    let sync = self.sync.clone();
-                    self.signer.spawn(async move {
-                        if !signer.store_sealed(*batch).await {
-                            sync.report_gap();
-                        }
-                    });
-                }
-                ToValidator::EarlierSeal(seal) => {
-                    self.signer.spawn(self.sync.clone().store_earlier_seal(*seal));
-                }
-                ToValidator::Alive => {}
-            }
-
-            for evidence in self.signer.equivocations().into_iter().filter(|_| is_leader) {
-                if reported.insert(evidence.validator) {
-                    send(FromValidator::Evidence(Box::new(evidence)));
-                }
-            }
+    /// Connects to a super, and returns when the stream to it has ended.
+    async fn connect(&self, to: &PeerAddress, locks: &StreamLocks) -> Result<(), StreamError> {
+        let (channel, key) = self.dialer.connect(to).await?;
+        if self.dialer.known.is_removed(key) {
+            return Err(StreamError::Removed);
         }
 
-        if is_accepted { Ok(()) } else { Err(StreamError::NoWelcome) }
-    }
-
-    /// Stores the attempts from which this validator abstains. `reported`: those in its hello.
-    async fn handle_welcome(&self, reported: Option<&LostAttempts>, welcome: LostAttempts) -> Result<(), StreamError> {
-        let lost = LostAttempts::after_welcome(reported, welcome);
-        if reported != Some(&lost) {
-            let store = Arc::clone(self.sync.stores().current());
-            let row = lost.clone();
-            let stored = tokio::task::spawn_blocking(move || store.set_lost_attempts(&row));
-            stored.await.map_err(|_| StreamError::StorePanicked)??;
-            if lost.last_batch > 0 {
-                tracing::info!(
-                    batch = lost.last_batch,
-                    "this validator has lost its signature table; not signing the existing attempts up to this batch"
-                );
-            }
-        }
-
-        self.signer.abstain_from(lost);
-        Ok(())
+        // Another task may have a stream to this super under another address. This one is needed only when that ends.
+        let Ok(_only_stream) = locks.of(key).try_lock_owned() else {
+            drop(channel);
+            drop(locks.of(key).lock_owned().await);
+            return Ok(());
+        };
+        stream::run(self, to, channel, key).await
     }
 }

@@ -193,7 +193,7 @@ fn note_held_request(hot: &mut Hot, policy: Option<Digest>, round: RoundId, move
     hot.held_at = round;
 }
 
-/// Updates the reason of a member's standing, and the policy that decided it. Returns whether the profile must be stored.
+/// Updates the reason of a member's standing, and the policy that decided it. Returns whether to store the profile.
 fn update_reason(member: &mut Member, decision: &StandingDecision<'_>, is_move: bool, has_new_strikes: bool) -> bool {
     let profile = &mut member.profile;
 
