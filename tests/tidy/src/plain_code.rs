@@ -1,5 +1,7 @@
-//! Keeps the rules of judgement readable: plain `if`s, and one assignment per line.
+//! Keeps the rules of judgement readable: plain `if`s, one assignment per line, and parentheses where "and" meets "or".
 #![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
+
+use std::path::Path;
 
 use test_support::files;
 
@@ -7,6 +9,32 @@ use crate::root;
 
 /// The folders of the kernel that decide about strikes, pay and traffic.
 const FOLDERS: [&str; 3] = ["checks", "round", "settlement"];
+
+/// The code between the supers' reports and a member's points, and the validator's streams. Each entry is the beginning
+/// of paths in `host`.
+const DECIDING_CODE: [&str; 10] = [
+    "kernel/src/round/link",
+    "kernel/src/round/merge",
+    "kernel/src/round/facts",
+    "kernel/src/round/grace",
+    "kernel/src/round/blame",
+    "kernel/src/round/guard",
+    "kernel/src/policies/columns",
+    "kernel/src/policies/calls",
+    "kernel/src/settlement",
+    "roles/validator/src/super_streams",
+];
+
+/// A file's path in the repository, and its lines without its tests; `None` if it has only tests.
+fn product_code(path: &Path) -> Option<(String, Vec<String>)> {
+    let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
+    if name.contains("/tests") || name.ends_with("/fixture.rs") {
+        return None;
+    }
+    let text = std::fs::read_to_string(path).unwrap();
+    let lines = text.lines().take_while(|line| *line != "mod tests {").map(str::to_owned).collect();
+    Some((name.to_owned(), lines))
+}
 
 /// What to write instead of a line; `None` if it is plain. A long assignment continues in the `next` line.
 fn advice(line: &str, next: &str) -> Option<&'static str> {
@@ -24,6 +52,121 @@ fn advice(line: &str, next: &str) -> Option<&'static str> {
     if is_tuple { Some("write one assignment per line") } else { None }
 }
 
+/// The words of formatted code, each with its line. Brackets, commas and semicolons are words; comments and strings are
+/// left out. rustfmt puts spaces around binary operators, so those are words too, unlike the `&` of a reference.
+fn words(code: &str) -> Vec<(usize, String)> {
+    let mut words = Vec::new();
+    let mut is_in_string = false;
+    for (line, text) in (1..).zip(code.lines()) {
+        let mut spaced = String::new();
+        let mut chars = text.chars().peekable();
+        while let Some(next) = chars.next() {
+            match next {
+                '\\' => {
+                    chars.next();
+                }
+                '"' => is_in_string = !is_in_string,
+                _ if is_in_string => {}
+                '/' if chars.peek() == Some(&'/') => break,
+                '(' | ')' | '[' | ']' | '{' | '}' | ',' | ';' => spaced.extend([' ', next, ' ']),
+                _ => spaced.push(next),
+            }
+        }
+        words.extend(spaced.split_whitespace().map(|word| (line, word.to_owned())));
+    }
+    words
+}
+
+/// The lines in which `&&` meets `||`, or `&` meets `|`, without parentheses between them.
+fn mixed_lines(code: &str) -> Vec<usize> {
+    let words = words(code);
+    let mut lines = Vec::new();
+    // The operators of the current expression, and those of the expressions whose brackets are open.
+    let mut operators: Vec<&str> = Vec::new();
+    let mut outer = Vec::new();
+    for ((_, previous), (line, word)) in words.iter().zip(words.iter().skip(1)) {
+        // The bars of a closure, and the `&` of a reference to a bracket, have no operand before them.
+        let follows_operand =
+            !["=", "=>", "(", "[", "{", ",", ";", "move", "in", "return"].contains(&previous.as_str());
+        let opposite = match word.as_str() {
+            "&&" => "||",
+            "||" => "&&",
+            "&" => "|",
+            "|" => "&",
+            "(" | "[" | "{" => {
+                outer.push(std::mem::take(&mut operators));
+                continue;
+            }
+            ")" | "]" => {
+                operators = outer.pop().unwrap_or_default();
+                continue;
+            }
+            "}" => {
+                outer.pop();
+                operators.clear();
+                continue;
+            }
+            "," | ";" | "=>" | "if" => {
+                operators.clear();
+                continue;
+            }
+            // A comparison ends an expression of bits.
+            "==" | "!=" | "<" | "<=" | ">" | ">=" => {
+                operators.retain(|operator| operator.len() == 2);
+                continue;
+            }
+            _ => continue,
+        };
+
+        if follows_operand {
+            if operators.contains(&opposite) {
+                lines.push(*line);
+            }
+            operators.push(word);
+        }
+    }
+    lines.dedup();
+    lines
+}
+
+#[test]
+fn deciding_code_has_parentheses_between_and_and_or() {
+    let host = root().join("host");
+    let paths = files(&host, ".rs");
+    let mut findings = Vec::new();
+    for start in DECIDING_CODE {
+        let has_start = |path: &Path| path.strip_prefix(&host).unwrap().to_str().unwrap().starts_with(start);
+        let code: Vec<_> = paths.iter().filter(|path| has_start(path)).filter_map(|path| product_code(path)).collect();
+        assert!(!code.is_empty(), "{start} has no code");
+        for (name, lines) in code {
+            for line in mixed_lines(&lines.join("\n")) {
+                findings.push(format!("{name}:{line}: name a part of this expression, or put it in parentheses"));
+            }
+        }
+    }
+    assert!(findings.is_empty(), "{}", findings.join("\n"));
+}
+
+#[test]
+fn mixed_operators_are_recognised() {
+    for (code, lines) in [
+        ("a && b || c", &[1][..]),
+        ("a || f(x, y) && c", &[1]),
+        ("a\n    || b\n    && c", &[3]),
+        ("f(a & !b | c)", &[1]),
+        ("let f = || a || b && c;", &[1]),
+        ("a && (b || c)", &[]),
+        ("a & 1 != 0 || b | c == 0", &[]),
+        ("let f = || a && b;", &[]),
+        ("f(|| a && b, c || d)", &[]),
+        ("if a && b { c || d } else if e || f { g }", &[]),
+        ("A | B if a & 1 == 0 && b => c || d,", &[]),
+        ("a && f(\") || \\\" || \") // || b", &[]),
+    ] {
+        assert_eq!(mixed_lines(code), lines, "{code}");
+    }
+}
+
 #[test]
 fn the_rules_of_judgement_have_plain_conditions_and_assignments() {
     let mut findings = Vec::new();
@@ -32,14 +175,9 @@ fn the_rules_of_judgement_have_plain_conditions_and_assignments() {
         let paths = files(&folder, ".rs");
         assert!(!paths.is_empty(), "{} has no code", folder.display());
         for path in paths {
-            let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
-            if name.contains("/tests") || name.ends_with("/fixture.rs") {
-                continue;
-            }
-            let text = std::fs::read_to_string(&path).unwrap();
-            let lines: Vec<&str> = text.lines().take_while(|line| *line != "mod tests {").collect();
+            let Some((name, lines)) = product_code(&path) else { continue };
             for (at, line) in lines.iter().enumerate() {
-                if let Some(advice) = advice(line, lines.get(at + 1).unwrap_or(&"")) {
+                if let Some(advice) = advice(line, lines.get(at + 1).map_or("", String::as_str)) {
                     findings.push(format!("{name}:{}: {advice}", at + 1));
                 }
             }
