@@ -15,8 +15,10 @@ IPV6, SECOND_IPV6 = "2001:db8::10", "2001:db8::20"
 # These sort first, so a client that uses the lowest address meets them.
 REFUSING, SILENT = "198.51.100.1", "198.51.100.2"
 REFUSING_IPV6, SILENT_IPV6 = "2001:db8::1", "2001:db8::2"
-# The path to the first has an MTU of 576 bytes. That to the second drops packets above 1,280 bytes, and sends no error.
-SMALL_MTU, BLACK_HOLE = "198.51.100.40", "198.51.100.41"
+# The path to this address has an MTU of 576 bytes.
+SMALL_MTU = "198.51.100.40"
+# Packets above 1,280 bytes vanish without an error: those to the first address, and those from the second.
+DROPS_LARGE_REQUESTS, DROPS_LARGE_REPLIES = "198.51.100.41", "198.51.100.42"
 # The server for replies that nginx cannot send.
 RAW = "198.51.100.30"
 ALLOWED_NETWORKS = ["198.51.100.0/24", "2001:db8::/64"]
@@ -90,6 +92,7 @@ TIME = "Content-Length: 10\r\n\r\n{time}"
 STALE = "rewrite ^/linux/(.*) /stale/$1;"
 TO_HTTPS = "if ($scheme = http) { return 301 https://$host$request_uri; }"
 NEEDS_SECRET = f'if ($http_authorization != "Bearer {SECRET}") {{ return 401; }}'
+LARGE_REPLY = f"add_header X-Padding {'x' * 3000};"
 CDN = f"cdn.{DOMAIN}"
 
 # No list has these hosts, so they must never receive the credential.
@@ -194,11 +197,17 @@ TLS = [
     Mirror("tls-1-2", url="https://{name}:8443/linux/"),
     Mirror("p384-exchange", url="https://{name}:8444/linux/"),
     Mirror("p384-exchange-tls-1-2", url="https://{name}:8445/linux/"),
-    Mirror("small-mtu", url=HTTPS, addresses=(SMALL_MTU,)),
-    Mirror("mtu-black-hole", url=HTTPS, addresses=(BLACK_HOLE,)),
     Mirror("cbc-only", url="https://{name}:9443/linux/"),
     Mirror("tls-at-plain-port", Curl.HANDSHAKE, url="https://{name}:80/linux/"),
     Mirror("plain-at-tls-port", Curl.ERROR_STATUS, url="http://{name}:443/linux/"),
+]
+
+TUNNELS = [
+    Mirror("small-mtu", nginx=LARGE_REPLY, url=HTTPS, addresses=(SMALL_MTU,)),
+    Mirror("drops-large-requests", nginx=LARGE_REPLY, addresses=(DROPS_LARGE_REQUESTS,)),
+    Mirror("drops-large-requests-tls", url=HTTPS, addresses=(DROPS_LARGE_REQUESTS,)),
+    Mirror("drops-large-replies", Curl.TIMEOUT, LARGE_REPLY, addresses=(DROPS_LARGE_REPLIES,)),
+    Mirror("drops-large-replies-tls", Curl.TIMEOUT, LARGE_REPLY, url=HTTPS, addresses=(DROPS_LARGE_REPLIES,)),
 ]
 
 
@@ -225,7 +234,7 @@ class MirrorList:
 
 
 LISTS = [
-    MirrorList("usual", HEALTHY + REPLIES + REDIRECTS + TO_OTHER_HOSTS + ADDRESSES + NAMES + TLS),
+    MirrorList("usual", HEALTHY + REPLIES + REDIRECTS + TO_OTHER_HOSTS + ADDRESSES + NAMES + TLS + TUNNELS),
     MirrorList(
         "any-host",
         # The manual's differences do not apply to these copies.

@@ -23,7 +23,8 @@ from mirrors import Mirror
 HOSTS = {mirror.name: mirror for listed in mirrors.LISTS for mirror in listed.mirrors}
 HOSTS |= {mirror.name: mirror for mirror in mirrors.OTHER_HOSTS}
 NGINX_ADDRESSES = [mirrors.MAIN, mirrors.SECOND, mirrors.PRIVATE, mirrors.IPV6, mirrors.SECOND_IPV6]
-NGINX_ADDRESSES += [mirrors.SMALL_MTU, mirrors.BLACK_HOLE]
+MTUS = {mirrors.SMALL_MTU: 576, mirrors.DROPS_LARGE_REQUESTS: 1500, mirrors.DROPS_LARGE_REPLIES: 1500}
+NGINX_ADDRESSES += list(MTUS)
 RECENT = int(time.time()) - 600
 START_SECONDS = 300
 
@@ -88,7 +89,7 @@ def add_addresses() -> None:
     commands = ["link set lo up", *(f"address add {ip} dev lo" for ip in [*NGINX_ADDRESSES, mirrors.RAW, *dead])]
     # With offloading, the filter would see several segments as one packet.
     commands.append("link set lo gso_max_segs 1")
-    for ip, mtu in {mirrors.SMALL_MTU: 576, mirrors.BLACK_HOLE: 1500}.items():
+    for ip, mtu in MTUS.items():
         commands.append(f"route replace local {ip} dev lo table local mtu {mtu}")
     subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
     rules = f"""table inet internet {{
@@ -96,7 +97,8 @@ def add_addresses() -> None:
             type filter hook input priority 0
             ip daddr {mirrors.SILENT} drop
             ip6 daddr {mirrors.SILENT_IPV6} drop
-            ip daddr {mirrors.BLACK_HOLE} tcp dport 443 meta length > 1280 drop
+            ip daddr {mirrors.DROPS_LARGE_REQUESTS} tcp dport {{ 80, 443 }} meta length > 1280 drop
+            ip saddr {mirrors.DROPS_LARGE_REPLIES} tcp sport {{ 80, 443 }} meta length > 1280 drop
         }}
     }}"""
     subprocess.run(["nft", rules], check=True)

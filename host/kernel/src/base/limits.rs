@@ -1,9 +1,6 @@
 //! Fixed limits that are part of the protocol, each with the reason for it. Limits that an operator can change are in
 //! [`settings`](crate::machine::settings). Limits of one machine, such as its connections, are in the node's config.
 
-/// Most bytes in a TCP segment of a connection that a node opens, in both directions. They fit the smallest MTU of IPv6.
-/// A TLS ClientHello fills a larger segment, which some tunnels drop without telling the sender.
-pub const SEGMENT_BYTES: u32 = 1_220;
 /// Permits that have not expired: more than all supers and validators together. Invitations have the same limit of their
 /// own. All of them are in a row that every commit writes.
 pub const PERMITS: usize = 100;

@@ -5,10 +5,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use kernel::base::limits::SEGMENT_BYTES;
 use kernel::checks::exchange::{Reply, Request};
 use kernel::checks::result::{HostReason, Verdict};
-use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf, Take};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -37,8 +35,6 @@ pub(crate) async fn connect(address: SocketAddr, max_bytes: u64, has_tls: bool) 
     if has_tls {
         // Otherwise the request would wait for the acknowledgement of the last message of the handshake.
         socket.set_nodelay(true).map_err(|_| HostReason::Busy)?;
-        // macOS refuses this before a connection exists. Most paths work without it.
-        let _best_effort = SockRef::from(&socket).set_tcp_mss(SEGMENT_BYTES);
     }
 
     let stream = socket.connect(address).await.map_err(|error| dial_verdict(&error, address))?;

@@ -8,7 +8,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::base::limits::SEGMENT_BYTES;
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -21,6 +20,9 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of addresses of one name that are tried.
 const MAX_ADDRESSES: usize = 16;
+/// Most bytes in a TCP segment between nodes, in both directions. They fit the smallest MTU of IPv6, so a follower also
+/// works behind a tunnel that silently drops large packets. Checks have no such limit, because clients have none.
+const SEGMENT_BYTES: u32 = 1_220;
 
 /// The address and port from which to connect.
 #[derive(Clone, Copy, Debug, Default)]
