@@ -206,6 +206,7 @@ host_reasons! {
     2019 CertificateInvalid Failed "certificate_invalid" [DetailedCheckReasons else CertificateUntrusted] "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
     2020 CertificateSignature Failed "certificate_signature" [DetailedCheckReasons else CertificateUntrusted] "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
     2021 NoAddress Failed "no_address" [NoAddressReason else Unresolved] "the DNS gives no usable address for the name; check its records and its name servers";
+    2022 HandshakeClosed Failed "handshake_closed" [HandshakeClosedReason else Closed] "the connection closed during the TLS handshake";
     2101 AddressNotAllowed Unknown "address_not_allowed" [Checks] "the address is private or special, and the super may not check it";
     2102 NoRoute Unknown "no_route" [Checks] "the checking machine has no route to the address";
     2103 Unresolved Unknown "unresolved" [Checks] "the checking machine cannot resolve the name";
@@ -236,6 +237,7 @@ impl HostReason {
         matches!(
             self,
             Self::Tls
+                | Self::HandshakeClosed
                 | Self::TlsUnsupported
                 | Self::NotHttp
                 | Self::HeadersTooLong

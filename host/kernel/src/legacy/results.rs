@@ -116,6 +116,7 @@ mod tests {
                 2015 => (6, 2008),
                 2016..=2020 => (6, 2011),
                 2021 => (8, 2103),
+                2022 => (12, 2007),
                 2122 => (8, 2106),
                 code => panic!("add the reason {code} here, with a level that no release has"),
             };

@@ -161,9 +161,11 @@ fn handshake_reason(error: &io::Error) -> HostReason {
         ) => HostReason::TlsUnsupported,
         Some(Error::AlertReceived(Alert::UnrecognisedName)) => HostReason::CertificateName,
         Some(Error::AlertReceived(Alert::NoApplicationProtocol)) => HostReason::NotHttp,
-        _ => Some(stream_reason(error, HostReason::Tls))
-            .filter(|reason| *reason != HostReason::Closed)
-            .unwrap_or(HostReason::Tls),
+        Some(Error::AlertReceived(Alert::CloseNotify)) => HostReason::HandshakeClosed,
+        _ => match stream_reason(error, HostReason::Tls) {
+            HostReason::Closed => HostReason::HandshakeClosed,
+            reason => reason,
+        },
     }
 }
 

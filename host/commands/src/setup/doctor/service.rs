@@ -155,6 +155,9 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
         HostReason::Tls => {
             "the check or service.tls asks for TLS: serve it, and set service.port to that port, such as 443 for HTTPS"
         }
+        HostReason::HandshakeClosed => {
+            "check that service.port serves TLS; if a proxy is in front of the service, it must accept a ClientHello of two packets"
+        }
         HostReason::Closed | HostReason::NotHttp => {
             "check that service.port is for the protocol that the cluster checks; if it speaks TLS, set service.tls = true"
         }

@@ -366,6 +366,8 @@ features! {
     // Release 0.13.0
     /// Memory and strikes belong to their schema at each [`handover`](crate::policies::handover), and a schema can extend another.
     MemoryBySchema = 12,
+    /// A connection that closes during the TLS handshake of a check has its own reason.
+    HandshakeClosedReason = 12,
 }
 
 #[cfg(test)]

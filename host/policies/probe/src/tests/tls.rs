@@ -151,17 +151,37 @@ async fn the_alert_of_a_server_names_the_cause() {
     }
 }
 
+/// Reads the whole ClientHello, sends these bytes, and closes the connection.
+async fn answering_hello(response: &'static [u8]) -> Endpoint {
+    serve(move |mut stream| async move {
+        stream.read_exact(&mut [0; 3]).await?;
+        let length = stream.read_u16().await?;
+        stream.read_exact(&mut vec![0; length.into()]).await?;
+        stream.write_all(response).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_connection_that_closes_during_the_handshake_is_reported_as_that() {
+    let prober = trusting(&authority("ours"));
+    let silent = answering_hello(b"").await;
+    let cut_record = answering_hello(&[22, 3, 3, 0, 90, 2]).await;
+    let close_notify = answering_hello(&[21, 3, 3, 0, 2, 2, 0]).await;
+    // Closing a socket with unread bytes resets the connection.
+    let reset = serve(|mut stream| async move { stream.read_u8().await }).await;
+
+    for (case, endpoint) in [silent, cut_record, close_notify, reset].iter().enumerate() {
+        let reply = ask_with(&prober, Transport::Https, endpoint, &get(0)).await;
+        assert_eq!(reply, Err(HostReason::HandshakeClosed.into()), "case {case}");
+    }
+}
+
 #[tokio::test]
 async fn a_service_without_tls_fails_the_handshake() {
     let prober = trusting(&authority("ours"));
-    for response in ["", "HTTP/1.1 400 Bad Request\r\n\r\n"] {
-        let endpoint = serve(move |mut stream| async move {
-            stream.read_u8().await?;
-            stream.write_all(response.as_bytes()).await
-        });
-        let reply = ask_with(&prober, Transport::Https, &endpoint.await, &get(0)).await;
-        assert_eq!(reply, Err(HostReason::Tls.into()), "{response}");
-    }
+    let plain = answering_hello(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+    assert_eq!(ask_with(&prober, Transport::Https, &plain, &get(0)).await, Err(HostReason::Tls.into()));
 
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     assert_timeout(&prober, Transport::Https, &endpoint(&silent.local_addr().unwrap().to_string()), &get(0)).await;
