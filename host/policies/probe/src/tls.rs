@@ -125,7 +125,11 @@ fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
         return Err(HostReason::NoAuthorities);
     }
 
-    let mut tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+    // The library gathers entropy at its first use. That time must not count as part of a service's handshake.
+    let provider = aws_lc_rs::default_provider();
+    provider.secure_random.fill(&mut [0]).map_err(|_| HostReason::Busy)?;
+
+    let mut tls = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .map_err(|_| HostReason::NoAuthorities)?
         .with_root_certificates(roots)

@@ -83,7 +83,7 @@ impl Base {
             tracing::warn!(note, "config warning");
         }
 
-        // The library gathers entropy for tens of milliseconds at its first use. That must not delay a handshake or check.
+        // The library gathers entropy for tens of milliseconds at its first use. That must not delay a handshake.
         net::tls::provider()
             .secure_random
             .fill(&mut [0])
