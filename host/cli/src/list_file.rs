@@ -11,6 +11,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::Args;
@@ -44,7 +45,7 @@ pub struct ColumnOptions {
     /// The column that identifies a member when its URL changes, or `none`; the default is `id`
     #[arg(long, value_name = "COLUMN")]
     id_column: Option<String>,
-    /// The columns that become labels, each as COLUMN or KEY=COLUMN, or `none`; the default is the further columns
+    /// The columns that become labels, each as COLUMN or KEY=COLUMN, or `none`; the default is the list's labels and suitable further columns
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     labels: Vec<String>,
 }
@@ -53,6 +54,31 @@ impl ColumnOptions {
     /// Only the URLs are read.
     pub fn none() -> Self {
         Self { id_column: Some(columns::NONE.into()), labels: vec![columns::NONE.into()] }
+    }
+
+    /// Whether the user has chosen the labels. Otherwise the list keeps those that it has.
+    pub const fn has_labels(&self) -> bool {
+        !self.labels.is_empty()
+    }
+}
+
+/// A file whose rows are read, but whose further columns have no meaning yet. That depends on the list in the cluster.
+pub struct ListSource {
+    location: String,
+    records: Records,
+}
+
+impl ListSource {
+    pub fn read(file: &Path, reading: &ReadingOptions) -> Result<Self, Failure> {
+        let text = read_text(file, "the list", FILE_BYTES, FORMS)?;
+        let location = file.display().to_string();
+        let records = read_records(&text, reading).map_err(|failure| failure.at(&location))?;
+        Ok(Self { location, records })
+    }
+
+    /// `list_labels` has the keys of the labels that the list has from earlier syncs.
+    pub fn into_list(self, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<ListFile, Failure> {
+        ListFile::of(self.records, options, list_labels).map_err(|failure| failure.at(self.location))
     }
 }
 
@@ -72,26 +98,9 @@ pub struct ListFile {
 }
 
 impl ListFile {
-    pub fn read(file: &Path, reading: &ReadingOptions, columns: &ColumnOptions) -> Result<Self, Failure> {
-        let text = read_text(file, "the list", FILE_BYTES, FORMS)?;
-        Self::parse(&text, reading, columns).map_err(|failure| failure.at(file.display().to_string()))
-    }
-
-    fn parse(text: &str, reading: &ReadingOptions, options: &ColumnOptions) -> Result<Self, Failure> {
-        let text = unify_line_ends(text);
-        // A list that was copied from a ticket or a chat keeps the fence of its block.
-        let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
-
-        let records = read_records(&lines.join("\n"), reading)?;
-        let layout = columns::Layout::choose(&records, options)?;
+    fn of(records: Records, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<Self, Failure> {
+        let layout = columns::Layout::choose(&records, options, list_labels)?;
         let Records { rows, skipped, mut notes, .. } = records;
-        if rows.iter().all(|record| record.url.is_err()) && Reason::Commented.is_in(&skipped) {
-            return Err(Failure::new(
-                "every URL in the file is commented out",
-                "to read them, add --include-commented",
-            ));
-        }
-
         notes.extend(layout.notes.iter().cloned());
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
         for record in rows {
@@ -117,6 +126,12 @@ impl ListFile {
         }
 
         Ok(list)
+    }
+
+    /// The first value that a row has for a label.
+    pub fn first_value(&self, key: &str) -> Option<&str> {
+        let mut labels = self.rows.iter().flat_map(|row| &row.labels);
+        labels.find(|(own, _)| own == key).map(|(_, value)| value.as_str())
     }
 
     /// The line of the row with this index.
@@ -156,6 +171,18 @@ struct Record {
 }
 
 fn read_records(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
+    let text = unify_line_ends(text);
+    // A list that was copied from a ticket or a chat keeps the fence of its block.
+    let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
+
+    let records = read_any_form(&lines.join("\n"), options)?;
+    if records.rows.iter().all(|record| record.url.is_err()) && Reason::Commented.is_in(&records.skipped) {
+        return Err(Failure::new("every URL in the file is commented out", "to read them, add --include-commented"));
+    }
+    Ok(records)
+}
+
+fn read_any_form(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
     if text.trim_start().starts_with('<') && !text.lines().any(lines::is_url_in_brackets) {
         let hint = format!(
             "extract its URLs first, and check that they are only those of the services. For Gentoo's distfiles.xml:\n{}",

@@ -131,6 +131,29 @@ async fn a_row_with_weight_0_gets_a_warning_and_leaves_old_files() {
 }
 
 #[tokio::test]
+async fn a_preview_shows_the_values_of_labels_that_disappear() {
+    let rig = polite_cluster().await;
+    let put = async |labels: &[Value], dry_run: bool| {
+        let rows = [A, B, C].iter().zip(labels).map(|(url, labels)| json!({ "url": url, "labels": labels }));
+        let body = json!({ "rows": rows.collect::<Value>(), "dry_run": dry_run });
+        rig.operate("PUT", "/v1/lists/mirrors", &body).await.ok()["label_changes"].take()
+    };
+    let first = [json!({ "tier": "gold", "city": "Ulm" }), json!({ "tier": "basic" }), json!({ "weight": "0" })];
+    assert_eq!(put(&first, false).await, json!([]));
+    assert_eq!(put(&first[..2], false).await, json!([]), "a dropped member keeps its labels");
+    assert_eq!(rig.read("/v1/lists").await["lists"][0]["label_keys"], json!(["city", "tier", "weight"]));
+
+    let expected = json!([
+        { "key": "tier", "kind": "removed", "count": 2,
+          "text": "2 nodes lose the label `tier`: a.example (gold), b.example (basic)" },
+        { "key": "weight", "kind": "removed", "count": 1, "text": "1 node loses the label `weight`: c.example (0)" },
+        { "key": "city", "kind": "replaced", "count": 1,
+          "text": "1 node changes the label `city`: a.example (Ulm to Bonn)" },
+    ]);
+    assert_eq!(put(&[json!({ "city": "Bonn" }), json!({ "city": "Metz" }), json!({})], true).await, expected);
+}
+
+#[tokio::test]
 async fn a_listed_member_is_found_by_its_host_or_url() {
     let rig = polite_cluster().await;
     let rows = [("one", A), ("two", "http://a.example/pub"), ("three", "https://b.example/pub")];

@@ -1,9 +1,9 @@
-//! `nodes sync` over a connection that loses an answer.
+//! `nodes sync` over a connection that loses an answer, and with a file whose columns change.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
-use cluster::kit::start_super;
+use cluster::kit::{find_member, run_err, start_super};
 use serde_json::{Value, json};
 
 /// Starts a proxy that closes a connection instead of forwarding an answer with this text. Returns its address.
@@ -40,4 +40,32 @@ fn a_sync_whose_answer_is_lost_reports_what_it_applied() {
     let synced: Value = serde_json::from_str(&site.run_ok(&line.split(' ').collect::<Vec<_>>())).unwrap();
     let changes = synced["changes"].as_array().unwrap().len();
     assert_eq!(json!([synced["repeated"], synced["added"], changes]), json!([true, 2, 2]));
+}
+
+#[test]
+fn a_later_sync_keeps_the_labels_of_its_list_or_fails() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let write = |header: &str, row: &str| {
+        std::fs::write(site.folder.join("list.csv"), format!("id,url,{header}\none,http://127.0.0.1/,{row}\n"))
+            .unwrap();
+    };
+    let sync = ["nodes", "sync", "list.csv", "--yes"];
+    let labels = || find_member(&site.api, "one").unwrap()["labels"].take();
+
+    write("tier,weight", "gold,0");
+    assert!(site.run_ok(&sync).contains("labels: tier (such as gold), weight (such as 0)"));
+
+    write("tier,weight,a,b,c,d,e,f,notes", "gold,0,1,1,1,1,1,1,moves in May");
+    assert!(site.run_ok(&sync).contains("nothing changed"));
+
+    write("level,weight", "gold,5");
+    let (code, error) = run_err(&site.folder, &sync);
+    assert!(code == 1 && error.contains("`tier`") && error.contains("--labels level,weight"), "{error}");
+    assert_eq!(labels(), json!({ "tier": "gold", "weight": "0" }));
+
+    let preview = site.run_ok(&[&sync[..], &["--labels", "level,weight"]].concat());
+    assert!(preview.contains("1 node loses the label `tier`: one (gold)"), "{preview}");
+    assert_eq!(labels(), json!({ "level": "gold", "weight": "5" }));
+    assert!(site.run_ok(&sync).contains("nothing changed"));
 }

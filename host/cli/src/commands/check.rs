@@ -4,6 +4,7 @@ mod list;
 mod report;
 mod url;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -31,7 +32,7 @@ use self::report::Report;
 pub(super) use self::report::redirect_target;
 use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK, default_component};
 use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
-use crate::list_file::{ColumnOptions, ListFile, ReadingOptions};
+use crate::list_file::{ColumnOptions, ListSource, ReadingOptions};
 
 const DEFAULT_TIMEOUT: &str = "10s";
 
@@ -91,7 +92,7 @@ impl Options {
         prober.set_secret(secret.map_err(|error| Failure::new(error.to_string(), SecretFileError::HINT))?);
 
         let Some(file) = &self.from else { return self.check_one(&prober) };
-        let file = ListFile::read(file, &self.reading, &ColumnOptions::none())?;
+        let file = ListSource::read(file, &self.reading)?.into_list(&ColumnOptions::none(), &BTreeSet::new())?;
         let config = read_config(&self.config)?;
         let timeout = Duration::from_millis(self.timeout);
         ListCheck { prober, component: self.component, config, timeout, concurrency: self.concurrency.into() }

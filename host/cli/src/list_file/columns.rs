@@ -15,8 +15,8 @@ pub const NONE: &str = "none";
 /// The keys of columns with the services' own URLs. If several fit, the earlier one wins.
 const URL_KEYS: [&str; 10] =
     ["url", "urls", "uri", "base_url", "baseurl", "mirror_url", "mirror", "server", "endpoint", "address"];
-/// The labels of a file that has too many columns. Such a file is usually a status report, whose other columns change.
-const USUAL_LABELS: [&str; 5] = ["country", "country_code", "region", "continent", "weight"];
+/// The new labels of a file with too many columns. Such a file is usually a status report, whose other columns change.
+const USUAL_LABELS: [&str; 4] = ["country", "country_code", "region", "continent"];
 /// The keys of columns that can switch a row off, and the values that do so.
 const SWITCH_KEYS: [&str; 2] = ["active", "enabled"];
 const OFF_VALUES: [&str; 6] = ["false", "f", "no", "n", "off", "0"];
@@ -57,7 +57,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    pub fn choose(records: &Records, options: &ColumnOptions) -> Result<Self, Failure> {
+    pub fn choose(records: &Records, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<Self, Failure> {
         // An empty JSON list has no columns that the options could name.
         if records.rows.is_empty() {
             return Ok(Self::default());
@@ -82,8 +82,8 @@ impl Layout {
         let switches = keys.iter().enumerate().filter(|(_, key)| SWITCH_KEYS.contains(&key.as_str()));
         let mut layout = Self { id, switches: switches.map(|(at, _)| at).collect(), ..Self::default() };
 
-        if options.labels.is_empty() {
-            layout.take_further_columns(records, &keys)?;
+        if !options.has_labels() {
+            layout.take_further_columns(records, &keys, list_labels)?;
         } else if options.labels != [NONE] {
             for choice in &options.labels {
                 let (label, column) = choice.split_once('=').unwrap_or((choice, choice));
@@ -103,40 +103,63 @@ impl Layout {
         sample.map(drop).map_err(|error| Failure::usage(format!("--labels: {error}"), hint))
     }
 
-    fn take_further_columns(&mut self, records: &Records, keys: &[String]) -> Result<(), Failure> {
-        let mut values: Vec<Vec<&str>> = vec![Vec::new(); keys.len()];
-        for (column, value) in records.rows.iter().filter(|record| record.url.is_ok()).flat_map(|record| &record.cells)
-        {
-            if let Some(values) = values.get_mut(*column) {
-                values.push(value);
+    /// Chooses the labels without `--labels`. A guess only adds labels: the weight and the labels that the list has are
+    /// taken, or the file is refused.
+    fn take_further_columns(
+        &mut self,
+        records: &Records,
+        keys: &[String],
+        list_labels: &BTreeSet<String>,
+    ) -> Result<(), Failure> {
+        let values = values_by_column(records);
+        let mut further: Vec<_> = keys.iter().zip(&values).enumerate().collect();
+        further.retain(|(at, (key, values))| {
+            let is_used = !values.is_empty() || list_labels.contains(*key);
+            is_used && !key.is_empty() && Some(*at) != self.id
+        });
+        let has_too_many = further.len() > LABELS;
+
+        // The required columns come first, so that no other one takes their place.
+        let (required, optional): (Vec<_>, Vec<_>) =
+            further.into_iter().partition(|(_, (key, _))| *key == WEIGHT || list_labels.contains(*key));
+        for (at, (key, values)) in required {
+            if let Some(why) = why_no_label(key, values) {
+                let message = format!("the column {} cannot be a label, because {why}", names(&[key]));
+                return Err(Failure::new(
+                    message,
+                    "correct the column, or choose the labels with --labels COLUMN,COLUMN",
+                ));
             }
+            self.add_label(keys, key, at)?;
         }
 
-        let columns = keys.iter().zip(&values).enumerate();
-        let further: Vec<_> = columns
-            .filter(|(at, (key, values))| Some(*at) != self.id && !key.is_empty() && !values.is_empty())
-            .collect();
-
-        let has_too_many = further.len() > LABELS;
         let mut left_out = Vec::new();
-        for (at, (key, values)) in further {
-            if has_too_many && !USUAL_LABELS.contains(&key.as_str()) {
+        for (at, (key, values)) in optional {
+            let is_wanted = !has_too_many || USUAL_LABELS.contains(&key.as_str());
+            if !is_wanted || self.labels.len() >= LABELS {
                 left_out.push(key);
             } else if let Some(why) = why_no_label(key, values) {
                 self.notes.push(format!("the column {} is no label, because {why}", names(&[key])));
             } else {
-                find_column(keys, key)?;
-                self.labels.push((key.clone(), at));
+                self.add_label(keys, key, at)?;
             }
         }
+        self.labels.sort_by_key(|(_, at)| *at);
 
-        if has_too_many {
+        if !left_out.is_empty() {
             let left_out = names(&left_out);
             self.notes.push(format!("a node has at most {LABELS} labels, so these columns are none: {left_out}"));
         }
         if !self.notes.is_empty() {
             self.notes.push("to choose the labels, add --labels COLUMN,COLUMN".into());
         }
+        Ok(())
+    }
+
+    /// Fails if another column has the same key.
+    fn add_label(&mut self, keys: &[String], key: &str, column: usize) -> Result<(), Failure> {
+        find_column(keys, key)?;
+        self.labels.push((key.into(), column));
         Ok(())
     }
 
@@ -169,6 +192,17 @@ impl Layout {
         let label = |(key, at): &(String, usize)| Some((key.clone(), label_value(key, cell(record, *at)?)));
         self.labels.iter().filter_map(label).collect()
     }
+}
+
+/// The values of each column, in the rows that have a URL.
+fn values_by_column(records: &Records) -> Vec<Vec<&str>> {
+    let mut values: Vec<Vec<&str>> = vec![Vec::new(); records.columns.len()];
+    for (column, value) in records.rows.iter().filter(|record| record.url.is_ok()).flat_map(|record| &record.cells) {
+        if let Some(values) = values.get_mut(*column) {
+            values.push(value);
+        }
+    }
+    values
 }
 
 fn id_of_cell(id: &str) -> String {

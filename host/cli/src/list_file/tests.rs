@@ -20,9 +20,21 @@ const GENTOO: &str = r#"<?xml version="1.0"?>
 </mirrors>
 "#;
 
+/// Reads the file of a new list.
+fn parse(text: &str, reading: &ReadingOptions, columns: &ColumnOptions) -> Result<ListFile, Failure> {
+    ListFile::of(read_records(text, reading)?, columns, &BTreeSet::new())
+}
+
+/// The keys of the labels that a file gives to a list that has these labels. All texts have commas between their items.
+fn later_labels(list_labels: &str, header: &str, row: &str) -> Result<String, Failure> {
+    let records = read_records(&format!("url,{header}\nhttp://a.example,{row}\n"), &ReadingOptions::default())?;
+    let list_labels = list_labels.split_terminator(',').map(Into::into).collect();
+    Ok(ListFile::of(records, &ColumnOptions::default(), &list_labels)?.label_keys.join(","))
+}
+
 /// Each row as `LINE URL ID KEY=VALUE…`, and then each skipped line as `LINE reason`.
 fn read_with(text: &str, reading: &ReadingOptions, columns: &ColumnOptions) -> Result<Vec<String>, Failure> {
-    let list = ListFile::parse(text, reading, columns)?;
+    let list = parse(text, reading, columns)?;
 
     let mut shown = Vec::new();
     for (at, row) in list.rows.iter().enumerate() {
@@ -101,7 +113,7 @@ fn a_row_that_is_switched_off_is_skipped() {
 
 #[test]
 fn a_row_without_a_readable_url_keeps_its_id() {
-    let ids = |text| ListFile::parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
+    let ids = |text| parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
     let text =
         "id,url,active\na,http://a.example\nb,http:/b.example\nc\nd,http://d.example,0,x\ne,,no\n#f,http://f.example";
     assert_eq!(ids(text), ["b", "c", "d", "http://d.example", "0", "x"]);
@@ -223,7 +235,7 @@ fn the_recipes_give_lists_and_are_in_the_manual() {
 fn columns_that_are_private_or_change_are_labels_only_on_request() {
     let text = "url,country,admin,last sync\nhttp://a.example,DE,Ann <ann@a.example>,2027-01-31T22:00:00Z\n";
     assert_eq!(read(text), ["2 http://a.example country=DE"]);
-    let notes = ListFile::parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().notes.concat();
+    let notes = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().notes.concat();
     assert!(["`admin`", "`last_sync`", "--labels"].iter().all(|part| notes.contains(part)), "{notes}");
 
     let status = "url,a,b,c,d,e,f,delay,country,country_code\nhttp://a.example,1,2,3,4,5,6,7,Germany,DE\n";
@@ -237,9 +249,39 @@ fn columns_that_are_private_or_change_are_labels_only_on_request() {
 }
 
 #[test]
+fn a_new_column_becomes_a_label_only_if_the_labels_of_the_list_leave_room() {
+    for (list_labels, header, expected) in [
+        ("b", "a,b", "a,b"),
+        ("a,b,c,d,e,f,g,h", "notes,a,b,c,d,e,f,g,h", "a,b,c,d,e,f,g,h"),
+        ("a,b,c,d,e,f,g,h", "country,a,b,c,d,e,f,g,h", "a,b,c,d,e,f,g,h"),
+        ("a,b", "region,a,b,c,d,e,f,g,weight", "region,a,b,weight"),
+    ] {
+        let row = vec!["1"; header.split(',').count()].join(",");
+        assert_eq!(later_labels(list_labels, header, &row).unwrap(), expected, "{header}");
+    }
+
+    assert_eq!(later_labels("tier", "tier,notes", ",").unwrap(), "tier", "empty cells remove a label on purpose");
+}
+
+#[test]
+fn a_weight_or_a_label_of_the_list_is_never_left_out_for_its_values() {
+    let too_long = "x".repeat(200);
+    for (list_labels, column, value, cause) in [
+        ("", "weight", "1.5", "`1.5` is not a whole number"),
+        ("weight", "weight", "1.0E+01", "shortened by a spreadsheet"),
+        ("sponsor", "sponsor", "ann@a.example", "e-mail addresses"),
+        ("since", "since", "2027-01-31 00:00", "times"),
+        ("city", "city", too_long.as_str(), "at most 128 characters"),
+    ] {
+        let message = later_labels(list_labels, column, value).unwrap_err().message;
+        assert!(message.contains(&format!("`{column}`")) && message.contains(cause), "{message}");
+    }
+}
+
+#[test]
 fn rows_that_give_no_member_are_counted_with_their_lines() {
     let text = "# mirrors\nhttp://a.example/x\nrsync://a.example/x\nhttps://a.example/x\n";
-    let list = ListFile::parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+    let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
     let (members, skipped) = list.into_members();
     assert_eq!(members.iter().map(|(line, _)| *line).collect::<Vec<_>>(), [4]);
     let text = skipped.text();
@@ -255,8 +297,7 @@ fn fuzz_lists() {
     ];
 
     fuzz::check(samples, |bytes| {
-        let list =
-            ListFile::parse(&String::from_utf8_lossy(bytes), &ReadingOptions::default(), &ColumnOptions::default());
+        let list = parse(&String::from_utf8_lossy(bytes), &ReadingOptions::default(), &ColumnOptions::default());
         list.map(ListFile::into_members).is_ok()
     });
 }

@@ -23,6 +23,7 @@ mod inputs;
 mod keys;
 mod label_table;
 mod ledger;
+mod list_labels;
 mod lists;
 mod memory;
 mod missing_records;
@@ -85,6 +86,7 @@ use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use label_table::{LabelChangeView, LabelRowBody, LabelTableBody, LabelValue, LabelsSet};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
+pub use list_labels::ListLabelChange;
 pub use lists::{
     FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows,
     SyncListBody, labels_of,

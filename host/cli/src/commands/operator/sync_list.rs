@@ -1,9 +1,10 @@
 //! `nodes sync`: makes the members of a list equal to a file.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use api::problem::Code;
-use api::view::{ListRowBody, ListSynced, SyncListBody};
+use api::view::{ListRowBody, ListSynced, Lists, SyncListBody};
 use clap::Args;
 use commands::client::{ApiClient, decode, is_outcome_unknown};
 use commands::failure::Failure;
@@ -12,12 +13,15 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::{name, reason};
 use commands::text::{Columns, field, pluralize, sentence};
 use http::Method;
+use kernel::base::plain;
 use serde_json::Value;
 
-use crate::list_file::{ColumnOptions, ListFile, ReadingOptions, SkippedLines, names};
+use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names};
 
 /// Most changes of each kind in a preview. A dry run shows all.
 const SHOWN_CHANGES: usize = 10;
+/// Most bytes of a label's value that serves as an example.
+const EXAMPLE_BYTES: usize = 40;
 
 /// Make the nodes of a list equal to a file of URLs
 ///
@@ -27,6 +31,8 @@ const SHOWN_CHANGES: usize = 10;
 ///
 /// FILE is CSV or JSON with a column `url`, or has one URL per line. A column `id` identifies a node when its URL
 /// changes, and further columns become public labels. `pingward check --from FILE` tries a file without a cluster.
+///
+/// Without --labels, the list keeps its labels. The command fails if the column of one is missing or unusable.
 ///
 /// A node whose row is skipped, for example for a typo, stays as it is. The other rows apply, and the exit code is 1.
 #[derive(Debug, Args)]
@@ -74,8 +80,9 @@ struct Outcome {
 
 impl SyncList {
     pub async fn run(self) -> Result<(), Failure> {
-        let file = ListFile::read(&self.file, &self.reading, &self.columns)?;
+        let source = ListSource::read(&self.file, &self.reading)?;
         let api = self.connection.operator_api()?;
+        let file = source.into_list(&self.columns, &self.labels_to_keep(&api).await?)?;
         let output = self.connection.output;
 
         // A super keeps the member of a row that has an id and no valid URL.
@@ -101,6 +108,10 @@ impl SyncList {
         };
 
         let text = self.preview_text(&preview, &file);
+        if let Err(failure) = self.check_label_columns(&preview.synced, &file) {
+            output.explain(&text)?;
+            return Err(failure);
+        }
         if self.dry_run || !has_changes(&preview.synced) {
             output.print(&preview.json, |_| text + &summary(&preview.synced))?;
             return check_complete(&preview.synced);
@@ -118,14 +129,43 @@ impl SyncList {
         })?;
 
         // The first answer was lost. The digest has ensured that its changes were those of the preview.
-        if done.synced.repeated
-            && let Some((changes, previewed)) = done.json.get_mut("changes").zip(preview.json.get("changes"))
-        {
-            changes.clone_from(previewed);
+        if done.synced.repeated {
+            for name in ["changes", "label_changes"] {
+                if let Some((changes, previewed)) = done.json.get_mut(name).zip(preview.json.get(name)) {
+                    changes.clone_from(previewed);
+                }
+            }
         }
 
         output.print(&done.json, |_| summary(&done.synced))?;
         check_complete(&done.synced)
+    }
+
+    /// The keys of the labels that the list has; empty for a new list, or if `--labels` chooses them.
+    async fn labels_to_keep(&self, api: &ApiClient) -> Result<BTreeSet<String>, Failure> {
+        if self.columns.has_labels() {
+            return Ok(BTreeSet::new());
+        }
+        let lists = api.read::<Lists>("/v1/lists").await?.lists;
+        Ok(lists.into_iter().filter(|list| list.name == self.list).flat_map(|list| list.label_keys).collect())
+    }
+
+    /// Fails if nodes would lose a label because its column is missing. Only `--labels` removes a label in that way.
+    fn check_label_columns(&self, preview: &ListSynced, file: &ListFile) -> Result<(), Failure> {
+        let changed_keys = preview.label_changes.iter().map(|change| &change.key);
+        let missing: Vec<&String> = changed_keys.filter(|key| !file.label_keys.contains(key)).collect();
+        if missing.is_empty() || self.columns.has_labels() {
+            return Ok(());
+        }
+
+        let remaining = if file.label_keys.is_empty() { "none".into() } else { file.label_keys.join(",") };
+        Err(Failure::new(
+            format!("the file has no column for these labels of the list `{}`: {}", self.list, names(&missing)),
+            format!(
+                "nothing was changed; restore the columns, or give a renamed one as KEY=COLUMN in --labels. To remove the \
+                 labels, sync once with --labels {remaining}"
+            ),
+        ))
     }
 
     async fn send(&self, api: &ApiClient, body: &SyncListBody, file: &ListFile) -> Result<Outcome, Failure> {
@@ -150,9 +190,10 @@ impl SyncList {
 
     fn preview_text(&self, outcome: &Outcome, file: &ListFile) -> String {
         let mut text = changes_text(&outcome.synced, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });
+        text.extend(outcome.synced.label_changes.iter().map(|change| sentence(&change.text, 2)));
         text += &outcome.skipped.text();
         if !file.label_keys.is_empty() {
-            text += &sentence(&format!("labels: {}", file.label_keys.join(", ")), 2);
+            text += &labels_text(file);
         }
         text.extend(file.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
         text.extend(outcome.synced.warnings.iter().map(|warning| sentence(&format!("warning: {warning}"), 2)));
@@ -193,6 +234,15 @@ fn changes_text(synced: &ListSynced, limit: usize) -> String {
 
     let more = if hidden > 0 { format!("and {hidden} more, which --dry-run shows\n") } else { String::new() };
     columns.text("") + &more
+}
+
+/// Names each label with a value, so that the operator sees what becomes public.
+fn labels_text(file: &ListFile) -> String {
+    let label = |key: &String| match file.first_value(key) {
+        Some(value) => format!("{key} (such as {})", plain::shortened(value, EXAMPLE_BYTES)),
+        None => format!("{key} (empty)"),
+    };
+    sentence(&format!("labels: {}", file.label_keys.iter().map(label).collect::<Vec<_>>().join(", ")), 2)
 }
 
 /// Such as `3 added, 1 dropped`.

@@ -1,7 +1,7 @@
 //! Lists of members without a follower, and labels, as JSON.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::State;
 use kernel::members::Member;
@@ -12,7 +12,7 @@ use kernel::round::facts::Condition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::non_empty;
+use super::{ListLabelChange, non_empty};
 
 /// The lists of a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -34,6 +34,9 @@ pub struct ListView {
     pub claimed: u64,
     /// Number of further members whose rows have left it, and that are not forgotten yet.
     pub dropped: u64,
+    /// The keys of the labels that its members have from their rows, including the dropped members.
+    #[serde(default)]
+    pub label_keys: BTreeSet<String>,
 }
 
 impl Lists {
@@ -43,6 +46,12 @@ impl Lists {
         for member in state.members.values() {
             let Some(entry) = member.list_entry() else { continue };
             let list = lists.entry(&entry.list).or_default();
+            for (key, _) in entry.labels.iter() {
+                if !list.label_keys.contains(key) {
+                    list.label_keys.insert(key.into());
+                }
+            }
+
             if entry.is_dropped {
                 list.dropped += 1;
             } else {
@@ -134,7 +143,7 @@ pub struct ListSynced {
     /// Whether this is only a preview.
     pub dry_run: bool,
     /// Whether an earlier request with the same `Idempotency-Key` has made the sync. The numbers are then those of that
-    /// request, and `changes` is empty.
+    /// request, and `changes` and `label_changes` are empty.
     #[serde(default)]
     pub repeated: bool,
     /// Number of members on the list afterwards.
@@ -151,6 +160,9 @@ pub struct ListSynced {
     pub unchanged: u64,
     /// Each member that changes.
     pub changes: Vec<ListChange>,
+    /// The values of labels that disappear, by key.
+    #[serde(default)]
+    pub label_changes: Vec<ListLabelChange>,
     /// The rows that change nothing, by reason.
     pub skipped: Vec<SkippedRows>,
     /// The ids of the members that keep their URL and labels, because their rows are skipped. These rows need a correction.
@@ -208,7 +220,7 @@ impl SkippedRows {
 
 impl ListSynced {
     /// Describes a plan as a dry run without warnings.
-    pub fn of(plan: &SyncPlan) -> Self {
+    pub fn of(state: &State, plan: &SyncPlan) -> Self {
         let changes = plan.changes.iter().map(|(effect, node, row)| ListChange {
             kind: effect.name().into(),
             node: node.to_string(),
@@ -218,6 +230,7 @@ impl ListSynced {
         Self {
             dry_run: true,
             changes: changes.collect(),
+            label_changes: ListLabelChange::all_of(state, plan),
             skipped: SkippedRows::all_of(&plan.skipped, |skip: &Skip| skip.code()),
             not_updated: plan.not_updated.clone(),
             ..Self::of_summary(&plan.list, &plan.summary())

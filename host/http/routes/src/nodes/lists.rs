@@ -96,12 +96,13 @@ impl SyncRequest {
         let plan = state.plan_sync(list, prepare(&rows));
         if let Some(Reply::Synced(first)) = change.first_reply(state)? {
             // The sync was applied, even if the cluster has no capacity for it any more.
-            let planned = plan.as_ref().map(ListSynced::of).unwrap_or_default();
+            let planned = plan.as_ref().map(|plan| ListSynced::of(state, plan)).unwrap_or_default();
             return Ok((self.repeated(&first, planned), Vec::new()));
         }
 
         let plan = plan?;
-        let answer = ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(&plan) };
+        let answer =
+            ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(state, &plan) };
         if !plan.changes.is_empty() && body.preview_digest.as_ref().is_some_and(|it| *it != answer.preview_digest) {
             let effect = if change.is_whole {
                 "this sync was not applied"
