@@ -6,6 +6,7 @@
 //!
 //! Invariant: their results never change.
 
+pub(crate) mod backoff;
 pub(crate) mod common_cause;
 mod config_file;
 pub(crate) mod facts;

@@ -5,7 +5,6 @@
 //! its steps, not their order.
 
 use kernel::Standing;
-use kernel::checks::damping::STEADY_ROUNDS;
 
 /// Points that an over-claim requests beyond the earned ones. The resulting penalty is visible, but does not cost all
 /// points.
@@ -16,7 +15,7 @@ const STAGGER_ROUNDS: u64 = 2;
 const SILENT_ROUNDS: u64 = 30;
 /// Rounds of good behaviour before the script repeats. The pool must forget the last failure first, or it would keep
 /// the follower out for longer each time.
-const GOOD_ROUNDS: u64 = STEADY_ROUNDS + 2;
+const GOOD_ROUNDS: u64 = 66;
 /// Rounds before the next attempt if no ban came, as on a machine that was too busy to give strikes.
 const RETRY_ROUNDS: u64 = 12;
 
@@ -102,6 +101,8 @@ impl FlakyFollower {
 
 #[cfg(test)]
 mod tests {
+    use kernel::checks::damping::FORGET_ROUNDS;
+
     use super::*;
 
     fn seen(standing: Standing, earned: i64) -> FollowerState {
@@ -159,7 +160,7 @@ mod tests {
         assert_eq!(flaky.step(seen(Standing::Probation, 10)), Some(ScriptStep::ClaimAll));
 
         let next_failure = (0..200).find(|_| flaky.step(seen(Standing::Good, 10)).is_some());
-        assert!(next_failure > Some(STEADY_ROUNDS), "{next_failure:?}");
+        assert!(next_failure > Some(FORGET_ROUNDS), "{next_failure:?}");
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub struct UsualTimes {
 
 /// How a check has failed, as far as failures are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Symptom {
+pub(crate) enum Symptom {
     /// The host failed it. A broken network gives several of the host's reasons at once.
     NoReply,
     /// The component failed it with this reason, such as a missing file.

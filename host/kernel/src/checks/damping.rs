@@ -1,95 +1,128 @@
-//! Keeps a member that fails again and again out of the [pool](super::pool) for longer each time. A flapping port, or a
-//! check that samples the files of a partial mirror, would otherwise reload the balancers in every round.
+//! Keeps a member that fails often out of the [pool](super::pool). A flapping port, or a check that samples the files of
+//! a partial mirror, would otherwise reload the balancers in every round.
+//!
+//! The pool remembers up to [`MAX_FAILURES`] failures of a member, and forgets one in every [`FORGET_ROUNDS`] rounds
+//! without a failure. While it remembers more than one, the member waits, but for at most [`MAX_WAIT_MS`].
+//!
+//! Failed checks in a row are one failure, so a repaired service returns with its first pass. A failure that most other
+//! members share does not count.
 
 use minicbor::{Decode, Encode};
 
+use super::finding::Finding;
+use super::service::ServiceData;
+use crate::legacy::backoff::Backoff;
 use crate::{Feature, Meta, RoundId, Settings};
 
-/// The [period](Settings::period_rounds) without a failure after which a member's earlier ones are forgotten.
-/// No wait has more rounds.
-pub const STEADY_ROUNDS: u64 = 64;
+/// Number of rounds in which the pool forgets one failure. A member that fails more often than this stays out.
+pub const FORGET_ROUNDS: u64 = 15;
+/// Most failures that the pool remembers. Forgetting all but one takes an hour if a round takes a minute.
+const MAX_FAILURES: u64 = 5;
+pub(crate) const MAX_REMEMBERED_ROUNDS: u64 = MAX_FAILURES * FORGET_ROUNDS;
 /// Longest wait, ms.
-pub const MAX_WAIT_MS: u64 = 3_600_000;
+const MAX_WAIT_MS: u64 = 3_600_000;
 
-/// The recent failures of a member that the other members did not share.
+/// The failures of a member that the pool remembers. It changes only when a failure begins or ends, and when all are
+/// forgotten, so that other rounds write nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Damping {
-    /// Number of times that it passed again after such a failure.
+    /// Number of rounds, from `recovered` on, that the pool needs to forget the failures.
     #[n(0)]
-    pub(crate) recoveries: u8,
-    /// The round of the last of these passes.
+    pub(crate) remembered_rounds: u64,
+    /// The round in which the last of these failures ended.
     #[n(1)]
     pub(crate) recovered: RoundId,
-    /// Whether it has failed since. That counts only at its next pass, because a failure can turn out to be shared.
+    /// The first round of a failure that has not ended. It counts only at its end, because it can turn out to be shared.
     #[n(2)]
-    pub(crate) is_failing: bool,
+    pub(crate) failing_since: Option<RoundId>,
     /// Whether the service sent no reply in that failure.
     #[n(3)]
     pub(crate) was_silent: bool,
 }
 
 impl Damping {
-    pub(super) fn after_pass(before: Option<Self>, round: RoundId, meta: &Meta) -> Option<Self> {
-        let before = before?;
-        if before.is_failing {
-            return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, ..Self::default() });
-        }
-
-        let steady_rounds = if meta.level.has(Feature::FittedPeriods) {
-            meta.settings.period_rounds(STEADY_ROUNDS)
-        } else {
-            STEADY_ROUNDS
+    /// The record after a round; `None` if nothing is left to remember.
+    fn after(self, finding: Finding, round: RoundId) -> Option<Self> {
+        let next = match finding {
+            Finding::Passed(_) => self.after_recovery(round),
+            // While the origin is stopped, a reply is the only recovery that a port can show.
+            Finding::Shared(_) | Finding::CatchingUp { .. } if self.was_silent && finding.has_reply() => {
+                self.after_recovery(round)
+            }
+            Finding::Shared(_) | Finding::CatchingUp { .. } => Self { failing_since: None, was_silent: false, ..self },
+            Finding::Failed { has_reply } => {
+                Self { failing_since: self.failing_since.or(Some(round)), was_silent: !has_reply, ..self }
+            }
+            Finding::Gone | Finding::NoResult => self,
         };
-        if round.since(before.recovered) >= steady_rounds {
-            return None;
-        }
-        Some(before)
+
+        let is_forgotten = next.failing_since.is_none() && next.remaining_rounds(round) == 0;
+        if is_forgotten { None } else { Some(next) }
     }
 
-    pub(super) fn after_own_failure(before: Option<Self>, has_reply: bool) -> Option<Self> {
-        Some(Self { is_failing: true, was_silent: !has_reply, ..before.unwrap_or_default() })
+    /// Counts the failure that ends in this round, if there is one.
+    fn after_recovery(self, round: RoundId) -> Self {
+        let Some(failing_since) = self.failing_since else { return self };
+
+        // The pool forgets nothing during a failure. A port that is nearly always closed would otherwise return at each pass.
+        let earlier_rounds = self.remaining_rounds(failing_since);
+        let remembered_rounds = earlier_rounds.saturating_add(FORGET_ROUNDS).min(MAX_REMEMBERED_ROUNDS);
+        Self { remembered_rounds, recovered: round, failing_since: None, was_silent: false }
     }
 
-    pub(super) fn after_shared_failure(
-        before: Option<Self>,
-        has_reply: bool,
-        round: RoundId,
-        meta: &Meta,
-    ) -> Option<Self> {
-        // While the origin is stopped, a reply is the only recovery that a port can show.
-        if has_reply && before.is_some_and(|before| before.was_silent) {
-            return Self::after_pass(before, round, meta);
-        }
-        let before = before.filter(|before| before.recoveries > 0)?;
-        Some(Self { is_failing: false, was_silent: false, ..before })
+    /// Number of rounds that the pool still needs to forget the failures, at the start of a round.
+    const fn remaining_rounds(self, round: RoundId) -> u64 {
+        self.remembered_rounds.saturating_sub(round.since(self.recovered))
     }
 
-    /// The first round in which it may be in the pool again: the 1st, 4th, 16th or 64th since its recovery.
-    pub(crate) fn return_round(self, settings: &Settings) -> RoundId {
-        let rounds = 4_u64.saturating_pow(self.recoveries.saturating_sub(1).into());
-        let longest = STEADY_ROUNDS.min(MAX_WAIT_MS / settings.interval_ms.max(1));
-        self.recovered.plus(rounds.min(longest).saturating_sub(1))
-    }
+    /// The round after which the pool remembers only one failure, or in which the longest wait ends.
+    fn return_round(self, settings: &Settings) -> RoundId {
+        let longest_rounds = MAX_WAIT_MS / settings.interval_ms.max(1);
+        let wait_rounds = self.remembered_rounds.saturating_sub(FORGET_ROUNDS).min(longest_rounds);
 
-    /// Whether a member with this record need not wait in a round.
-    pub(super) fn is_steady(damping: Option<Self>, settings: &Settings, round: RoundId) -> bool {
-        damping.is_none_or(|damping| damping.return_round(settings) <= round)
+        // The round of the recovery is the first of the wait.
+        self.recovered.plus(wait_rounds.saturating_sub(1))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use crate::scripts::world::World;
+/// A member's [`Damping`], or below its feature level the record of the earlier rule. No member has both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RecentFailures {
+    damping: Option<Damping>,
+    backoff: Option<Backoff>,
+}
 
-    #[test]
-    fn a_relapse_is_forgotten_after_six_hours_of_long_rounds() {
-        for (steady_rounds, wait) in [(23, 4), (24, 1)] {
-            let mut world = World::with_pool("observe", "ABC");
-            world.change_meta(|meta| meta.settings.interval_ms = 900_000);
-            world.check_round("fpp");
-            (0..=steady_rounds).for_each(|_| drop(world.check_round("ppp")));
-            world.check_round("fpp");
-            assert_eq!((1..9).find(|_| (world.check_round("ppp"), world.pooled()).1 == "ABC"), Some(wait));
+impl RecentFailures {
+    pub(super) const fn of(data: &ServiceData) -> Self {
+        Self { damping: data.damping, backoff: data.backoff }
+    }
+
+    pub(super) const fn store(self, data: &mut ServiceData) {
+        data.damping = self.damping;
+        data.backoff = self.backoff;
+    }
+
+    pub(super) fn after(self, finding: Finding, round: RoundId, meta: &Meta) -> Self {
+        if !meta.level.has(Feature::GradualDamping) {
+            return Self { backoff: Backoff::after(self.backoff, finding, round, meta), ..self };
         }
+        Self { damping: self.damping.unwrap_or_default().after(finding, round), ..self }
+    }
+
+    /// Whether the member has not recovered from its last failure.
+    pub(super) fn is_failing(self) -> bool {
+        self.damping.is_some_and(|damping| damping.failing_since.is_some())
+            || self.backoff.is_some_and(Backoff::is_failing)
+    }
+
+    /// The first round in which the member may be in the pool again; `None` if it has no recent failure.
+    pub(super) fn return_round(self, settings: &Settings) -> Option<RoundId> {
+        let by_earlier_rule = self.backoff.map(|backoff| backoff.return_round(settings));
+        self.damping.map(|damping| damping.return_round(settings)).or(by_earlier_rule)
+    }
+
+    /// Whether the member need not wait in a round.
+    pub(super) fn is_steady(self, settings: &Settings, round: RoundId) -> bool {
+        self.return_round(settings).is_none_or(|first| first <= round)
     }
 }

@@ -2,16 +2,15 @@
 
 use super::addresses::is_wrong_at_other_address;
 use super::common_cause::{Evidence, Symptom};
-use super::damping::Damping;
 use super::report::CheckReport;
 use super::result::{CheckOutcome, CheckResult};
 use super::service::ServiceData;
 use crate::members::{Member, Profile};
 use crate::round::{Presence, Report};
-use crate::{Feature, Ip, Meta, RoundId, Seat};
+use crate::{Feature, Ip, Seat};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Finding {
+pub(crate) enum Finding {
     /// With the address for its [`PoolPlace`](super::pool::PoolPlace).
     Passed(Option<Ip>),
     /// It was working, and fails together with most others.
@@ -89,24 +88,12 @@ impl Finding {
     }
 
     /// Whether the component could grade a reply of the service.
-    pub(super) fn has_reply(self) -> bool {
+    pub(crate) fn has_reply(self) -> bool {
         match self {
             Self::Passed(_) => true,
             Self::Shared(symptom) => symptom != Symptom::NoReply,
             Self::CatchingUp { has_reply } | Self::Failed { has_reply } => has_reply,
             Self::Gone | Self::NoResult => false,
-        }
-    }
-
-    /// A member's record after this finding.
-    pub(super) fn damping(self, before: Option<Damping>, round: RoundId, meta: &Meta) -> Option<Damping> {
-        match self {
-            Self::Passed(_) => Damping::after_pass(before, round, meta),
-            Self::Shared(_) | Self::CatchingUp { .. } => {
-                Damping::after_shared_failure(before, self.has_reply(), round, meta)
-            }
-            Self::Failed { has_reply } => Damping::after_own_failure(before, has_reply),
-            Self::Gone | Self::NoResult => before,
         }
     }
 }

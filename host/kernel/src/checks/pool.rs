@@ -23,7 +23,7 @@ use minicbor::{Decode, Encode};
 
 use super::CheckMode;
 use super::common_cause::Symptom;
-use super::damping::Damping;
+use super::damping::RecentFailures;
 use super::finding::Finding;
 use super::result::CheckOutcome;
 use super::service::{Endpoint, Host};
@@ -237,8 +237,11 @@ impl State {
 
     /// The first round in which a member that passes again can return to the pool; `None` if it need not wait.
     pub fn pool_return_round(&self, member: &Member) -> Option<RoundId> {
-        let damping = member.profile.service.as_deref()?.damping.filter(|damping| !damping.is_failing)?;
-        Some(damping.return_round(&self.meta.settings)).filter(|round| *round > self.meta.settled)
+        let failures = RecentFailures::of(member.profile.service.as_deref()?);
+        if failures.is_failing() {
+            return None;
+        }
+        failures.return_round(&self.meta.settings).filter(|round| *round > self.meta.settled)
     }
 
     /// Applies the findings of a round, of which there is one for each member, in the queue or not. `is_after_outage`:
@@ -258,8 +261,8 @@ impl State {
         let mut keeps_unchecked = false;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let damping = finding.damping(data.damping, round, &self.meta);
-            let is_steady = Damping::is_steady(damping, &self.meta.settings, round);
+            let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
+            let is_steady = failures.is_steady(&self.meta.settings, round);
 
             let last_place = match finding {
                 Finding::Passed(ip) => Some(PoolPlace::current(*ip)),
@@ -294,7 +297,7 @@ impl State {
                 keeps_unchecked |= place.is_old && *finding == Finding::NoResult;
             }
 
-            if (data.place, data.withdrawn, data.damping) != (place, withdrawn, damping) {
+            if (data.place, data.withdrawn, RecentFailures::of(data)) != (place, withdrawn, failures) {
                 // With a spot check that agrees, the change has happened already.
                 let had_place = data.spot.map_or(data.place.is_some(), |spot| spot.outcome() == CheckOutcome::Passed);
                 if had_place != place.is_some() && member.hot.standing.is_paid() {
@@ -306,7 +309,7 @@ impl State {
                 member.profile.move_place(self.meta.settled, |data| {
                     data.place = place;
                     data.withdrawn = withdrawn;
-                    data.damping = damping;
+                    failures.store(data);
                 });
                 fx.store_profile(*node, member);
             }
@@ -336,7 +339,8 @@ impl State {
             if !passes || !self.may_serve(member) {
                 continue;
             }
-            if Damping::is_steady(finding.damping(data.damping, round, &self.meta), &self.meta.settings, round) {
+            let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
+            if failures.is_steady(&self.meta.settings, round) {
                 field.steady += 1;
             } else {
                 field.waiting += 1;

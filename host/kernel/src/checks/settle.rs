@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::addresses;
 use super::common_cause::Evidence;
-use super::damping::Damping;
+use super::damping::RecentFailures;
 use super::failure::Failure;
 use super::finding::Finding;
 use super::report::{CheckReport, CheckedRound};
@@ -104,7 +104,7 @@ impl State {
                     resolved_ipv6 = addresses::resolved_ipv6(checks, at, resolved_ipv6, has_ipv6_pass);
                 }
                 // A service that passes only now and then would otherwise never get a strike.
-                if Damping::is_steady(data.damping, &self.meta.settings, report.round) {
+                if RecentFailures::of(data).is_steady(&self.meta.settings, report.round) {
                     patience_used = 0;
                 }
             }

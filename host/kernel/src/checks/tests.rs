@@ -20,6 +20,7 @@ use crate::{
 };
 
 mod calls;
+mod damping;
 mod merging;
 mod pool;
 mod rounds;

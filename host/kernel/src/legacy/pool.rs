@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::checks::damping::STEADY_ROUNDS;
+use super::backoff::STEADY_ROUNDS;
 use crate::checks::finding::pool_address;
 use crate::checks::pool::{OldCause, PASS_ROUNDS, PoolPlace, Renewal};
 use crate::checks::report::CheckReport;

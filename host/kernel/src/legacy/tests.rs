@@ -1,4 +1,4 @@
-//! The rules of feature levels 5 and 6, which must not change.
+//! The rules of earlier feature levels, which must not change.
 
 use crate::checks::pool::OldCause;
 use crate::checks::result::{CheckResult, HostReason};
@@ -7,6 +7,7 @@ use crate::round::Presence;
 use crate::scripts::world::{World, node};
 use crate::{Command, FeatureLevel, Join, Leave, Operation, Outcome, RowWrite, Standing};
 
+mod backoff;
 mod common_causes;
 mod pool;
 mod presence;

@@ -1,6 +1,6 @@
 //! Carries the results of checks over when the feature level rises.
 
-use crate::checks::damping::Damping;
+use super::backoff::Backoff;
 use crate::checks::failure::{Failure, PATIENCE_ROUNDS};
 use crate::checks::pool::{PoolPlace, Renewal};
 use crate::{Effects, Feature, FeatureLevel, State};
@@ -13,6 +13,9 @@ impl State {
         }
         if !from.has(Feature::OwnFailures) && self.has(Feature::OwnFailures) {
             self.upgrade_services(fx);
+        }
+        if !from.has(Feature::GradualDamping) && self.has(Feature::GradualDamping) {
+            self.upgrade_backoffs(fx);
         }
     }
 
@@ -36,7 +39,7 @@ impl State {
             }
 
             data.withdrawn = data.former_place.take().map(|(ip, _)| PoolPlace::current(Some(ip)));
-            data.damping = data.relapses.take().map(|relapses| Damping {
+            data.backoff = data.relapses.take().map(|relapses| Backoff {
                 recoveries: relapses.count.saturating_add(relapses.passing_since.is_some().into()),
                 recovered: relapses.passing_since.unwrap_or_default(),
                 is_failing: relapses.passing_since.is_none(),
@@ -47,6 +50,16 @@ impl State {
 
         if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.is_interrupted = renewal.missed.is_some();
+        }
+    }
+
+    fn upgrade_backoffs(&mut self, fx: &mut Effects) {
+        let settled = self.meta.settled;
+        for (node, member) in self.members.iter_mut() {
+            let Some(data) = &mut member.profile.service else { continue };
+            let Some(backoff) = data.backoff.take() else { continue };
+            data.damping = Some(backoff.upgraded(settled));
+            fx.store_profile(*node, member);
         }
     }
 }

@@ -23,8 +23,10 @@ const LATELY_ROUNDS: u64 = 4;
 /// Number of rounds in which a member must pass before it is in the pool, because those that are open when its endpoint
 /// changes do not count.
 const ENTRY_ROUNDS: u64 = 3;
-/// The longest wait for a member that has failed several times, in rounds with a pass.
-const LONGEST_WAIT_ROUNDS: u64 = 64;
+/// Number of working rounds in which the pool forgets one failure.
+const FORGET_ROUNDS: u64 = 15;
+/// Most failures that the pool remembers.
+const REMEMBERED_FAILURES: u64 = 5;
 
 /// An exchange between a super and a service.
 #[derive(Debug)]
@@ -67,9 +69,8 @@ pub(crate) struct PoolHistory {
 
 #[derive(Debug, Default)]
 struct ServiceRecord {
-    /// Number of past series of failures that the others did not share. Each further one makes the wait for a return
-    /// four times as long.
-    own_series: u32,
+    /// Number of working rounds that the pool may need to forget the series of failures that the others did not share.
+    remembered_rounds: u64,
     /// `None` unless it has failed since it last worked; otherwise whether the others shared these failures.
     is_series_shared: Option<bool>,
     /// Whether it has had a fault of its own during these failures.
@@ -85,9 +86,17 @@ struct ServiceRecord {
 }
 
 impl ServiceRecord {
-    fn has_waited(&self) -> bool {
-        let wait_rounds = 4_u64.saturating_pow(self.own_series.saturating_sub(1)).min(LONGEST_WAIT_ROUNDS);
-        self.working_rounds >= wait_rounds.max(ENTRY_ROUNDS)
+    fn end_own_series(&mut self) {
+        self.remembered_rounds = (self.remembered_rounds + FORGET_ROUNDS).min(REMEMBERED_FAILURES * FORGET_ROUNDS);
+    }
+
+    const fn add_working_round(&mut self) {
+        self.working_rounds += 1;
+        self.remembered_rounds = self.remembered_rounds.saturating_sub(1);
+    }
+
+    const fn has_waited(&self) -> bool {
+        self.remembered_rounds <= FORGET_ROUNDS && self.working_rounds >= ENTRY_ROUNDS
     }
 }
 
@@ -162,7 +171,9 @@ impl World {
             let record = self.oracle.pool.records.entry(at).or_default();
             if own().any(Exchange::has_reply) {
                 // While the origin is broken, a flapping port returns without ever passing.
-                record.own_series += u32::from(record.was_silent && has_failed);
+                if record.was_silent && has_failed {
+                    record.end_own_series();
+                }
                 record.was_silent = false;
             } else if has_failed && !is_healthy {
                 record.was_silent = true;
@@ -175,7 +186,7 @@ impl World {
             } else if has_wrong_sample || presence == Presence::Down && is_trusted {
                 record.is_series_shared = Some(false);
             } else if has_passed && record.is_series_shared.take() == Some(false) {
-                record.own_series += 1;
+                record.end_own_series();
                 record.had_own_fault = false;
             }
             if has_passed {
@@ -184,7 +195,9 @@ impl World {
             if has_failed || has_wrong_sample || !is_healthy || presence == Presence::Down && is_trusted {
                 record.working_rounds = 0;
             }
-            record.working_rounds += u64::from(works);
+            if works {
+                record.add_working_round();
+            }
             let is_in_pool = pooled.contains_key(&at);
             let is_current = pooled.get(&at) == Some(&false);
             let was_in_pool = std::mem::replace(&mut record.was_in_pool, is_in_pool);

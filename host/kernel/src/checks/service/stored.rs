@@ -39,7 +39,8 @@ pub struct ServiceData {
     /// While it has no place: the one at which this endpoint passed last.
     #[n(10)]
     pub withdrawn: Option<PoolPlace>,
-    #[n(11)]
+    /// Its recent failures, for which it may have to wait for the pool. `None` below feature level 12.
+    #[n(15)]
     pub damping: Option<Damping>,
     /// If the endpoint has a name: an address at which it passed its last check. Load balancers get this instead of the name.
     #[n(12)]
@@ -50,6 +51,9 @@ pub struct ServiceData {
     /// Its last check outside of the rounds, until they take over.
     #[n(14)]
     pub spot: Option<SpotCheck>,
+    /// `None` from feature level 12 on.
+    #[n(11)]
+    pub(crate) backoff: Option<legacy::backoff::Backoff>,
     // The remaining fields are `None` from feature level 7 on.
     #[n(3)]
     pub(crate) has_passed: Option<bool>,

@@ -1,7 +1,6 @@
 //! Which members get traffic.
 
 use super::*;
-use crate::checks::damping::STEADY_ROUNDS;
 use crate::checks::pool::PASS_ROUNDS;
 use crate::{Genesis, Restore, Super};
 
@@ -16,7 +15,7 @@ impl World {
     }
 
     /// The number of passes after which all members are in the pool.
-    fn rounds_to_return(&mut self) -> u64 {
+    pub(crate) fn rounds_to_return(&mut self) -> u64 {
         let members = self.state.queue.len();
         (1..100)
             .find(|_| self.check_round(&"p".repeat(members)).reply.is_ok() && self.pooled().len() == members)
@@ -262,7 +261,7 @@ fn a_report_names_the_addresses_of_failures_and_of_passes_elsewhere() {
 }
 
 #[test]
-fn a_member_waits_longer_after_each_failure_of_any_kind() {
+fn a_member_waits_after_repeated_failures_of_any_kind() {
     let failures: [fn(&mut World); 4] = [
         |world| drop(world.check_round("fpp")),
         |world| drop(world.struck([refused()])),
@@ -277,17 +276,8 @@ fn a_member_waits_longer_after_each_failure_of_any_kind() {
             fail(world);
             world.rounds_to_return()
         };
-        assert_eq!([(); 4].map(|()| wait(&mut world)), [1, 4, 16, STEADY_ROUNDS]);
-        world.check_round("ppp");
-        assert_eq!(wait(&mut world), 1, "old failures are forgotten");
+        assert_eq!([(); 2].map(|()| wait(&mut world)), [1, 14]);
     }
-}
-
-#[test]
-fn a_wait_is_limited_in_time() {
-    let mut world = World::with_pool("observe", "ABC");
-    world.change_meta(|meta| meta.settings.interval_ms = 900_000);
-    assert_eq!([(); 4].map(|()| (world.check_round("fpp"), world.rounds_to_return()).1), [1, 4, 4, 4]);
 }
 
 #[test]

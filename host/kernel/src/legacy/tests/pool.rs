@@ -1,8 +1,8 @@
 //! The pool at feature level 6.
 
 use super::*;
-use crate::checks::damping::STEADY_ROUNDS;
 use crate::checks::pool::PASS_ROUNDS;
+use crate::legacy::backoff::STEADY_ROUNDS;
 use crate::{Genesis, Restore, Super};
 
 impl World {

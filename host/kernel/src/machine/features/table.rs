@@ -368,6 +368,8 @@ features! {
     MemoryBySchema = 12,
     /// A connection that closes during the TLS handshake of a check has its own reason.
     HandshakeClosedReason = 12,
+    /// The pool forgets a member's failures one by one. See [`damping`](crate::checks::damping).
+    GradualDamping = 12,
 }
 
 #[cfg(test)]

@@ -151,7 +151,7 @@ fn patience_returns_only_with_steady_passes() {
     let strikes = ["f", "f", "p", "f", "f", "p", "f", "f", "p", "p", "p"]
         .map(|letter| world.struck_by(NOT_FOUND, if letter == "f" { "x" } else { "-" }).len());
     assert_eq!(strikes, [0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0]);
-    (0..16).for_each(|_| drop(world.check_round("pp")));
+    (0..2 * crate::checks::damping::FORGET_ROUNDS).for_each(|_| drop(world.check_round("pp")));
     assert_eq!(world.struck_by(NOT_FOUND, "x"), "");
 }
 

@@ -340,6 +340,7 @@ impl Comparison<'_> {
             resolved: _,
             resolved_ipv6: _,
             spot: _,
+            backoff: _,
             has_passed: _,
             legacy_failure: _,
             relapses: _,
