@@ -12,9 +12,12 @@ mod withheld;
 use api::problem::Problem;
 use api::view::PoliciesView;
 use axum::extract::State;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use kernel::Digest;
 use kernel::State as Cluster;
 use kernel::policies::decide::Slot;
+use kernel::policies::handover::Memories;
 use rest::input::{QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 
@@ -32,7 +35,16 @@ fn variant(state: &Cluster) -> u64 {
     let variant = (uploaded << 32) + state.meta.settings.interval_ms;
 
     let scheduled = Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.scheduled);
-    scheduled.map(|scheduled| state.round_start_ms(scheduled.round)).fold(variant, u64::wrapping_add)
+    let dates = scheduled.map(|scheduled| state.round_start_ms(scheduled.round));
+    let memories = Slot::OF_ROUNDS.map(|slot| memory_variant(&state.memories(slot)));
+    dates.chain(memories).fold(variant, u64::wrapping_add)
+}
+
+/// Covers what rounds change about the memory of a slot.
+fn memory_variant(memories: &Memories) -> u64 {
+    let present = memories.present.as_ref().map(|present| (present.has_bytes, present.members_with_strikes));
+    let saved = memories.saved.as_ref().map(|saved| saved.age_ms);
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((present, saved))
 }
 
 /// Returns the policies of each slot: active, previous, staged, shadowed and scheduled.

@@ -193,8 +193,7 @@ impl Handover {
     fn unused_warning(&self) -> Option<String> {
         let is_taken_over = self.source == IncomingMemory::TakenOver;
         let unused = &self.before.present.as_ref().filter(|present| present.has_bytes && !is_taken_over)?.schema;
-        let warning =
-            format!("the policy does not take over the present memory {unused}, which is saved for a rollback");
+        let warning = format!("the policy does not take over the present memory {unused}, which is saved for later");
 
         let could_extend = self.source == IncomingMemory::Empty && self.incoming.bytes >= unused.bytes;
         if !could_extend {
@@ -212,7 +211,16 @@ impl Handover {
         if self.source == IncomingMemory::Restored || has_successor {
             return None;
         }
-        Some(format!("the change deletes the memory {saved} that was saved {}", self.before.when_saved()))
+        let warning = format!("the change deletes the memory {saved} that was saved {}", self.before.when_saved());
+
+        // After a rollback, a second migration comes before the memory that the first one has built up.
+        if self.incoming.is_same(saved) {
+            return Some(format!(
+                "{warning}; to restore that instead, set the memory schema to just `{}`",
+                saved.name()
+            ));
+        }
+        Some(warning)
     }
 }
 

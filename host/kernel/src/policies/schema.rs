@@ -9,12 +9,15 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::PolicyRow;
-use crate::Digest;
 use crate::base::format::pluralize;
 use crate::policies::decide::Description;
+use crate::{Digest, Feature};
 
 /// Stands before each older layout in `memory-schema`.
-pub const EXTENDS: &str = " extends ";
+pub(super) const EXTENDS: &str = " extends ";
+
+/// Longest `memory-schema` that earlier releases admit, characters.
+const EARLIER_MAX_CHARS: usize = 64;
 
 /// The layout of a policy's memory. In the ban slot it also covers the meaning of the strikes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -37,6 +40,12 @@ impl MemorySchema {
 
     pub fn name(&self) -> &str {
         self.declaration.split_once(EXTENDS).map_or(&self.declaration, |(name, _)| name)
+    }
+
+    /// The feature that every super needs to understand the declaration.
+    pub fn feature(&self) -> Feature {
+        let is_new = self.declaration.contains(EXTENDS) || self.declaration.chars().count() > EARLIER_MAX_CHARS;
+        if is_new { Feature::MemoryBySchema } else { Feature::Original }
     }
 
     /// Whether both are the same layout, so that one memory serves both.
@@ -96,6 +105,13 @@ mod tests {
         assert!(!third.fits(&schema("v0", 4, "earlier")));
         assert!(!third.fits(&schema("v2", 9, "larger")), "no byte is cut off");
         assert!(!schema("v1", 4, "first").fits(&third));
+    }
+
+    #[test]
+    fn earlier_releases_know_only_short_names() {
+        let features =
+            ["a".repeat(64), "a".repeat(65), "b extends a".into()].map(|text| schema(&text, 4, "").feature());
+        assert_eq!(features, [Feature::Original, Feature::MemoryBySchema, Feature::MemoryBySchema]);
     }
 
     #[test]

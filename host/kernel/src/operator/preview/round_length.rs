@@ -55,10 +55,10 @@ impl Preview<'_> {
         let daily =
             format!("{} points a day instead of {}", per_day(self.next.interval_ms), per_day(self.now.interval_ms));
 
-        // The kernel cannot see whether a policy scales its points with the length of a round.
+        // The kernel cannot see whether a policy pays in every round, or scales its points with the length of a round.
         let pay = match usage {
             Some(usage) => format!(
-                "The reward policy last gave {} in a round to {}. Unless it pays by time, that makes {daily}.",
+                "The reward policy last gave {} in a round to {}. The same in every round makes {daily}.",
                 pluralize(&points, "point", "points"),
                 pluralize(&usage.members, "node", "nodes"),
             ),

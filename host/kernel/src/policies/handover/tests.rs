@@ -21,7 +21,7 @@ fn a_larger_memory_without_the_declaration_warns_and_names_it() {
     assert_eq!(handover.summary().unwrap(), "its memory starts empty; strikes of 2 nodes start at 0");
     assert_eq!(
         handover.warnings(),
-        ["the policy does not take over the present memory `v1` (4 bytes per node), which is saved for a rollback; \
+        ["the policy does not take over the present memory `v1` (4 bytes per node), which is saved for later; \
           if it can read these bytes, set its memory schema to `v2 extends v1`"]
     );
 }
@@ -63,5 +63,11 @@ fn a_second_migration_warns_that_it_deletes_the_result_of_the_first() {
     let handover = slot(schema("v1", 4), Some(second.clone())).handover(second);
 
     assert_eq!(handover.source, IncomingMemory::TakenOver);
-    assert_eq!(handover.warnings(), ["the change deletes the memory `v2` (8 bytes per node) that was saved 5 min ago"]);
+    assert_eq!(
+        handover.warnings(),
+        [
+            "the change deletes the memory `v2` (8 bytes per node) that was saved 5 min ago; to restore that instead, set the \
+          memory schema to just `v2`"
+        ]
+    );
 }

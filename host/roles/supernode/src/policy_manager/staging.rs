@@ -8,7 +8,7 @@ use kernel::base::limits::COMPONENT_BYTES;
 use kernel::checks::instructions::Instructions;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::policies::handover::Handover;
-use kernel::policies::schema::EXTENDS;
+use kernel::policies::schema::MemorySchema;
 use kernel::policies::upload::{feature_for_size, is_large};
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit_for_cluster};
@@ -126,9 +126,7 @@ impl PolicyManager {
         };
 
         self.require("the policy", admitted.description.feature())?;
-        if admitted.description.memory_schema.contains(EXTENDS) {
-            self.require("a memory schema that extends another", Feature::MemoryBySchema)?;
-        }
+        self.require("its memory schema", MemorySchema::new(&admitted.description, admitted.component).feature())?;
         if admitted.imports_wasi {
             self.require("a policy that imports WASI", Feature::WasiImports)?;
         }

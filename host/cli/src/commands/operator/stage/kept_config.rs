@@ -7,7 +7,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::{field, note};
 use config::json::canonical;
-use kernel::policies::decide::Slot;
+use kernel::policies::decide::{FaultKind, Slot};
 use kernel::{Digest, Settings};
 use policy::DescribeError;
 
@@ -51,12 +51,7 @@ fn is_build_of(active: &PolicyView, component: &[u8], config: &str) -> Result<bo
     let has_name_with = |config: &str| {
         let inspection = policy::inspect(&engine, component, config, &Settings::default().policy_limits())
             .map_err(|findings| rejected("nodes would reject this component", &findings))?;
-        match inspection.describe_result {
-            Err(DescribeError::Fault(fault)) if !fault.kind.is_deterministic() => {
-                Err(Failure::new(format!("the component did not say its name: {fault}"), "add --policy-config"))
-            }
-            described => Ok(described.map(|description| Some(description.name) == active.name)),
-        }
+        Ok::<_, Failure>(inspection.describe_result.map(|description| Some(description.name) == active.name))
     };
 
     let refusal = match has_name_with(config)? {
@@ -72,6 +67,10 @@ fn is_build_of(active: &PolicyView, component: &[u8], config: &str) -> Result<bo
             ),
             "give its whole config with --policy-config; '{}' chooses the defaults",
         )),
+        // The cluster may allow higher limits, so the super could accept what has failed here.
+        Err(DescribeError::Fault(fault)) if fault.kind != FaultKind::Refused => {
+            Err(Failure::new(format!("the component did not say its name: {fault}"), "add --policy-config"))
+        }
         // If the component rejects the default config too, the super refuses it and says why.
         Ok(false) | Err(_) => Ok(false),
     }
