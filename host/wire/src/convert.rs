@@ -46,6 +46,10 @@ pub fn read_follower_message(message: pb::FromFollower) -> FromFollower {
 fn try_read_follower_message(message: pb::FromFollower) -> Result<FromFollower, Malformed> {
     Ok(match message.what.ok_or(Malformed("an unknown message"))? {
         FollowerWhat::Hello(hello) => FromFollower::Hello(read_hello(hello)?),
+        // An empty pong answers nothing, just like an empty ping. As an invalid message, it would not count as out of turn.
+        FollowerWhat::Pong(pong) if pong.nonce == 0 && pong.version.is_none() => {
+            FromFollower::Ping(read_ping(&pb::Ping::default()))
+        }
         FollowerWhat::Pong(pong) => FromFollower::Pong(Pong {
             round: RoundId(pong.round),
             term: Term(pong.term),

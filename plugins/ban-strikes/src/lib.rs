@@ -4,7 +4,7 @@
 //! Without `ban_rounds`, a ban lasts 60 rounds, but at most an hour. `out_of_turn` (true): see below.
 //!
 //! - A round in which a member answers out of turn is one strike too, even if it also answers its ping. Such an answer
-//!   belongs to no ping. A late or repeated answer is not out of turn.
+//!   belongs to no ping, or is repeated after its turn. A late answer is not out of turn.
 //! - An unknown presence, a suspect round or a miss during declared maintenance changes nothing.
 //! - After a ban, a member starts without strikes. It is on probation, and the host supervises it.
 

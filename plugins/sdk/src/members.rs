@@ -86,9 +86,9 @@ pub mod fact {
     pub const MISSED: u16 = 2;
     /// The member answered a ping too late.
     pub const LATE: u16 = 4;
-    /// The member answered a ping of an earlier round, or repeated an answer.
+    /// The member answered a ping of an earlier round, or repeated an answer within its turn.
     pub const STALE_NONCE: u16 = 8;
-    /// The member sent an answer that belongs to none of its pings.
+    /// The member sent an answer that belongs to none of its pings, or repeated one after its turn.
     pub const OUT_OF_TURN: u16 = 16;
     /// The member sent an invalid message.
     pub const MALFORMED: u16 = 32;

@@ -124,9 +124,9 @@ pub mod fact {
     pub const MISSED: u16 = 2;
     /// An answer to a missed ping, after its window.
     pub const LATE: u16 = 4;
-    /// An answer to a ping of an earlier round, or a repeated answer.
+    /// An answer to a ping of an earlier round, or an answer that is repeated within its turn.
     pub const STALE_NONCE: u16 = 8;
-    /// An answer whose nonce belongs to no scheduled ping of this member and round.
+    /// An answer to no ping, or one that is repeated after its turn.
     pub const OUT_OF_TURN: u16 = 16;
     /// A message that cannot be decoded, or that contains an invalid address.
     pub const MALFORMED: u16 = 32;

@@ -310,7 +310,7 @@ fn invalid_messages_are_malformed_with_a_reason() {
 
     for (what, why) in [
         (None, "an unknown message"),
-        (Some(FollowerWhat::Pong(pb::Pong { version: None, ..pong() })), "no protocol version"),
+        (Some(FollowerWhat::Pong(pb::Pong { version: None, nonce: 7, ..pong() })), "no protocol version"),
         (
             Some(FollowerWhat::Pong(pb::Pong { address: "a".repeat(65), ..pong() })),
             "an address that is too long or not printable",

@@ -5,7 +5,8 @@
 //! the follower's last answer.
 //!
 //! A repeat within the ping timeout is harmless: a follower may send its answer twice, or as a pong and a ping. That time
-//! begins with the first answer and not with the ping, so a slow network or a paused super cannot cause the strike.
+//! begins with the first answer and not with the ping, so a late pair is harmless too. A follower that answers once
+//! is never out of turn, whatever the network does.
 
 use alloc::collections::BTreeMap;
 
@@ -25,8 +26,8 @@ struct LastAnswer {
 }
 
 impl Turns {
-    /// Notes an answer that was read at `at_us`, and returns whether it is out of turn.
-    pub(super) fn note_answer(&mut self, node: &NodeId, term: Term, nonce: u64, at_us: u64, timeout_us: u64) -> bool {
+    /// Notes an answer that was read at `at_us`, and returns whether it is out of turn. It may be repeated for `turn_us`.
+    pub(super) fn note_answer(&mut self, node: &NodeId, term: Term, nonce: u64, at_us: u64, turn_us: u64) -> bool {
         // A field that the follower has left out reads as 0, and no super sends that.
         let names_no_ping = term == Term(0) || nonce == 0;
         if names_no_ping {
@@ -37,7 +38,7 @@ impl Turns {
         if last.nonce != nonce {
             *last = LastAnswer { nonce, at_us };
         }
-        at_us.saturating_sub(last.at_us) > timeout_us
+        at_us.saturating_sub(last.at_us) > turn_us
     }
 
     pub(super) fn forget(&mut self, node: &NodeId) {
