@@ -2,7 +2,7 @@
 //!
 //! A follower declares its [`service`]. Each super that it is connected to checks it once a round ([`walk`]), at an
 //! address that [`target`] selects and [`filter`] permits. The component in the slot `check` builds the request and
-//! judges the reply ([`exchange`]). The results ([`result`]) travel in the signed partial reports, and [`report`] merges
+//! grades the reply ([`exchange`]). The results ([`result`]) travel in the signed partial reports, and [`report`] merges
 //! them. [`failure`] remembers a service's failed checks, and [`common_cause`] whether other services share them. The
 //! [`pool`] lists the endpoints that serve best, and [`damping`] keeps flapping ones out.
 //!

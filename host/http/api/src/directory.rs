@@ -73,7 +73,7 @@ pub struct ValidatorSet {
     /// The sealed records that all validators have deleted by their limits, or whose loss an admin has accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_up: Vec<RecordRange>,
-    /// The cluster's time without its unconfirmed jumps, ms since 1970. Nodes judge the age of records by it. Releases
+    /// The cluster's time without its unconfirmed jumps, ms since 1970. Nodes measure the age of records by it. Releases
     /// before 0.11.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_ms: Option<u64>,

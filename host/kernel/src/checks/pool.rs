@@ -137,7 +137,7 @@ struct Field {
     has_content: bool,
     /// Whether a member passed, or replied as most others did.
     has_working: bool,
-    /// Whether any service sent a reply that the component could judge.
+    /// Whether any service sent a reply that the component could grade.
     has_reply: bool,
 }
 

@@ -4,7 +4,7 @@
 //! changes one of them. Each settlement therefore stores a digest of the members' and wallets' holdings. Every super
 //! signs this digest in its next partial report.
 //!
-//! Each super judges only itself, by the signed reports: the leader before it settles a round, and every replica when
+//! Each super assesses only itself, by the signed reports: the leader before it settles a round, and every replica when
 //! it applies the settlement. A super is excluded if a majority of the seats has signed one digest and its own differs.
 //! No single super can therefore exclude another one.
 //!

@@ -150,8 +150,8 @@ impl DecisionInputs {
         })
     }
 
-    /// The round as the policy of a slot sees it. A ban policy never gets `suspect`: it sees only the answers of such a
-    /// round, and they are certain.
+    /// The round as the policy of a slot sees it. A ban policy never gets `suspect`: in such a round, the settlement
+    /// applies only its recoveries, and discards its penalties.
     fn round_for(&self, slot: Slot) -> RoundInput {
         RoundInput { suspect: self.round.suspect && slot != Slot::Ban, ..self.round.clone() }
     }

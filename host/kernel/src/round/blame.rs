@@ -37,8 +37,8 @@ use crate::checks::failure::{MAX_EXCUSE_MS, PATIENCE_ROUNDS};
 use crate::members::{Member, QueueState};
 use crate::{RoundId, Standing, State};
 
-/// A doubted link excuses a follower that is down for this many rounds after its last answer. The test of a lossy link
-/// misses some silences, and one such strike must not lead to the next.
+/// If a follower is down already, a doubted link excuses it until this many rounds after its last answer. The test of a
+/// lossy link misses some silences, and one such strike must not lead to the next.
 pub(super) const RECENT_ANSWER_ROUNDS: u64 = 8;
 
 crate::named_enum! {
@@ -147,7 +147,7 @@ fn find_excuse(
         return Some(Excuse { kind: Leaving, until: None });
     }
 
-    // A super with a broken link cannot tell a dead member from a working one.
+    // The path to this member has failed, so the super cannot tell a dead member from a working one.
     if round.allows(CutOff)
         && is_silent
         && let Some(until) = link_excuse_end(round, member, pings)
@@ -160,7 +160,7 @@ fn find_excuse(
         return Some(Excuse { kind: Reconnecting, until: Some(grace.last_round(report.round, hot)) });
     }
 
-    // The supers reached hardly anyone, so the silence shows nothing. For a member that was up, the guard makes the
+    // All paths have failed, so the silence shows nothing. For a member that was up, the guard makes the
     // whole round suspect instead.
     let is_unconfirmed = is_silent && report.has_fact(at, fact::UNCONFIRMED);
     if round.allows(CutOff) && is_unconfirmed && !hot.trusted_up {
@@ -345,7 +345,7 @@ impl Excuses {
 
 impl Report {
     /// Why the member at a position gets no strike; `None` if it served, or is to blame. Below feature level 7, reports
-    /// have only the last two excuses.
+    /// have only the excuses `SuspectRound` and `Maintenance`.
     pub fn excuse(&self, at: usize, has_maintenance: bool) -> Option<Excuse> {
         if self.presence(at) == Presence::Up {
             return None;

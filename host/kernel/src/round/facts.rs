@@ -41,7 +41,7 @@ crate::named_enum! {
         /// It was connected to no super.
         #[n(3)]
         NotSeen = "not_seen",
-        /// No super could look, or none could judge the reply of its service.
+        /// No super could look, or none could grade the reply of its service.
         #[default]
         #[n(4)]
         Unobserved = "unobserved",

@@ -56,8 +56,9 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     result.causes = causes(&result, report.term, settings);
 
     // The only working member is "nearly all" whenever it is missing, so it could otherwise never get a strike.
-    let is_lone_loss = Lone::of(state).is_some_and(|lone| lone.is_only_member && !report.is_cut_off(lone.at));
-    if is_lone_loss {
+    let is_only_member_reachable =
+        Lone::of(state).is_some_and(|lone| lone.is_only_member && !report.is_cut_off(lone.at));
+    if is_only_member_reachable {
         result.causes &= !cause::MISSING;
     }
 

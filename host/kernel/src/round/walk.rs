@@ -41,7 +41,7 @@
 //!
 //! Invariant: a missed ping is reported only if this super was on time during the whole window.
 //!
-//! Not here: streams, signatures, and whether an absence counts, which [`merge`](super::merge) decides.
+//! Not here: streams, signatures, and whether an absence counts, which [`blame`](super::blame) decides.
 
 mod control;
 mod receive;

@@ -64,7 +64,7 @@ impl<'a> Settlement<'a> {
 
         // The policy must not remember a miss of a member that was not judged.
         let Self { rows, ban, meta, .. } = self;
-        let applies_to = |member: &Member| is_judged(member, meta.settled);
+        let applies_to = |member: &Member| judgement_applies(member, meta.settled);
         apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, applies_to, fx);
         self.note_held(fx);
     }
@@ -80,8 +80,8 @@ impl<'a> Settlement<'a> {
         }
     }
 
-    /// Clears the saved strikes of members that answered a ping, if the saved memory has nothing but strikes.
-    /// Their policy may count consecutive misses, and an answer ends the series.
+    /// If the memory that is saved for an earlier policy has nothing but strikes, clears those of members that answered.
+    /// That policy may count consecutive misses, and an answer ends the series.
     fn drop_answered_strikes(&mut self, fx: &mut Effects) {
         let previous = self.ban.row.previous.and_then(|digest| self.policies.get(&digest));
         let only_strikes = match &self.ban.row.saved {
@@ -122,7 +122,7 @@ impl<'a> Settlement<'a> {
         for at in 0..self.rows.len() {
             let Some((_, member)) = self.rows.get(at) else { continue };
             let is_over = member.hot.standing == Standing::Probation && member.hot.probation_left == 0;
-            if !is_over || !is_judged(member, settled) {
+            if !is_over || !judgement_applies(member, settled) {
                 continue;
             }
 
@@ -156,7 +156,7 @@ impl<'a> Settlement<'a> {
 }
 
 /// Whether the ban policy's answer applies to a member of the round's queue.
-fn is_judged(member: &Member, settled: RoundId) -> bool {
+fn judgement_applies(member: &Member, settled: RoundId) -> bool {
     let hot = &member.hot;
 
     // The member has said goodbye or become outdated, and leaves the queue with this settlement.

@@ -56,7 +56,7 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// For a check that must be judged within `left_in_round`. It falls back early, because the number of open checks is
+    /// For a check that must be graded within `left_in_round`. It falls back early, because the number of open checks is
     /// limited, and a slow name server delays all of them.
     pub fn in_round(timeout: Duration, left_in_round: Duration) -> Self {
         let spare = left_in_round.saturating_sub(timeout + timeout / 8).max(timeout / 8);
@@ -72,7 +72,7 @@ impl Timing {
 /// The part of a visit that decides its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
-    /// The reply for the component to judge, or the host's own verdict.
+    /// The reply for the component to grade, or the host's own verdict.
     pub reply: Result<Reply, Verdict>,
     /// Time from connecting to the end of the reply or the error, µs; 0 if nothing was dialled.
     pub duration_us: u32,
@@ -84,8 +84,8 @@ pub struct Exchange {
 
 impl Exchange {
     /// Concludes a visit, and keeps the deciding reply.
-    pub fn deciding(visit: Visit, judge: impl FnMut(&[Reply]) -> Vec<Verdict>) -> (Self, Conclusion) {
-        let conclusion = visit.clone().conclude(judge);
+    pub fn deciding(visit: Visit, grade: impl FnMut(&[Reply]) -> Vec<Verdict>) -> (Self, Conclusion) {
+        let conclusion = visit.clone().conclude(grade);
         let Conclusion { result, address, request, .. } = conclusion;
         let attempt = visit.attempts.into_iter().find(|attempt| attempt.address == address);
         let (replies, mut redirects) = attempt.map(|attempt| (attempt.replies, attempt.redirects)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A batch on its way to the validators that judge it.
+//! A batch on its way to the validators that evaluate it.
 
 use std::sync::OnceLock;
 

@@ -117,7 +117,7 @@ pub enum ToValidator {
     },
     /// Like [`Self::Policy`], with the digest of a component that would hold up the batches on this stream.
     LargePolicy { digest: Digest, component: Digest, config: String, wasi_answers: WasiAnswers },
-    /// A batch to judge.
+    /// A batch to evaluate.
     Batch(Arc<OpenBatch>),
     /// Makes the validator the collector of a batch's signatures.
     BecomeCollector { batch: u64, attempt: u32 },

@@ -152,7 +152,7 @@ pub struct NetworkHealth {
 }
 
 impl NetworkHealth {
-    /// Judges the last settled round. `trouble` is the reason why the super's own data is old.
+    /// Assesses the last settled round. `trouble` is the reason why the super's own data is old.
     pub fn of(
         members: &MembersByActivity,
         pool: Option<PoolHealth>,

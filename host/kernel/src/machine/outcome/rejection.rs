@@ -186,7 +186,7 @@ pub enum Rejection {
         #[n(0)]
         tag: Digest,
     },
-    /// The slot `signing` has no policy, so that records cannot be judged.
+    /// The slot `signing` has no policy, so that records cannot be evaluated.
     #[n(26)]
     NoPolicy,
     /// There are no validators, so that records cannot be signed.

@@ -116,7 +116,7 @@ pub struct Meta {
     #[n(26)]
     #[cbor(default)]
     pub membership_index: LogIndex,
-    /// The last numbers of records and batches, and totals of sealed batches and judged records.
+    /// The last numbers of records and batches, and totals of sealed batches and evaluated records.
     #[n(27)]
     #[cbor(default)]
     pub records: Counters,

@@ -1,4 +1,4 @@
-//! Judges a sealed batch again, if its policy reads the facts about authors. Validators get these facts from the leader,
+//! Evaluates a sealed batch again, if its policy reads the facts about authors. Validators get these facts from the leader,
 //! and cannot verify them before they sign. Re-execution derives them from the log.
 
 use alloc::boxed::Box;
@@ -51,7 +51,7 @@ impl Auditor {
 fn compare(policy: &dyn Policy, review: &Review<'_>, sealed: &[u16]) -> Result<Option<Box<Difference>>, Fault> {
     let derived = review_checked(policy, review).result?;
     for (record, (&sealed, derived)) in review.records.iter().zip(sealed.iter().zip(derived)) {
-        // Validators have lower limits. If the policy failed there, they have judged each record alone.
+        // Validators have lower limits. If the policy failed there, they have evaluated each record alone.
         let alone = Review { records: core::slice::from_ref(record), ..*review };
         if sealed != derived && sealed != POLICY_FAULT && review_checked(policy, &alone).result? != [sealed] {
             let subject = format!("code from the signing policy for record {}", record.sequence);

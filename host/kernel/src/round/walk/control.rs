@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use super::draw::Draw;
-use super::{ObservedMember, PingOut, PingState, ScheduledPing, Walk};
+use super::{MessageResult, ObservedMember, PingOut, PingState, ScheduledPing, Walk};
 use crate::NodeId;
 use crate::round::fact;
 use crate::round::link::{ANSWER_SHARE, AttemptId, Doubts, LinkResults, Path, PathState, Silence};
@@ -92,22 +92,21 @@ impl Walk {
         Some(PingOut { node: *self.queue.get(position as usize)?, nonce })
     }
 
-    /// Stores an answer to a control, and returns whether it is the first. `None` if no control of this member has this
-    /// nonce.
-    pub(super) fn note_control_answer(&mut self, node: &NodeId, nonce: u64, at_us: u64) -> Option<bool> {
-        let control = self.controls.get_mut(&nonce)?;
-        if self.queue.get(control.position as usize) != Some(node) {
-            return None;
+    /// Decides what an answer counts for whose nonce belongs to none of the member's scheduled pings.
+    pub(super) fn answer_control(&mut self, node: &NodeId, nonce: u64, at_us: u64) -> MessageResult {
+        let is_own = |control: &&mut ControlPing| self.queue.get(control.position as usize) == Some(node);
+        let Some(control) = self.controls.get_mut(&nonce).filter(is_own) else { return MessageResult::OutOfTurn };
+        if control.is_answered {
+            return MessageResult::Dropped;
         }
 
-        let is_first = !core::mem::replace(&mut control.is_answered, true);
-        if is_first {
-            self.link.note_answer(control.attempt, at_us);
-        }
-        Some(is_first)
+        control.is_answered = true;
+        self.link.note_answer(control.attempt, at_us);
+        MessageResult::Noted
     }
 
-    /// The fact that says why this super may have caused a member's `result`; 0 if it cannot have.
+    /// The fact that says why this super may have caused a member's `result`; 0 if it cannot have. A path that looks
+    /// broken is also added to `doubts`, from which the super raises an alert.
     pub(super) fn doubt_silence(
         &self,
         member: &ObservedMember,
@@ -143,7 +142,8 @@ impl Walk {
                 let answers =
                     |path| matches!(link.state_at(Silence { path, ..silence }), PathState::Working | PathState::Lossy);
                 let reaches_others = Path::FAMILIES.into_iter().any(answers);
-                // After a restart, all followers are absent although the link works.
+
+                // Absences alone are no reason for an alert: after a restart, all followers are absent.
                 if reaches_others || result == PingState::Missed {
                     doubts.add(silence.path, state);
                 }

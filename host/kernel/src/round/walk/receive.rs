@@ -149,11 +149,7 @@ impl Walk {
         let result = match self.sent_ping(node, answer.nonce) {
             Some(index) => self.answer_ping(index, answer),
             // A follower cannot tell a control from a ping, so an answer to one is as welcome.
-            None => match self.note_control_answer(node, answer.nonce, answer.at_us) {
-                Some(true) => MessageResult::Noted,
-                Some(false) => MessageResult::Dropped,
-                None => MessageResult::OutOfTurn,
-            },
+            None => self.answer_control(node, answer.nonce, answer.at_us),
         };
 
         // Only the first answer to a ping was asked for. All others count towards the limit, even if they add no fact.
@@ -175,7 +171,7 @@ impl Walk {
         let Some(ping) = self.schedule.get_mut(index) else { return MessageResult::Dropped };
         let Some(member) = self.members.get_mut(ping.position as usize) else { return MessageResult::Dropped };
 
-        // The member knows the nonce, so the ping has reached it before its stream was lost.
+        // The stream ended during the window, so the ping already counts as an absence. A later answer changes nothing.
         if ping.state == PingState::Absent {
             return MessageResult::Dropped;
         }
@@ -216,7 +212,7 @@ impl Walk {
             member.rtt_us = if member.rtt_us == 0 { rtt_us } else { member.rtt_us.min(rtt_us) };
         }
 
-        // The answer closes the window of its ping, and this may end the walk. At time 0, no other window has ended.
+        // The answer closes the window of its ping, and this may end the walk. The time 0 lets no unanswered ping expire.
         self.close_windows(0);
         MessageResult::Accepted
     }

@@ -102,7 +102,8 @@ impl Walk {
 
 /// Combines the results of a member's pings. Also returns whether the member answered a missed ping too late.
 ///
-/// One missed ping makes the result missed. Otherwise, one absence makes it absent. But an absence and a void ping
+/// One missed ping makes the result missed, because a member must stay online after its first answer. Otherwise,
+/// one absence makes it absent. But an absence and a void ping
 /// together are void, because one delay of this super may have caused both. An answer and a void ping count as
 /// answered.
 pub(super) fn combine_pings<'a>(pings: impl Iterator<Item = &'a ScheduledPing>) -> (PingState, bool) {

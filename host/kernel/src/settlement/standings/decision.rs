@@ -2,7 +2,7 @@
 
 use alloc::string::ToString;
 
-use super::is_judged;
+use super::judgement_applies;
 use super::request::StandingRequest;
 use crate::members::{Hot, Member};
 use crate::settlement::answers::CheckedAnswer;
@@ -59,7 +59,7 @@ impl<'a> Settlement<'a> {
         ruling: Ruling,
     ) -> Option<StandingDecision<'a>> {
         let (_, member) = self.rows.get(at)?;
-        if !is_judged(member, self.meta.settled) {
+        if !judgement_applies(member, self.meta.settled) {
             return None;
         }
 

@@ -7,7 +7,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::is_judged;
+use super::judgement_applies;
 use crate::members::{Member, PendingBan};
 use crate::round::Presence;
 use crate::settlement::answers::CheckedAnswer;
@@ -95,7 +95,7 @@ impl<'a> Settlement<'a> {
             let hot = &member.hot;
             let to = hot.standing.after(requested, hot.probation_left == 0);
             let is_new_exclusion = to.is_excluded() && to != hot.standing;
-            if is_new_exclusion && is_judged(member, self.meta.settled) {
+            if is_new_exclusion && judgement_applies(member, self.meta.settled) {
                 exclusions.push(ExclusionRequest {
                     last_up: hot.last_up,
                     index: at,

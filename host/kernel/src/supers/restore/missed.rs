@@ -44,7 +44,7 @@ impl Missed {
     pub fn replay(&mut self, state: &mut State, index: LogIndex, command: &Command, cluster: &[LogEnd]) {
         let next_member = state.meta.next_number;
         let outcome = state.apply(index, command);
-        // `add_recovered` judges the steps of a restore as a whole.
+        // `add_recovered` checks the steps of a restore as a whole.
         let is_recovery = matches!(command.operation(), Some(Operation::Recover(_)));
         if outcome.reply.is_err() || is_recovery || state.is_covered_by(cluster) {
             return;

@@ -185,7 +185,7 @@ impl SetupClient {
 
     /// Whether the super reaches a leader that a majority confirms. The super waits up to 10 s for an election.
     ///
-    /// Every release asks its leader before it judges an applicant. So the refusal of one without a cluster proves a leader.
+    /// Every release asks its leader before it decides on an applicant. So the refusal of one without a cluster proves a leader.
     pub fn has_leader(&mut self) -> BoxFuture<'_, bool> {
         let request = pb::AdmitRequest { check_only: true, address: "none.invalid:1".into(), ..Default::default() };
         Box::pin(async move {

@@ -93,7 +93,7 @@ impl RecordsTransaction<'_> {
                 self.uncover(batch.sequences())?;
                 return Ok(SealResult::Pruned);
             }
-            // An earlier release has pruned by unknown limits. The next pruning judges this batch by the present ones.
+            // An earlier release has pruned by unknown limits. The next pruning measures this batch by the present ones.
             self.forget_pruning()?;
         }
 

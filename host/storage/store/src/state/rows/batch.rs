@@ -1,4 +1,4 @@
-//! A batch of records: its number and log index, the policy that judges it, the digests of its records, and its seal.
+//! A batch of records: its number and log index, the policy that evaluates it, the digests of its records, and its seal.
 
 use std::sync::Arc;
 
