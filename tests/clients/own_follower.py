@@ -111,6 +111,22 @@ def test_follower(address: str) -> None:
     expect_error(follower_command(key, address), "the super refused this follower: banned")
 
 
+def test_follower_out_of_turn(address: str) -> None:
+    """Under a new key, the same follower sends an empty pong in place of its keep-alive, after every message."""
+    prepare_follower()
+    code = CODE.replace('name="python"', 'name="chatty"').replace("sent_at > 5", "sent_at >= 0")
+    code = code.replace("send(None)", "send(pb.FromFollower(pong=pb.Pong()))")
+    (FOLDER / "follower.py").write_text(code + "\n")
+
+    with start(follower_command(ask_super("status")["node"], address), FOLDER) as output:
+        read_until(output, "^the super (refused this follower: banned|closed the connection)")
+
+    explanation = pingward("explain", "chatty", "--config", CONFIG)
+    words = " ".join(explanation.split())
+    assert "the last for an answer out of turn" in words, explanation
+    assert "answers each ping once" in words, explanation
+
+
 def main() -> None:
     os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     prepare_follower()
@@ -128,6 +144,7 @@ def main() -> None:
         while subprocess.run([*PINGWARD, "health", "--config", CONFIG], check=False).returncode:
             time.sleep(0.2)
         test_follower(address)
+        test_follower_out_of_turn(address)
     print("the guide's follower earns points, and refuses a super with another key")
 
 
