@@ -143,8 +143,7 @@ pub struct SlotView {
     pub faults_total: u64,
     /// Whether moves are paused until an operator accepts them, because they exceed the limit over time.
     pub held: bool,
-    /// What the slot's policies have stored. Absent in the slots `signing` and `check`, and until all supers are upgraded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// What the slot's policies have stored. Null in the slots `signing` and `check`, and until all supers are upgraded.
     pub memory: Option<MemoriesView>,
 }
 
@@ -171,8 +170,7 @@ pub struct PolicyView {
     /// The memory with which it would begin if it replaced the active policy now: `taken_over` from that policy,
     /// `restored` from the saved memory, or `empty`. Null for the active policy, and for one without memory.
     pub incoming_memory: Option<Cow<'static, str>>,
-    /// More about that memory, and about strikes. Absent for the active policy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// More about that memory, and about strikes. Null for the active policy.
     pub handover: Option<HandoverView>,
     /// How a check reaches a service: `http`, `https`, `tcp`, `tls` or `udp`. Null in other slots.
     pub transport: Option<Cow<'static, str>>,
