@@ -55,6 +55,8 @@ class Mirror:
     certificate: str = "good"
     reply: str = ""
     delay_seconds: float = 0
+    # The check times out, although curl does not. For other mirrors, that is a sign of a busy machine.
+    only_check_times_out: bool = False
 
     @property
     def name(self) -> str:
@@ -205,7 +207,7 @@ TLS = [
 TUNNELS = [
     Mirror("small-mtu", nginx=LARGE_REPLY, url=HTTPS, addresses=(SMALL_MTU,)),
     Mirror("drops-large-requests", nginx=LARGE_REPLY, addresses=(DROPS_LARGE_REQUESTS,)),
-    Mirror("drops-large-requests-tls", url=HTTPS, addresses=(DROPS_LARGE_REQUESTS,)),
+    Mirror("drops-large-requests-tls", url=HTTPS, addresses=(DROPS_LARGE_REQUESTS,), only_check_times_out=True),
     Mirror("drops-large-replies", Curl.TIMEOUT, LARGE_REPLY, addresses=(DROPS_LARGE_REPLIES,)),
     Mirror("drops-large-replies-tls", Curl.TIMEOUT, LARGE_REPLY, url=HTTPS, addresses=(DROPS_LARGE_REPLIES,)),
 ]

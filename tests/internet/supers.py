@@ -31,7 +31,8 @@ class Result:
     reason: str | None = None
 
     def may_be_from_load(self, mirror: Mirror) -> bool:
-        if self.reason == "timeout" and mirror.curl != Curl.TIMEOUT:
+        expects_timeout = mirror.curl == Curl.TIMEOUT or mirror.only_check_times_out
+        if self.reason == "timeout" and not expects_timeout:
             return True
         return self.outcome == "unknown" and self.reason != "address_not_allowed"
 
