@@ -143,10 +143,10 @@ async fn a_preview_shows_the_values_of_labels_that_disappear() {
     assert_eq!(put(&first[..2], false).await, json!([]), "a dropped member keeps its labels");
     assert_eq!(rig.read("/v1/lists").await["lists"][0]["label_keys"], json!(["city", "tier", "weight"]));
 
+    // The third member returns without its weight, which no member on the list has.
     let expected = json!([
         { "key": "tier", "kind": "removed", "count": 2,
           "text": "2 nodes lose the label `tier`: a.example (gold), b.example (basic)" },
-        { "key": "weight", "kind": "removed", "count": 1, "text": "1 node loses the label `weight`: c.example (0)" },
         { "key": "city", "kind": "replaced", "count": 1,
           "text": "1 node changes the label `city`: a.example (Ulm to Bonn)" },
     ]);

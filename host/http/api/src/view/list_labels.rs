@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kernel::State;
 use kernel::base::format::pluralize;
 use kernel::members::Member;
-use kernel::members::list::sync::SyncPlan;
+use kernel::members::list::sync::{RowEffect, SyncPlan};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -34,10 +34,12 @@ pub struct ListLabelChange {
 }
 
 impl ListLabelChange {
-    /// Compares each row of a plan with the last row of its member. The removals come first.
+    /// Compares each changed row of a plan with the last row of its member. The removals come first.
+    ///
+    /// A returning member counts as new, because the list may have given up a label while that member was dropped.
     pub(super) fn all_of(state: &State, plan: &SyncPlan) -> Vec<Self> {
         let mut groups = BTreeMap::<(Effect, &str), Vec<String>>::new();
-        for (_, node, row) in &plan.changes {
+        for (_, node, row) in plan.changes.iter().filter(|(effect, ..)| *effect == RowEffect::Changed) {
             let Some(entry) = state.members.get(node).and_then(Member::list_entry) else { continue };
             for (key, old) in entry.labels.iter() {
                 let (effect, values) = match row.labels.get(key) {
