@@ -93,6 +93,8 @@ pub struct ListFile {
     pub unreadable_ids: Vec<String>,
     /// The keys of the labels that the rows can have.
     pub label_keys: Vec<String>,
+    /// The keys for which the last row has no cell, if the file ends within that row.
+    pub cut_off_keys: Vec<String>,
     /// What the reader has left out besides rows, and how to change that.
     pub notes: Vec<String>,
 }
@@ -100,9 +102,13 @@ pub struct ListFile {
 impl ListFile {
     fn of(records: Records, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<Self, Failure> {
         let layout = columns::Layout::choose(&records, options, list_labels)?;
-        let Records { rows, skipped, mut notes, .. } = records;
+        let Records { rows, skipped, mut notes, last_row_columns, .. } = records;
         notes.extend(layout.notes.iter().cloned());
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
+        if let Some(columns) = last_row_columns {
+            list.cut_off_keys = layout.keys_from(columns);
+        }
+
         for record in rows {
             if layout.is_inactive(&record) {
                 Reason::Inactive.skip(record.line, &mut list.skipped);
@@ -155,7 +161,11 @@ impl ListFile {
 struct Records {
     /// The names of the columns besides that of the URLs, as the file writes them.
     columns: Vec<String>,
+    /// The columns in which a row has an object, which is no value of a label.
+    nested_columns: BTreeSet<usize>,
     rows: Vec<Record>,
+    /// Number of further columns that a table's last row reaches; `None` if a line end shows that the row is complete.
+    last_row_columns: Option<usize>,
     skipped: SkippedLines,
     notes: Vec<String>,
 }
@@ -175,7 +185,11 @@ fn read_records(text: &str, options: &ReadingOptions) -> Result<Records, Failure
     // A list that was copied from a ticket or a chat keeps the fence of its block.
     let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
 
-    let records = read_any_form(&lines.join("\n"), options)?;
+    let mut records = read_any_form(&lines.join("\n"), options)?;
+    if text.ends_with('\n') {
+        records.last_row_columns = None;
+    }
+
     if records.rows.iter().all(|record| record.url.is_err()) && Reason::Commented.is_in(&records.skipped) {
         return Err(Failure::new("every URL in the file is commented out", "to read them, add --include-commented"));
     }

@@ -59,6 +59,10 @@ fn a_later_sync_keeps_the_labels_of_its_list_or_fails() {
     write("tier,weight,a,b,c,d,e,f,notes", "gold,0,1,1,1,1,1,1,moves in May");
     assert!(site.run_ok(&sync).contains("nothing changed"));
 
+    std::fs::write(site.folder.join("list.csv"), "id,url,tier,weight\none,http://127.0.0.1/,gold").unwrap();
+    let (code, error) = run_err(&site.folder, &sync);
+    assert!(code == 1 && error.contains("ends within its last row, which has no cell for `weight`"), "{error}");
+
     write("level,weight", "gold,5");
     let (code, error) = run_err(&site.folder, &sync);
     assert!(code == 1 && error.contains("`tier`") && error.contains("--labels level,weight"), "{error}");

@@ -91,6 +91,11 @@ impl Layout {
             }
             layout.check_keys()?;
         }
+
+        // An object would be read as an empty cell, and so remove the label.
+        if let Some((key, _)) = layout.labels.iter().find(|(_, at)| records.nested_columns.contains(at)) {
+            return Err(unusable_column(key, "it has objects in place of values"));
+        }
         Ok(layout)
     }
 
@@ -114,7 +119,10 @@ impl Layout {
         let values = values_by_column(records);
         let mut further: Vec<_> = keys.iter().zip(&values).enumerate().collect();
         further.retain(|(at, (key, values))| {
-            let is_used = !values.is_empty() || list_labels.contains(*key);
+            let is_nested = records.nested_columns.contains(at);
+            let is_nested_weight = is_nested && *key == WEIGHT;
+            let has_plain_values = !is_nested && !values.is_empty();
+            let is_used = has_plain_values || is_nested_weight || list_labels.contains(*key);
             is_used && !key.is_empty() && Some(*at) != self.id
         });
         let has_too_many = further.len() > LABELS;
@@ -124,11 +132,7 @@ impl Layout {
             further.into_iter().partition(|(_, (key, _))| *key == WEIGHT || list_labels.contains(*key));
         for (at, (key, values)) in required {
             if let Some(why) = why_no_label(key, values) {
-                let message = format!("the column {} cannot be a label, because {why}", names(&[key]));
-                return Err(Failure::new(
-                    message,
-                    "correct the column, or choose the labels with --labels COLUMN,COLUMN",
-                ));
+                return Err(unusable_column(key, &why));
             }
             self.add_label(keys, key, at)?;
         }
@@ -148,7 +152,8 @@ impl Layout {
 
         if !left_out.is_empty() {
             let left_out = names(&left_out);
-            self.notes.push(format!("a node has at most {LABELS} labels, so these columns are none: {left_out}"));
+            self.notes
+                .push(format!("the file has more than {LABELS} further columns, so these are no labels: {left_out}"));
         }
         if !self.notes.is_empty() {
             self.notes.push("to choose the labels, add --labels COLUMN,COLUMN".into());
@@ -165,6 +170,11 @@ impl Layout {
 
     pub fn label_keys(&self) -> Vec<String> {
         self.labels.iter().map(|(key, _)| key.clone()).collect()
+    }
+
+    /// The keys of the labels in this column and in later ones.
+    pub fn keys_from(&self, column: usize) -> Vec<String> {
+        self.labels.iter().filter(|(_, at)| *at >= column).map(|(key, _)| key.clone()).collect()
     }
 
     pub fn is_inactive(&self, record: &Record) -> bool {
@@ -220,6 +230,11 @@ fn find_column(keys: &[String], name: &str) -> Result<Option<usize>, Failure> {
     let mut found = keys.iter().enumerate().filter(|(_, key)| **key == wanted).map(|(at, _)| at);
     let first = found.next();
     if found.next().is_some() { Err(repeated_column(&wanted)) } else { Ok(first) }
+}
+
+fn unusable_column(key: &str, why: &str) -> Failure {
+    let message = format!("the column {} cannot be a label, because {why}", names(&[key]));
+    Failure::new(message, "correct the column, or choose the labels with --labels COLUMN,COLUMN")
 }
 
 pub fn repeated_column(name: &str) -> Failure {

@@ -132,6 +132,9 @@ fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records,
         all_fields(rows).map(|(name, _)| name.as_str()).filter(|name| *name != url_field).collect();
 
     let mut records = Records { columns: further.into_iter().map(Into::into).collect(), ..Records::default() };
+    let nested = all_fields(rows).filter(|(_, value)| has_object(value));
+    records.nested_columns = nested.filter_map(|(name, _)| records.columns.binary_search(name).ok()).collect();
+
     for (line, row) in rows {
         let url = row.get(url_field).unwrap_or(row);
         let url = cell(url).ok_or(Reason::NoUrl).and_then(|cell| url_of_cell(&cell));
@@ -141,6 +144,10 @@ fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records,
         records.rows.push(Record { line: *line, url, cells, shifted_cells: Vec::new() });
     }
     Ok(records)
+}
+
+fn has_object(value: &Value) -> bool {
+    value.is_object() || value.as_array().is_some_and(|items| items.iter().any(has_object))
 }
 
 /// A value as a cell of a table; `None` if it is empty or an object.

@@ -59,6 +59,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
         if is_comment && !options.include_commented {
             Reason::Commented.skip(number, &mut records.skipped);
         } else {
+            records.last_row_columns = Some(cells.len().saturating_sub(1));
             records.rows.push(header.record(number, cells));
         }
     }

@@ -279,6 +279,21 @@ fn a_weight_or_a_label_of_the_list_is_never_left_out_for_its_values() {
 }
 
 #[test]
+fn an_object_is_no_empty_cell() {
+    let sync = |list_labels: &[&str], field: &str, columns: &ColumnOptions| {
+        let text = format!(r#"[{{"url": "http://a.example", "{field}": {{"value": 10}}}}]"#);
+        let list_labels = list_labels.iter().map(|key| (*key).into()).collect();
+        ListFile::of(read_records(&text, &ReadingOptions::default()).unwrap(), columns, &list_labels)
+    };
+    let usual = ColumnOptions::default();
+
+    for refused in [sync(&[], "weight", &usual), sync(&["tier"], "tier", &usual), sync(&[], "tier", &labels("tier"))] {
+        assert!(refused.unwrap_err().message.contains("it has objects"));
+    }
+    assert!(sync(&[], "location", &usual).unwrap().label_keys.is_empty());
+}
+
+#[test]
 fn rows_that_give_no_member_are_counted_with_their_lines() {
     let text = "# mirrors\nhttp://a.example/x\nrsync://a.example/x\nhttps://a.example/x\n";
     let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
