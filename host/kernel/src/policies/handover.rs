@@ -195,6 +195,10 @@ impl Handover {
         let unused = &self.before.present.as_ref().filter(|present| present.has_bytes && !is_taken_over)?.schema;
         let warning = format!("the policy does not take over the present memory {unused}, which is saved for later");
 
+        if self.incoming.extends(unused) {
+            return Some(format!("{warning}; a layout cannot shrink, so give it at least as many bytes"));
+        }
+
         let could_extend = self.source == IncomingMemory::Empty && self.incoming.bytes >= unused.bytes;
         if !could_extend {
             return Some(warning);
@@ -206,9 +210,10 @@ impl Handover {
     fn deletion_warning(&self) -> Option<String> {
         let saved = &self.before.saved.as_ref().filter(|saved| self.replaces_saved && saved.schema.bytes > 0)?.schema;
 
-        // The bytes are not lost if they are restored now, or if a newer layout has taken them over.
+        // The bytes are not lost if they stay in use: they are restored now, or passed on through a series of migrations.
         let has_successor = self.before.present.as_ref().is_some_and(|present| present.schema.fits(saved));
-        if self.source == IncomingMemory::Restored || has_successor {
+        let is_passed_on = has_successor && self.source == IncomingMemory::TakenOver;
+        if self.source == IncomingMemory::Restored || is_passed_on {
             return None;
         }
         let warning = format!("the change deletes the memory {saved} that was saved {}", self.before.when_saved());

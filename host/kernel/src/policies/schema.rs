@@ -56,9 +56,13 @@ impl MemorySchema {
 
     /// Whether a policy with this schema can begin with memory of the schema `stored`.
     pub fn fits(&self, stored: &Self) -> bool {
-        let is_declared = self.declaration.split(EXTENDS).skip(1).any(|older| older == stored.name());
         let has_room = self.bytes >= stored.bytes;
-        self.is_same(stored) || (is_declared && has_room)
+        self.is_same(stored) || (self.extends(stored) && has_room)
+    }
+
+    /// Whether the declaration names `stored` as an older layout.
+    pub(super) fn extends(&self, stored: &Self) -> bool {
+        self.declaration.split(EXTENDS).skip(1).any(|older| older == stored.name())
     }
 }
 

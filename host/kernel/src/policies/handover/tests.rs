@@ -38,6 +38,26 @@ fn a_series_of_migrations_abandons_nothing() {
 }
 
 #[test]
+fn a_policy_that_ends_a_series_of_migrations_warns_about_both_memories() {
+    let warnings = slot(schema("v2 extends v1", 8), Some(schema("v1", 4))).handover(schema("", 0)).warnings();
+
+    assert_eq!(
+        warnings,
+        [
+            "the policy does not take over the present memory `v2` (8 bytes per node), which is saved for later",
+            "the change deletes the memory `v1` (4 bytes per node) that was saved 5 min ago"
+        ]
+    );
+}
+
+#[test]
+fn a_smaller_layout_is_told_why_its_declaration_has_no_effect() {
+    let warnings = slot(schema("v1", 4), None).handover(schema("v2 extends v1", 2)).warnings();
+
+    assert!(warnings.concat().ends_with("a layout cannot shrink, so give it at least as many bytes"), "{warnings:?}");
+}
+
+#[test]
 fn restored_memory_has_an_age() {
     let handover = slot(schema("", 0), Some(schema("v1", 4))).handover(schema("v1", 4));
 
