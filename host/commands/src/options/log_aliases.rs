@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn other_filters_stay_as_they_are() {
-        for filter in ["info", "supernode::rounds=debug,warn", "[round]=trace,openraft=error"] {
+        for filter in ["info", "supernode::rounds::leader=debug,warn", "[round]=trace,openraft=error"] {
             assert_eq!(expand(filter), filter);
         }
     }

@@ -40,7 +40,7 @@ fn effects_count_the_affected_members() {
         ("guardrails.points_member", "9", 5, "this limit allows 45"),
         ("cluster.accept_versions", ">=0.2, <0.3", 5, "5 of 5 nodes speak 0.1 and are excluded from round 4 on"),
         ("round.interval_ms", "3600000", 5, "A round takes 1 h instead of 10 s."),
-        ("round.interval_ms", "60000", 5, "that makes 72000 points a day instead of 432000."),
+        ("round.interval_ms", "60000", 5, "makes 72000 points a day instead of 432000."),
         ("round.interval_ms", "9000", 5, "50 points in a round to 5 nodes. The same in every round makes 480000"),
         ("round.ping_timeout_ms", "50", 1, "1 of 5 nodes took longer than 50 ms"),
         ("guardrails.members", "3", 2, "The queue has 5 nodes and this limit is 3"),
