@@ -30,9 +30,13 @@ async fn until(group: &Group, condition: impl Fn(&State) -> bool) {
         let status = group.read(|state| {
             let rows =
                 state.policies.values().map(|row| (row.slot, row.ready_seats.clone(), row.unready_seats.clone()));
-            (state.meta.settled, state.meta.term, rows.collect::<Vec<_>>())
+            let policies: Vec<_> = rows.collect();
+            let presence: Vec<_> = state.queued().map(|(_, member)| member.hot.presence).collect();
+            let ban = &state.slot(Slot::Ban).row;
+            let meta = &state.meta;
+            format!("{:?} {:?}\n{policies:?}\n{presence:?}\n{:?}\n{ban:?}", meta.settled, meta.term, meta.seats)
         });
-        panic!("the condition was never met: {status:?}");
+        panic!("the condition was never met: {status}");
     }
 }
 
