@@ -12,13 +12,8 @@ const FOLDERS: [&str; 3] = ["checks", "round", "settlement"];
 
 /// The code between the supers' reports and a member's points, and the validator's streams. Each entry is the beginning
 /// of paths in `host`.
-const DECIDING_CODE: [&str; 10] = [
-    "kernel/src/round/link",
-    "kernel/src/round/merge",
-    "kernel/src/round/facts",
-    "kernel/src/round/grace",
-    "kernel/src/round/blame",
-    "kernel/src/round/guard",
+const DECIDING_CODE: [&str; 5] = [
+    "kernel/src/round",
     "kernel/src/policies/columns",
     "kernel/src/policies/calls",
     "kernel/src/settlement",
@@ -86,8 +81,8 @@ fn mixed_lines(code: &str) -> Vec<usize> {
     let mut outer = Vec::new();
     for ((_, previous), (line, word)) in words.iter().zip(words.iter().skip(1)) {
         // The bars of a closure, and the `&` of a reference to a bracket, have no operand before them.
-        let follows_operand =
-            !["=", "=>", "(", "[", "{", ",", ";", "move", "in", "return"].contains(&previous.as_str());
+        let is_start = ["=", "=>", "(", "[", "{", ",", ";", "move", "in", "return"].contains(&previous.as_str());
+        let follows_operand = !is_start && !previous.ends_with(':');
         let opposite = match word.as_str() {
             "&&" => "||",
             "||" => "&&",
@@ -158,6 +153,7 @@ fn mixed_operators_are_recognised() {
         ("a && (b || c)", &[]),
         ("a & 1 != 0 || b | c == 0", &[]),
         ("let f = || a && b;", &[]),
+        ("let f = |bytes: &[u8]| a;", &[]),
         ("f(|| a && b, c || d)", &[]),
         ("if a && b { c || d } else if e || f { g }", &[]),
         ("A | B if a & 1 == 0 && b => c || d,", &[]),
