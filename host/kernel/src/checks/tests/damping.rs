@@ -32,7 +32,7 @@ impl World {
 }
 
 /// The percentage of rounds of a minute in which a member passes and need not wait, if it fails in the rounds that `fails`
-/// chooses. This applies only the rule, because so many whole settlements would take minutes.
+/// chooses. This applies only the rule, because 100,000 whole settlements would take minutes.
 fn percent_in_pool(mut fails: impl FnMut(u32) -> bool) -> f64 {
     let mut meta = crate::Meta { level: FeatureLevel::NEWEST, ..crate::Meta::default() };
     meta.settings.interval_ms = 60_000;
