@@ -234,5 +234,5 @@ pub fn run_seed(seed: u64, options: Options) -> RunResult {
     if options.scenario == Scenario::Continents {
         return runtime.block_on(real::continents::run(seed));
     }
-    runtime.block_on(async { World::new(seed, options).run().await })
+    runtime.block_on(async { Box::pin(World::new(seed, options).run()).await })
 }
