@@ -12,8 +12,16 @@ const FOLDERS: [&str; 3] = ["checks", "round", "settlement"];
 
 /// The code between the supers' reports and a member's points, and the validator's streams. Each entry is the beginning
 /// of paths in `host`.
-const DECIDING_CODE: [&str; 5] = [
-    "kernel/src/round",
+const DECIDING_CODE: [&str; 13] = [
+    "kernel/src/round/observer",
+    "kernel/src/round/walk",
+    "kernel/src/round/lone",
+    "kernel/src/round/link",
+    "kernel/src/round/merge",
+    "kernel/src/round/facts",
+    "kernel/src/round/grace",
+    "kernel/src/round/blame",
+    "kernel/src/round/guard",
     "kernel/src/policies/columns",
     "kernel/src/policies/calls",
     "kernel/src/settlement",
