@@ -6,7 +6,7 @@ use cluster::kit::strikes::LENIENT;
 use cluster::kit::{Process, Site, request, run_ok, until};
 use serde_json::{Value, json};
 
-use super::tab::Tab;
+use super::tab::{Tab, finished_download};
 use super::{MARKUP, ROW, admin_token};
 
 const ACTIONS: &str =
@@ -106,7 +106,7 @@ fn a_download_sends_the_token(tab: &mut Tab, network: &Network, key: &str, folde
     tab.unfold("Earnings");
     tab.click("button", "All entries as CSV");
     let file = folder.join(format!("entries-{}.csv", &key[..8]));
-    until("the download", || std::fs::read_to_string(&file).ok().filter(|text| text.starts_with("time_utc,")));
+    assert!(until("the download", || finished_download(&file)).starts_with("time_utc,"));
     let has_token = |event: &Value| event["params"]["request"]["url"].to_string().contains(&network.auditor);
     assert!(!tab.0.events.iter().any(has_token), "a URL contains the token");
 }

@@ -6,7 +6,7 @@ use cluster::kit::strikes::kill_until;
 use cluster::kit::{Process, Site, get, start_followers, until, wait_for_standing};
 use serde_json::json;
 
-use super::tab::Tab;
+use super::tab::{Tab, finished_download};
 use super::{MARKUP, admin_token, node_field};
 
 /// A node that misses rounds stays warned for the whole test.
@@ -137,7 +137,7 @@ fn earnings_are_added_up(tab: &mut Tab, api: &str, folder: &Path) {
     tab.click("a", "Download as CSV");
     let csv = until("the download", || {
         let file = folder.join("downloads").read_dir().ok()?.next()?.ok()?.path();
-        (file.extension()? == "csv").then(|| std::fs::read_to_string(file).unwrap())
+        (file.extension()? == "csv").then(|| finished_download(&file))?
     });
     let column = csv.lines().next().unwrap().split(',').position(|name| name == "points").unwrap();
     let points = csv.lines().skip(1).map(|line| line.split(',').nth(column).unwrap().parse::<i64>().unwrap());

@@ -5,6 +5,11 @@ use std::path::Path;
 use cluster::kit::browser::{Browser, HOST, find_chromium};
 use serde_json::{Value, json};
 
+/// The text of a downloaded file. Chromium reserves the name with an empty file, and then moves the whole download there.
+pub fn finished_download(file: &Path) -> Option<String> {
+    std::fs::read_to_string(file).ok().filter(|text| !text.is_empty())
+}
+
 pub struct Tab(pub Browser);
 
 impl Tab {
