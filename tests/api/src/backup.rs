@@ -4,9 +4,11 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::{Config, Role, Storage};
 use kernel::base::envelope::CLAIM_TYPE;
+use net::share::Client;
 use serde_json::json;
 use supernode::group::Disks;
 use supernode::restore::{RestoreOptions, open_backup, restore};
+use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use super::rig::{Rig, TOKEN, key};
@@ -158,17 +160,17 @@ async fn a_backup_has_an_age_from_its_report_until_a_restore() {
 }
 
 #[tokio::test]
-async fn only_one_backup_runs_at_a_time() {
+async fn only_two_backups_run_at_a_time() {
     steady_time::start();
     let rig = Rig::new().await.with_followers(1).await;
-    let permit = rig.app.capacity.backups.clone().acquire_owned().await.unwrap();
+    let both = rig.app.capacity.backups.take(Client::new(None, true), 2, &CancellationToken::new());
     let router = rig.app.router();
     let get = || {
         let request = Request::get("/v1/cluster/backup?read=local").header("authorization", format!("Bearer {TOKEN}"));
         request.body(Body::empty()).unwrap()
     };
     assert_eq!(super::rig::ask(&router, get()).await.code(), "busy");
-    drop(permit);
+    drop(both);
     // A client that disconnects early frees the capacity.
     let download = rig.router.clone().oneshot({
         let request = Request::get("/v1/cluster/backup").header("authorization", format!("Bearer {TOKEN}"));

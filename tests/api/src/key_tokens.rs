@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::Request;
 use kernel::base::envelope::CLAIM_TYPE;
 use rest::access::AdminAuth;
-use rest::{Context, create_routers};
+use rest::{App, Context};
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, TOKEN, ask, column, id, key, super_context};
@@ -41,7 +41,7 @@ fn token(rig: &Rig, n: u8) -> String {
 /// Reads from a super with `rest.public = false`.
 fn private(rig: &Rig) -> impl AsyncFn(&str, &str) -> Answer + use<> {
     let context = Context { public_reads: false, ..super_context("super-1", Arc::clone(&rig.part)) };
-    let router = create_routers(Arc::new(context), AdminAuth::with_token(TOKEN)).tcp;
+    let router = App::new(Arc::new(context), AdminAuth::with_token(TOKEN)).routers().tcp;
     async move |token: &str, path: &str| {
         let request = Request::get(path).header("authorization", format!("Bearer {token}"));
         ask(&router, request.body(Body::empty()).unwrap()).await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::Request;
 use rest::access::AdminAuth;
-use rest::{Context, create_routers};
+use rest::{App, Context};
 use serde_json::json;
 
 use super::rig::{Rig, TOKEN, ask, column, super_context};
@@ -58,7 +58,7 @@ async fn previews_of_links_get_the_title_as_text_unless_the_network_is_private()
     assert!(page.contains(r#""og:description" content="One. &lt;Two&gt;">"#), "{page}");
 
     let context = Context { public_reads: false, ..super_context("super-1", Arc::clone(&rig.part)) };
-    let private = create_routers(Arc::new(context), AdminAuth::with_token(TOKEN)).tcp;
+    let private = App::new(Arc::new(context), AdminAuth::with_token(TOKEN)).routers().tcp;
     let page = ask(&private, Request::get("/").body(Body::empty()).unwrap()).await.text;
     assert!(page.contains("<title>pingward super-1<") && !page.contains("Mirrors") && !page.contains("Two"), "{page}");
 }

@@ -8,7 +8,6 @@ use axum::response::Response;
 use axum::routing::get;
 use kernel::base::envelope::CLAIM_TYPE;
 use rest::App;
-use rest::capacity::REQUESTS;
 use serde_json::json;
 use tower::ServiceExt as _;
 
@@ -169,74 +168,10 @@ async fn staging_outlasts_the_timeout_of_other_requests() {
     assert_eq!(staged.status, StatusCode::OK);
 }
 
-#[tokio::test]
-async fn requests_over_capacity_are_rejected_as_busy() {
-    let rig = Rig::new().await;
-    let app = rig.app.clone();
-    let routes = axum::Router::new().route("/", get(async || "ok"));
-    let router = rest::layers::add_middleware(routes, &app);
-    let all = app.capacity.requests.clone().acquire_many_owned(u32::try_from(REQUESTS).unwrap()).await.unwrap();
-    let busy = ask(&router, Request::get("/").body(Body::empty()).unwrap()).await;
-    assert_eq!(
-        (busy.code().as_str(), &busy.headers["retry-after"]),
-        ("busy", &"1".parse::<http::HeaderValue>().unwrap())
-    );
-    drop(all);
-    assert_eq!(ask(&router, Request::get("/").body(Body::empty()).unwrap()).await.text, "ok");
-}
-
 /// The app of a rig with its own capacity and a timeout that suits slow machines.
 fn app_with_timeout(rig: &Rig) -> App {
     steady_time::start();
     App { response_timeout: Duration::from_secs(2), capacity: Arc::default(), ..rig.app.clone() }
-}
-
-#[tokio::test]
-async fn incomplete_bodies_use_no_capacity() {
-    steady_time::start();
-    let rig = Rig::new().await;
-    let endless = || Body::from_stream(tokio_stream::pending::<Result<Bytes, Infallible>>());
-    let mut slow = tokio::task::JoinSet::new();
-    for _ in 0..=REQUESTS {
-        let (router, request) = (rig.router.clone(), Request::post("/v1/claims").body(endless()).unwrap());
-        slow.spawn(async move { ask(&router, request).await.code() });
-    }
-    // On a single thread, each task runs until it waits.
-    tokio::task::yield_now().await;
-    assert_eq!(rig.get("/v1/status").await.status, StatusCode::OK);
-    assert_eq!(rig.post("/v1/claims", "{").await.code(), "bad_envelope");
-    assert!(slow.try_join_next().is_none(), "the requests still wait for their bodies");
-}
-
-#[tokio::test]
-async fn health_routes_answer_when_all_capacity_is_used() {
-    let rig = Rig::new().await.with_followers(1).await;
-    let app = app_with_timeout(&rig);
-    let (tcp, all) = (app.router(), u32::try_from(REQUESTS).unwrap());
-    let _requests = app.capacity.requests.clone().acquire_many_owned(all).await.unwrap();
-    let _reads = (app.capacity.lists.take_all(), app.capacity.history.take_all());
-    let get = |path: &str| Request::get(path).body(Body::empty()).unwrap();
-    assert_eq!(ask(&tcp, get("/v1/nodes")).await.code(), "busy");
-    assert_eq!(ask(&tcp, get("/livez")).await.text, "ok\n");
-    assert_eq!(
-        ask(&tcp, get("/readyz")).await.code(),
-        "not_ready",
-        "the route reports the failed checks, and not that it is busy"
-    );
-    assert_eq!(ask(&tcp, get("/metrics")).await.status, StatusCode::OK);
-}
-
-#[tokio::test]
-async fn the_admin_socket_has_its_own_capacity() {
-    let rig = Rig::new().await.with_followers(1).await;
-    let read = |router: &axum::Router| router.clone().oneshot(Request::get("/v1/events").body(Body::empty()).unwrap());
-    let mut streams = Vec::new();
-    while streams.last().is_none_or(|response: &Response| response.status() == StatusCode::OK) {
-        streams.push(read(&rig.router).await.unwrap());
-        assert!(streams.len() < 10_000, "event streams are limited");
-    }
-    assert_eq!(streams.pop().unwrap().status(), StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(read(&rig.socket).await.unwrap().status(), StatusCode::OK);
 }
 
 #[tokio::test]
@@ -260,7 +195,7 @@ async fn concurrent_reads_are_limited_and_rejected_as_busy_after_a_wait() {
     for path in ["/v1/nodes?name=zzz", "/v1/followers/queue", "/v1/rewards"] {
         assert_eq!(ask(&router, get(path)).await.code(), "busy", "{path}");
     }
-    // Reads of one or two rows have no limit. Claims need such reads.
+    // Reads of one or two rows have a limit of their own. Claims need such reads.
     let cluster = rig.group.read(|state| state.meta.cluster.to_string());
     let expires_ms = rig.group.now_ms() + 60_000;
     let payload = json!({ "cluster": cluster, "sequence": 1, "expires_ms": expires_ms, "amount": 1 }).to_string();

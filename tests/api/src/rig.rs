@@ -35,7 +35,7 @@ use records::submit::Ingress;
 use rest::access::AdminAuth;
 use rest::bus::Events;
 use rest::metrics::Metrics;
-use rest::{App, Context, Part, Routers, create_routers};
+use rest::{App, Context, Part, Routers};
 use serde_json::{Value, json};
 use store::Store;
 use supernode::alerts::{AlertSources, Alerts};
@@ -178,7 +178,7 @@ impl Rig {
         let context =
             Context { events: events.clone(), public_addresses, ..super_context("super-1", Arc::clone(&part)) };
         let (context, admin) = (Arc::new(context), AdminAuth::with_token(TOKEN));
-        let Routers { tcp, grpc: _, socket } = create_routers(Arc::clone(&context), admin.clone());
+        let Routers { tcp, grpc: _, socket } = App::new(Arc::clone(&context), admin.clone()).routers();
         let app = App { response_timeout: Duration::from_millis(20), ..App::new(context, admin) };
         let rig = Self {
             router: tcp,
@@ -430,7 +430,7 @@ pub fn follower(view: FollowerView) -> Router {
 
 /// The API of a node that is not a super.
 pub fn node(role: Role, metrics: Metrics, part: impl Part) -> Router {
-    create_routers(Arc::new(context(role, metrics, Arc::new(part))), AdminAuth::none()).tcp
+    App::new(Arc::new(context(role, metrics, Arc::new(part))), AdminAuth::none()).routers().tcp
 }
 
 fn context(role: Role, metrics: Metrics, part: Arc<dyn Part>) -> Context {

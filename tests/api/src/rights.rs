@@ -13,7 +13,7 @@ use futures_util::StreamExt as _;
 use kernel::operator::names::OperatorRole;
 use kernel::{Digest, Operation};
 use rest::access::{AdminAuth, OperatorAuth};
-use rest::{Context, Routers, create_routers};
+use rest::{App, Context, Routers};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 use tokio::time::timeout;
@@ -67,7 +67,7 @@ async fn add(rig: &Rig, name: &str, role: OperatorRole, valid_ms: Option<u64>) {
 fn routers(rig: &Rig, public_reads: bool, admin: AdminAuth) -> Routers {
     let context =
         Context { public_reads, events: rig.events.clone(), ..super_context("super-1", Arc::clone(&rig.part)) };
-    create_routers(Arc::new(context), admin)
+    App::new(Arc::new(context), admin).routers()
 }
 
 fn request(token: Option<&str>, method: &str, path: &str, body: &str) -> Request<Body> {
@@ -228,7 +228,7 @@ async fn a_node_of_another_role_knows_only_its_admin_token() {
     };
     let context = super_context("follower-1", Arc::clone(&rig.part));
     let context = Context { role: Role::Follower, public_reads: false, part: Arc::new(part), ..context };
-    let router = create_routers(Arc::new(context), AdminAuth::with_token(TOKEN)).tcp;
+    let router = App::new(Arc::new(context), AdminAuth::with_token(TOKEN)).routers().tcp;
     for ((route, method), right) in documented() {
         let needs_token = right != "public";
         assert_eq!(refusal(&router, None, &method, &route).await.is_some(), needs_token, "{method} {route}");

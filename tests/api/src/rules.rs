@@ -4,6 +4,7 @@
 mod pages;
 mod parameters;
 mod repeats;
+mod reserve;
 mod samples;
 mod values;
 

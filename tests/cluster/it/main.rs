@@ -51,6 +51,7 @@ mod paid_once;
 mod policies;
 mod profile;
 mod quota;
+mod readers;
 mod rejections;
 mod restores;
 mod rules;

@@ -22,7 +22,9 @@ use kernel::records::validators::Validator;
 use kernel::{Amount, AuthMethod, ClusterEvent, Command, NodeId, Operate, Operation, Reply, State};
 use listed::ListedMirror;
 use member::DemoNode;
-use net::listen::{Gate, Limits};
+use net::listen::Limits;
+use net::listen::http_gate::{HttpGate, HttpLimits};
+use net::listen::proxy::TrustedProxies;
 use net::network_faults::NetworkFaults;
 use node::{LocalValidators, StartOptions};
 use owner::Owner;
@@ -66,7 +68,7 @@ pub struct Cluster {
     listed: Vec<ListedMirror>,
     /// The mirrors of followers, listed members and guests. A mirror keeps running when its follower is killed.
     mirrors: BTreeMap<NodeId, Mirror>,
-    mirror_gate: Arc<Gate>,
+    mirror_gate: Arc<HttpGate>,
     flaky_count: usize,
     owner: Owner,
     round_ms: u64,
@@ -83,6 +85,8 @@ impl Cluster {
         let mut founder = DemoNode::new(Role::Super, FOUNDER, options, &network_faults)?;
         founder.config.rest = options.rest;
 
+        // A rejected connection would be a failed check, so the mirrors accept as many as a super does.
+        let mirror_limits = HttpLimits { connections: Limits::GRPC.connections, ..HttpLimits::REST };
         let flaky = options.flaky.into();
         let mut cluster = Self {
             supers: Vec::new(),
@@ -90,8 +94,7 @@ impl Cluster {
             followers: Vec::new(),
             listed: Vec::new(),
             mirrors: BTreeMap::new(),
-            // A rejected connection would be a failed check, so the mirrors accept as many as a super does.
-            mirror_gate: Gate::new(Limits::GRPC, Counter::default()),
+            mirror_gate: HttpGate::new(TrustedProxies::default(), mirror_limits, Counter::default()),
             flaky_count: flaky,
             owner: Owner::new(options)?,
             round_ms: options.round_ms,

@@ -9,8 +9,8 @@ use axum::Router;
 use axum::extract::State;
 use http::{StatusCode, Uri};
 use net::cluster_time::system_time_ms;
-use net::listen::Gate;
 use net::listen::http::serve_http;
+use net::listen::http_gate::HttpGate;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -26,7 +26,7 @@ pub struct Mirror {
 
 impl Mirror {
     /// Listens on `preferred_port` if that is free, and otherwise on any port. All mirrors share the limits of `gate`.
-    pub async fn start(preferred_port: Option<u16>, gate: Arc<Gate>) -> io::Result<Self> {
+    pub async fn start(preferred_port: Option<u16>, gate: Arc<HttpGate>) -> io::Result<Self> {
         let listener = match TcpListener::bind((Ipv4Addr::LOCALHOST, preferred_port.unwrap_or(0))).await {
             Ok(listener) => listener,
             Err(_) => TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?,

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use axum::{Extension, Router};
 use net::files::SOCKET_FILE;
+use net::listen::CLOSE_WITHIN;
 use net::listen::http::serve_http_connection;
-use net::listen::{CLOSE_WITHIN, Limits};
+use net::listen::http_gate::HttpLimits;
 use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -20,8 +21,7 @@ use crate::access::OperatorAuth;
 
 /// Maximum bytes of a socket's path that all systems support, without the terminating zero byte.
 const PATH_BYTES: usize = 103;
-/// Maximum number of connections over the socket. They have their own capacity, so that a flood over TCP does not block
-/// operators.
+/// Maximum number of connections over the socket. They all count as one client.
 const CONNECTIONS: usize = 64;
 
 /// Why the admin socket could not be opened.
@@ -138,7 +138,7 @@ impl AdminSocket {
                         let router = router.clone();
                         let stop = stop.clone();
                         connections.spawn(async move {
-                            serve_http_connection(socket, None, router, &Limits::HTTP, stop).await;
+                            serve_http_connection(socket, None, router, &HttpLimits::REST, stop).await;
                             drop(permit);
                         });
                     }

@@ -36,7 +36,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Public: console::index),
 ];
 
-/// The state of all routes, for one listener.
+/// The state of all routes.
 #[derive(Clone)]
 pub struct App {
     pub context: Arc<Context>,
@@ -70,9 +70,15 @@ impl App {
         add_short_names(layers::add_middleware(router, self))
     }
 
+    /// The routes of all listeners.
+    pub fn routers(&self) -> Routers {
+        let router = self.router();
+        Routers { grpc: watch::grpc::router(self), tcp: router.clone(), socket: router }
+    }
+
     /// Maximum wait for capacity. It is well below the response timeout, so that the client receives `busy` in time.
     pub fn capacity_timeout(&self) -> Duration {
-        self.response_timeout / 10
+        self.response_timeout / 3
     }
 
     /// Whether the client may see IP addresses, ports and other addresses of nodes.
@@ -81,13 +87,12 @@ impl App {
     }
 }
 
-/// The routes, once per listener. Each listener has its own capacity, so that a flood over TCP does not block
-/// operators.
+/// The routes, once per listener.
 #[derive(Clone, Debug)]
 pub struct Routers {
     /// For all clients over TCP.
     pub tcp: Router,
-    /// For gRPC clients on the same port, with the capacity of the TCP listener.
+    /// For gRPC clients on the same port.
     pub grpc: Router,
     /// For the admin socket.
     pub socket: Router,
@@ -99,13 +104,6 @@ impl Routers {
     pub fn allow_origins(self, origins: &[String]) -> Self {
         Self { tcp: cors::allow_origins(self.tcp, origins), ..self }
     }
-}
-
-/// Creates the routes of a node. `admin` is its admin token.
-pub fn create_routers(context: Arc<Context>, admin: AdminAuth) -> Routers {
-    let tcp = App::new(context, admin);
-    let socket = App { capacity: Arc::default(), ..tcp.clone() };
-    Routers { grpc: watch::grpc::router(&tcp), tcp: tcp.router(), socket: socket.router() }
 }
 
 /// Logs an error of the store, and returns a problem without its details.

@@ -15,6 +15,7 @@ use net::listen::proxy::ForwardedRequest;
 
 use super::tag::{IfNoneMatch, Tag};
 use crate::App;
+use crate::compression::CompressedOnce;
 
 /// The route of the files. It is not in the API's description, because any release may change the files.
 pub const FILE_ROUTE: &str = "/console/{*path}";
@@ -149,8 +150,10 @@ const PRELOADED: [&str; 18] = [
     "parts/sign-in.js",
 ];
 
-static TAGGED_FILES: LazyLock<BTreeMap<&str, (&str, Tag)>> =
-    LazyLock::new(|| FILES.iter().map(|(path, text)| (*path, (*text, Digest::of(text.as_bytes()).into()))).collect());
+static TAGGED_FILES: LazyLock<BTreeMap<&str, (&str, Tag, CompressedOnce)>> = LazyLock::new(|| {
+    let tagged = |text: &'static str| (text, Digest::of(text.as_bytes()).into(), CompressedOnce::default());
+    FILES.iter().map(|(path, text)| (*path, tagged(text))).collect()
+});
 
 /// Returns the console for browsers, with links to the routes.
 #[utoipa::path(get, path = "/", tag = "health", responses((status = 200, description = "A page with links", content_type = "text/html", body = String)))]
@@ -202,7 +205,7 @@ fn title_tags(page: PageView, node_name: &str) -> String {
 pub async fn file(uri: Uri, known: IfNoneMatch) -> Result<Response, Problem> {
     let path = uri.path();
     let found = path.strip_prefix("/console/").and_then(|path| TAGGED_FILES.get(path));
-    let (text, tag) = found.ok_or_else(|| {
+    let (text, tag, compressed) = found.ok_or_else(|| {
         Problem::new(Code::UnknownRoute, format!("the console has no file {path}")).hint("the console is at /")
     })?;
 
@@ -212,7 +215,7 @@ pub async fn file(uri: Uri, known: IfNoneMatch) -> Result<Response, Problem> {
         Some("svg") => "image/svg+xml",
         _ => "text/plain; charset=utf-8",
     };
-    Ok(respond(content_type, tag, &known, *text))
+    Ok(respond(content_type, tag, &known, (Extension(compressed.clone()), *text)))
 }
 
 fn respond(content_type: &'static str, tag: &Tag, known: &IfNoneMatch, body: impl IntoResponse) -> Response {

@@ -15,8 +15,9 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
+use net::share::Share;
 use serde::Deserialize;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use utoipa::IntoParams;
@@ -24,6 +25,7 @@ use utoipa::IntoParams;
 use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::metrics::Metrics;
+use crate::requester::Requester;
 
 /// Path of the route. The `layers` module leaves it out of the metric of response times.
 pub const ROUTE: &str = "/v1/events";
@@ -78,13 +80,12 @@ pub async fn events(
         (None, None, None) => Start::Now,
     };
 
-    let Ok(permit) = app.capacity.event_streams.clone().try_acquire_owned() else {
-        return Err(Problem::of(Code::TooManyStreams));
-    };
+    let share = Requester::current().take(&app.capacity.event_streams, 1);
+    let share = share.ok_or_else(|| Problem::of(Code::TooManyStreams))?;
     let subscription = app.context().events.subscribe(start, &kinds).ok_or_else(|| Problem::of(Code::Stopping))?;
 
     let (sender, lines, mut abort) = AbortGuard::channel(BUFFERED_EVENTS, event_stream::aborted());
-    let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _permit: permit };
+    let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _share: share };
     let follow = query.follow.unwrap_or(true);
     tokio::spawn(async move {
         if writer.run(subscription, follow).await.is_ok() || follow {
@@ -112,7 +113,7 @@ fn parse_kinds(text: Option<&str>) -> Result<Vec<EventKind>, Problem> {
 struct EventWriter {
     sender: mpsc::Sender<event_stream::Item>,
     metrics: Arc<Metrics>,
-    _permit: OwnedSemaphorePermit,
+    _share: Share,
 }
 
 impl EventWriter {
@@ -176,7 +177,7 @@ struct Disconnected;
 mod tests {
     use crate::bus::Events;
     use axum::body::to_bytes;
-    use tokio::sync::Semaphore;
+    use net::share::Shared;
     use tokio_stream::StreamExt as _;
 
     use super::*;
@@ -185,15 +186,15 @@ mod tests {
     async fn a_client_that_does_not_read_frees_its_capacity() {
         let events = Events::new(7);
         let (sender, _unread) = mpsc::channel(1);
-        let capacity = Arc::new(Semaphore::new(1));
-        let permit = Arc::clone(&capacity).try_acquire_owned().unwrap();
-        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _permit: permit };
+        let capacity = Shared::new("streams", 1);
+        let share = Requester::current().take(&capacity, 1).unwrap();
+        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: share };
         let subscription = events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
         events.publish(EventKind::Round, 1, serde_json::json!({}));
 
         let began = tokio::time::Instant::now();
         assert!(writer.run(subscription, true).await.is_err());
-        assert_eq!((began.elapsed(), capacity.available_permits()), (READ_TIMEOUT, 1));
+        assert_eq!((began.elapsed(), capacity.used()), (READ_TIMEOUT, 0));
     }
 
     /// Skipped events move the client's position, at most once per interval.
@@ -201,8 +202,8 @@ mod tests {
     async fn a_stream_without_wanted_events_sends_its_position() {
         let events = Events::new(7);
         let (sender, lines) = mpsc::channel(BUFFERED_EVENTS);
-        let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _permit: permit };
+        let share = Requester::current().take(&Shared::new("streams", 1), 1).unwrap();
+        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: share };
         let subscription = events.subscribe(Start::Now, &[EventKind::Ban]).unwrap();
 
         let publishing = async {

@@ -1,33 +1,41 @@
 //! Health checks and the API's description.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use api::problem;
 use api::problem::{Code, Problem, ProblemTable};
-use api::view::{Check, Ready, to_json};
-use axum::Json;
+use api::view::{Check, Ready, to_json, to_json_text};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 
 use crate::App;
+use crate::compression::CompressedOnce;
 
 /// The description of the routes of all roles. A test compares this file with what the routes declare.
 pub const DESCRIPTION: &str = include_str!("../assets/openapi.json");
-/// Routes that are not limited by the capacity for requests.
-pub const UNLIMITED_ROUTES: [&str; 4] = ["/startupz", "/livez", "/readyz", "/metrics"];
+/// Routes that need no share of the requests, because a flood must not make the node look dead to its own proxy.
+pub const UNLIMITED_ROUTES: [&str; 3] = ["/startupz", "/livez", "/readyz"];
 
 /// Returns the OpenAPI 3.1 description of this API.
 #[utoipa::path(get, path = "/openapi.json", tag = "health",
     responses((status = 200, description = "This document", content_type = "application/json", body = Object)))]
 pub async fn openapi_json() -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], DESCRIPTION).into_response()
+    static COMPRESSED: LazyLock<CompressedOnce> = LazyLock::new(CompressedOnce::default);
+    fixed_json(DESCRIPTION, &COMPRESSED)
 }
 
 /// Lists all error codes with status, cause and hint.
 #[utoipa::path(get, path = "/v1/problems", tag = "health", responses((status = 200, body = ProblemTable)))]
-pub async fn problems() -> Json<ProblemTable> {
-    Json(problem::table())
+pub async fn problems() -> Response {
+    static TABLE: LazyLock<(String, CompressedOnce)> =
+        LazyLock::new(|| (to_json_text(&problem::table()), CompressedOnce::default()));
+    fixed_json(&TABLE.0, &TABLE.1)
+}
+
+fn fixed_json(text: &'static str, compressed: &CompressedOnce) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], Extension(compressed.clone()), text).into_response()
 }
 
 /// Returns 200 once the node has opened its data, and 503 before. `/readyz` also waits for the active policies.

@@ -15,8 +15,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::{IntoParams, ToSchema};
 
-use super::capacity::RequestPermit;
-
 /// Response header with the freshness of a read.
 pub const READ_HEADER: &str = "pingward-read";
 /// Response header with one note about a file.
@@ -53,8 +51,7 @@ pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     json_input::parse_object(bytes).map_err(|error| error.to_string())
 }
 
-/// Reads the complete body of a request, within `limit` and [`BODY_TIMEOUT`]. The request counts towards the capacity
-/// only once its body is complete.
+/// Reads the complete body of a request, within `limit` and [`BODY_TIMEOUT`].
 pub async fn body(request: Request, limit: usize) -> Result<Bytes, Problem> {
     body_within(request, limit, BODY_TIMEOUT).await
 }
@@ -70,7 +67,6 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
         return Err(too_large());
     }
 
-    let permit = request.extensions().get::<RequestPermit>().cloned();
     let mut body = request.into_body();
     let read_all = async {
         // Each piece is copied, because even a single byte would keep a whole buffer of the connection in memory.
@@ -85,10 +81,6 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
         Ok(bytes)
     };
     let bytes = tokio::time::timeout(timeout, read_all).await.map_err(|_| Problem::of(Code::BodyTimeout))??;
-
-    if let Some(permit) = permit {
-        permit.acquire_for_body(bytes.len())?;
-    }
     Ok(bytes.into())
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::{App, Context};
 use api::problem::{Code, Problem};
 use axum::Router;
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
@@ -23,12 +23,13 @@ use tower_http::catch_panic::CatchPanicLayer;
 
 use super::access::reject_cross_site;
 use super::access::token_headers::leaves_authorization_to_proxy;
-use super::capacity::RequestPermit;
-use super::compression;
+use super::capacity::SMALL_BYTES;
+use super::compression::{self, CompressedOnce};
 use super::cors::SubmissionOfAllowedPage;
 use super::end_mark;
+use super::refusal_log::RefusalLog;
 use super::repeats::RepeatMark;
-use super::unsent::Client;
+use super::requester::{self, Requester};
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,8 +43,7 @@ pub fn add_middleware(routes: Router, app: &App) -> Router {
     // From the outside in. Each call of `layer` and each function clones all inner ones for every request, so there
     // are few.
     let layers = (
-        from_fn_with_state(Arc::clone(&app.context), track_request),
-        compression::layer(),
+        from_fn_with_state(Arc::new((Arc::clone(&app.context), RefusalLog::default())), track_request),
         CatchPanicLayer::custom(panic_response),
         from_fn_with_state(Arc::new(app.clone()), limit_request),
     );
@@ -78,7 +78,12 @@ async fn wrong_method(request: Request) -> Problem {
 
 /// Assigns an id to the request, counts the request, and adds the id to an error response. All layers that can reject a
 /// request are inside of this one, so it covers their errors too.
-async fn track_request(State(context): State<Arc<Context>>, mut request: Request, next: Next) -> Response {
+async fn track_request(
+    State(state): State<Arc<(Arc<Context>, RefusalLog)>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let (context, refusals) = &*state;
     let began = Instant::now();
     let id = generate_request_id();
     let method = method_name(request.method());
@@ -89,17 +94,17 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
 
     let repeat = RepeatMark::default();
     request.extensions_mut().insert(repeat.clone());
-    compression::adapt_request(&mut request);
     let mut response = next.run(request).await;
 
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-        if needs_warning(problem.code) {
+        if let Some(left_out) = refusals.count(problem.code) {
             tracing::warn!(
                 request = id,
                 client = client.map(tracing::field::display),
                 route,
                 code = problem.code.row().code,
                 detail = problem.detail,
+                similar_before = (left_out > 0).then_some(left_out),
                 "request failed"
             );
         }
@@ -133,45 +138,66 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
     response
 }
 
-/// Whether an operator should learn of this error from the log. Load balancers ask every few seconds whether a node is
-/// ready, and would fill the log.
-fn needs_warning(code: Code) -> bool {
-    code.row().status >= 500 && code != Code::NotReady
-}
-
-/// Rejects changes from other sites, requests over capacity, and requests that take too long. Only the start of the
-/// response is limited, because an event stream has no end.
-async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: Next) -> Response {
-    if request.extensions().get::<SubmissionOfAllowedPage>().is_none()
-        && let Err(cross_site) = reject_cross_site(&request)
-    {
-        return cross_site.into_response();
+/// Rejects changes from other sites, requests over their client's share, and requests that take too long. Only the start
+/// of the response is limited, because an event stream has no end.
+async fn limit_request(State(app): State<Arc<App>>, request: Request, next: Next) -> Result<Response, Problem> {
+    if request.extensions().get::<SubmissionOfAllowedPage>().is_none() {
+        reject_cross_site(&request)?;
     }
 
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-    let permit = RequestPermit::new(&app.capacity.requests);
-    let is_limited = !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
+    let is_exempt = route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
     let is_read = request.method().is_safe();
-    let client = Client::of(&request);
     let compile_time = Duration::from_secs(if route == Some(STAGE_ROUTE) && !is_read { STAGE_S } else { 0 });
 
-    if is_limited {
-        // Requests with a body acquire the permit in `input::body`, when the body is complete.
-        if is_read && let Err(busy) = permit.acquire_for_read() {
-            return busy.into_response();
+    // The mark is part of the text, and the commands that ask for it accept no gzip.
+    let wants_end_mark = end_mark::is_requested(&request);
+    let wants_gzip = !wants_end_mark && compression::accepts_gzip(request.headers());
+
+    let app = &*app;
+    let respond = move |request| async move {
+        let response = next.run(request).await;
+        // The response to a change is always sent, because the change has happened.
+        let response = if is_read { prepare_body(app, response, wants_gzip).await? } else { response };
+        Ok(if wants_end_mark { end_mark::append(response) } else { response })
+    };
+    let serving = requester::serve(app, request, is_exempt, respond);
+    tokio::time::timeout(app.response_timeout + compile_time, serving)
+        .await
+        .map_err(|_| Problem::of(Code::OutcomeUnknown))?
+}
+
+/// Counts the memory of a large response until it is sent, and compresses a text. Streams have limits of their own.
+async fn prepare_body(app: &App, response: Response, wants_gzip: bool) -> Result<Response, Problem> {
+    if response.body().size_hint().exact().is_none_or(|bytes| bytes < compression::MIN_BYTES as u64) {
+        return Ok(response);
+    }
+    let (mut head, body) = response.into_parts();
+    let mut bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| Problem::of(Code::Internal))?;
+
+    let unread = || {
+        Problem::new(Code::Busy, "clients have not yet read earlier responses, and this address has its share")
+            .hint("read those responses or close their connections")
+    };
+    let is_large = bytes.len() > SMALL_BYTES;
+    let share = is_large.then(|| Requester::current().take(&app.capacity.unsent, bytes.len()).ok_or_else(unread));
+    let share = share.transpose()?;
+
+    if compression::is_text(&head.headers) {
+        if !head.headers.get_all(header::VARY).iter().any(|name| name == header::ACCEPT_ENCODING.as_str()) {
+            head.headers.append(header::VARY, header::ACCEPT_ENCODING.into());
         }
-        request.extensions_mut().insert(permit.clone());
+        if wants_gzip {
+            bytes = head.extensions.remove::<CompressedOnce>().unwrap_or_default().get(app, bytes).await?;
+            head.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            head.headers.remove(header::CONTENT_LENGTH);
+        }
     }
 
-    let wants_end_mark = end_mark::is_requested(&request);
-    let response = match tokio::time::timeout(app.response_timeout + compile_time, next.run(request)).await {
-        // The response to a change is always sent, because the change has happened.
-        Ok(response) if is_limited && is_read => app.capacity.unsent.admit(client, response).await.into_response(),
-        Ok(response) => response,
-        Err(_) => Problem::of(Code::OutcomeUnknown).into_response(),
-    };
-
-    if wants_end_mark { end_mark::append(response) } else { response }
+    if let Some(share) = share {
+        bytes = requester::hold(bytes, Arc::new(share));
+    }
+    Ok(Response::from_parts(head, bytes.into()))
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "`CatchPanicLayer` passes the panic by value")]
@@ -215,12 +241,6 @@ fn generate_request_id() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_faults_of_the_node_are_logged() {
-        assert!(needs_warning(Code::StoreFailed) && needs_warning(Code::Busy));
-        assert!(!needs_warning(Code::NotReady) && !needs_warning(Code::BadQuery));
-    }
 
     #[test]
     fn request_ids_are_uuids_of_version_4() {

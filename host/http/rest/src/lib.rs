@@ -2,10 +2,11 @@
 //! metrics, events and records.
 //!
 //! A role implements [`Part`]. It brings its own routes as a [`RouteTable`], and its answers to the shared ones.
-//! [`create_routers`] combines both. A route of another role gives an error that names a node to ask.
+//! [`App::routers`] combines both. A route of another role gives an error that names a node to ask.
 //!
 //! A request passes the [`layers`], which limit the number and the duration of requests. Handlers read it through
-//! [`input`] and [`access`], and do slow work within the [`capacity`]. Every error is an [`api::problem::Problem`].
+//! [`input`] and [`access`], and do slow work within the [`requester`]'s share of the [`capacity`].
+//! Every error is an [`api::problem::Problem`].
 //!
 //! Invariants: no client input causes a panic. Every route declares its [`access::Right`], which is checked before its
 //! handler runs, and its [`parameters`]. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
@@ -18,7 +19,7 @@ pub mod admin_socket;
 mod app;
 pub mod bus;
 pub mod capacity;
-mod compression;
+pub mod compression;
 mod console;
 mod context;
 pub mod cors;
@@ -37,7 +38,9 @@ pub mod paging;
 pub mod parameters;
 pub mod profiling;
 pub mod records;
+mod refusal_log;
 pub mod repeats;
+pub mod requester;
 mod route_table;
 pub mod short_ids;
 mod short_names;
@@ -45,10 +48,9 @@ pub mod signed;
 pub mod startup;
 mod status;
 pub mod tag;
-pub mod unsent;
 pub mod watch;
 
-pub use app::{App, ROUTES, Routers, create_routers, store_failed};
+pub use app::{App, ROUTES, Routers, store_failed};
 pub use context::{Answer, Context, Part, wrong_role};
 #[doc(hidden)]
 pub use pastey::paste;

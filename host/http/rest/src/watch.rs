@@ -10,13 +10,11 @@ use std::time::Duration;
 use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
 use api::view::{RecordView, to_json};
-use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
 use kernel::NodeId;
-use net::listen::http::ConnectionCloser;
 use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -31,6 +29,7 @@ use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::App;
 use crate::records::parse_parameter;
+use crate::requester::Requester;
 
 pub mod grpc;
 mod position;
@@ -73,15 +72,12 @@ pub struct WatchQuery {
 pub async fn watch(
     State(app): State<App>,
     headers: HeaderMap,
-    closer: Option<Extension<ConnectionCloser>>,
     QueryParams(query): QueryParams<WatchQuery>,
 ) -> Result<Response, Problem> {
     let last = event_stream::last_event_id(&headers);
     let after = last.as_deref().or(query.after.as_deref());
     let params = WatchParams::parse(after, query.author.as_deref(), query.follow.unwrap_or(true))?;
-    // Over HTTP/1, the listener detects a client that does not read. The connection of a trusted proxy stays open.
-    let disconnect = Box::new(move || closer.iter().for_each(|Extension(closer)| closer.close()));
-    let lines: Stream<event_stream::Item> = open_stream(&app, params, disconnect)?;
+    let lines: Stream<event_stream::Item> = open_stream(&app, params)?;
     Ok(event_stream::respond(lines))
 }
 
@@ -153,9 +149,6 @@ fn lagged(remark: &Remark) -> Line {
     Line::default().event(LAGGED).data(to_json(&remark.event()).to_string())
 }
 
-/// Disconnects a client that stopped reading.
-type DisconnectFn = Box<dyn FnOnce() + Send>;
-
 /// The stream to a client.
 struct Stream<T> {
     /// The last position, if the client asked for one beyond it.
@@ -174,12 +167,11 @@ impl<T> tokio_stream::Stream for Stream<T> {
 }
 
 /// Opens a stream, if there is capacity.
-fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: DisconnectFn) -> Result<Stream<T>, Problem> {
+fn open_stream<T: StreamItem>(app: &App, params: WatchParams) -> Result<Stream<T>, Problem> {
     let source = app.context.part.records()?.source();
     let node_stopped = app.context().events.closed().ok_or_else(|| Problem::of(Code::Stopping))?;
-    let Ok(permit) = app.capacity.record_streams.clone().try_acquire_owned() else {
-        return Err(Problem::of(Code::TooManyStreams));
-    };
+    let requester = Requester::current();
+    let share = requester.take(&app.capacity.record_streams, 1).ok_or_else(|| Problem::of(Code::TooManyStreams))?;
 
     let WatchParams { after, author, follow } = params;
     let end = source.end();
@@ -191,9 +183,9 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
     let read_timeout = app.response_timeout * 2 / 3;
     let writer = StreamWriter { sender, read_timeout, author, source };
 
-    tokio::spawn(async move {
-        // The permit is held until the stream is closed, because unread records use memory.
-        let _permit = permit;
+    tokio::spawn(requester.clone().scope(async move {
+        // The share is held until the stream is closed, because unread records use memory.
+        let _share = share;
         let result = tokio::select! {
             result = writer.run(after, end, follow) => result,
             () = node_stopped => Err(EndReason::NodeStopped),
@@ -210,10 +202,10 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
         let stopped_reading =
             result == Err(EndReason::StoppedReading) || timeout(read_timeout, closed.cancelled()).await.is_err();
         if stopped_reading {
-            disconnect();
+            requester.disconnect();
             closed.cancelled().await;
         }
-    });
+    }));
 
     Ok(stream)
 }

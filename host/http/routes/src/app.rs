@@ -27,7 +27,7 @@ type StateRead = Box<dyn FnOnce(&State) -> AnyValue + Send>;
 /// Reads history, and returns the step that completes the result from the state.
 type HistoryRead = Box<dyn FnOnce(&Store) -> Result<StateRead, StoreError> + Send>;
 
-/// What the routes store between requests. All listeners share it.
+/// What the routes store between requests.
 #[derive(Default)]
 pub struct Caches {
     pub pool: PoolCache,
@@ -41,7 +41,7 @@ pub struct Caches {
     pub in_flight: InFlight,
 }
 
-/// The state of a super's routes, for one listener.
+/// The state of a super's routes.
 #[derive(Clone)]
 pub struct App {
     pub(crate) shared: rest::App,

@@ -57,7 +57,7 @@ pub async fn fit_forecast(
 ) -> Result<ReadResponse<ForecastFit>, Problem> {
     let ReadResponse { freshness, applied, body: hours } =
         app.read(app.await_freshness(query.level()).await?, StoredHours::of).await?;
-    let fit = app.capacity.dry_runs.run(app.capacity_timeout(), move || hours.fit()).await?;
+    let fit = app.capacity.replays.run(app.capacity_timeout(), move || hours.fit()).await?;
     let body = fit.map_err(|missing| Problem::new(Code::TooLittleHistory, missing.to_string()))?;
     Ok(ReadResponse { freshness, applied, body })
 }

@@ -1,11 +1,12 @@
 //! Responses with a body and the freshness of the data.
 
 use api::view::to_json_text;
-use axum::Json;
 use axum::body::Bytes;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use kernel::{LogIndex, State};
+use rest::compression::CompressedOnce;
 use rest::input::READ_HEADER;
 use serde::Serialize;
 
@@ -71,30 +72,37 @@ impl<T: Serialize> IntoResponse for ReadResponse<T> {
     }
 }
 
-/// A body that is serialised already, because it is too long for the threads that serve requests.
+/// A body that is serialised already, because it is too long for the threads that serve requests. Its clones
+/// are compressed once.
 #[derive(Clone, Debug)]
 pub struct Rendered {
     content_type: &'static str,
     pub bytes: Bytes,
+    compressed: CompressedOnce,
 }
 
 impl Rendered {
+    fn new(content_type: &'static str, text: String) -> Self {
+        Self { content_type, bytes: text.into(), compressed: CompressedOnce::default() }
+    }
+
     pub fn json(view: &impl Serialize) -> Self {
-        Self { content_type: "application/json", bytes: to_json_text(view).into() }
+        Self::new("application/json", to_json_text(view))
     }
 
     pub fn svg(image: String) -> Self {
-        Self { content_type: "image/svg+xml", bytes: image.into() }
+        Self::new("image/svg+xml", image)
     }
 
     pub fn text(text: String) -> Self {
-        Self { content_type: "text/plain; charset=utf-8", bytes: text.into() }
+        Self::new("text/plain; charset=utf-8", text)
     }
 }
 
 impl IntoResponse for ReadResponse<Rendered> {
     fn into_response(self) -> Response {
-        let mut response = ([(header::CONTENT_TYPE, self.body.content_type)], self.body.bytes).into_response();
+        let Rendered { content_type, bytes, compressed } = self.body;
+        let mut response = ([(header::CONTENT_TYPE, content_type)], Extension(compressed), bytes).into_response();
         self.freshness.set_header(self.applied, &mut response);
         response
     }

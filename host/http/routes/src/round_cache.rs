@@ -2,6 +2,7 @@
 
 use api::problem::Problem;
 use kernel::{LogIndex, RoundId};
+use rest::requester::Requester;
 use serde::Serialize;
 use tokio::sync::Mutex;
 
@@ -28,7 +29,11 @@ impl RoundCache {
         let mut cached = self.0.lock().await;
         let body = match &*cached {
             Some((stored, body)) if *stored >= version => body.clone(),
-            Some(_) | None => cached.insert((version, Rendered::json(&read.await?.body))).1.clone(),
+            Some(_) | None => {
+                // All clients wait for this read, so it must not queue behind the other reads of one of them.
+                let read = Requester::default().scope(read).await?;
+                cached.insert((version, Rendered::json(&read.body))).1.clone()
+            }
         };
         Ok(ReadResponse { freshness, applied, body })
     }

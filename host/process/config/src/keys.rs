@@ -300,7 +300,7 @@ keys! {
          authors have signed, such as \"https://dash.example.org\"; \"*\" = all. They can change nothing else";
     "rest.trusted_proxies" = [], ALL, TRUSTED_PROXIES: Vec<IpNet> = types::NETWORKS, field trusted_proxies,
         "addresses and networks of the proxies in front of this node. Only their headers `Forwarded` and \
-         `X-Forwarded-*` are used, and the limit of connections per address applies to their clients instead";
+         `X-Forwarded-*` are used, and each of their clients gets a share of the limits of the API";
 
     "history.max_bytes" = 2_147_483_648, SUPER, HISTORY_BYTES: u64 = number(1 << 20, 1 << 50), field history_max_bytes,
         "disk space for settled rounds, bytes; the oldest are deleted first";

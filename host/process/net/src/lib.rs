@@ -4,7 +4,8 @@
 //! opens them with [`dial`] on top of [`connect`], remembers the keys that it has met in [`known_peers`], and accepts connections within the
 //! limits of [`listen`], for the services of [`grpc`].
 //! It learns the addresses of supers and validators from the [`directory_cache`], and enters a
-//! cluster through [`joining`]. A follower's bulk transfers keep to the [`pace`] of its line.
+//! cluster through [`joining`]. A follower's bulk transfers keep to the [`pace`] of its line. Clients of
+//! the REST API [`share`] its limits, and are served on a [`separate_runtime`].
 //!
 //! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
 //!
@@ -33,5 +34,7 @@ pub mod network_faults;
 pub mod pace;
 pub mod platform;
 pub mod retry;
+pub mod separate_runtime;
+pub mod share;
 pub mod tasks;
 pub mod tls;

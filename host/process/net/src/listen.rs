@@ -1,14 +1,16 @@
 //! The accept loop for REST clients ([`http`]) and for nodes (gRPC over TLS).
 //!
-//! A connection costs memory and a file descriptor before its peer is known. So it passes a gate with four limits: all
-//! connections, connections per address, concurrent handshakes, and a deadline for the first bytes. Without them,
-//! silent connections would stay open forever. A limit on all connections alone would let one address block all others.
+//! A connection costs memory and a file descriptor before its peer is known, so it passes a gate. The [`Gate`] for nodes
+//! has four limits: all connections, connections per address, concurrent handshakes, and a deadline for the first
+//! bytes. Unlike the gate for clients ([`http_gate`]), it never closes one connection to make room for another,
+//! because a follower would miss its ping.
 //!
 //! Invariant: dropping the loop's future ends all its connections.
 
 pub mod capacity;
 pub mod certificate;
 pub mod http;
+pub mod http_gate;
 pub mod proxy;
 
 mod half_close;
@@ -33,13 +35,14 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use handshakes::{HandshakeQueue, HandshakeSlot};
-use proxy::TrustedProxies;
 
 /// Pause after `accept` failed for lack of descriptors or memory. Other connections can close meanwhile. The pause is
 /// short, so that waiting clients hardly notice it.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 /// Descriptors that are reserved for files, databases, other listeners and outgoing connections.
 const OWN_DESCRIPTORS: u64 = 256;
+/// A listener accepts this many connections even with few descriptors, so that an operator can find the cause.
+const MIN_CONNECTIONS: usize = 16;
 /// A limit of open files that macOS accepts. It calls its maximum unlimited, but may refuse that value.
 const MACOS_OPEN_MAX: u64 = 10_240;
 /// Number of connections that are accepted above the limit if they come from addresses of supers. It is enough for all
@@ -47,52 +50,43 @@ const MACOS_OPEN_MAX: u64 = 10_240;
 const RESERVED: usize = 64;
 /// Number of remembered addresses of supers.
 const MAX_SUPER_NETWORKS: usize = 32;
-/// Time without a request after which the connection of a trusted proxy is closed. Proxies reuse connections, and keep
-/// them open for up to a minute. If the node closed them earlier, a request that was just being sent would be lost.
-const PROXY_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// A connection that does not finish within this time after a stop is closed.
 pub const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Limits of one listener.
+/// Limits of a listener for nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Open connections. Requests over HTTP/2 or through a trusted proxy have a separate limit of the same size.
+    /// Open connections.
     pub connections: usize,
     /// Open connections of one IPv4 address or IPv6 /64. Loopback is exempt, because it is this machine itself, and so
-    /// are the addresses of supers and of trusted proxies. REST requests over HTTP/2 count too, and so do all requests
-    /// of a client behind a trusted proxy.
+    /// are the addresses of supers.
     pub per_address: usize,
     /// TLS handshakes that begin at once. Each costs about 0.4 ms of CPU time, for which all other work waits.
     pub handshakes: usize,
     /// Timeout for a free handshake slot, and again for the handshake itself.
     pub handshake_timeout: Duration,
-    /// Timeout for the first bytes of a connection, for the head of an HTTP request, and for a node's first gRPC call.
-    /// A client of the REST address is also disconnected after this time without a request.
+    /// Timeout for the first bytes of a connection, and for its first gRPC call.
     pub first_bytes_timeout: Duration,
-    /// A client that reads nothing for this time, although data is waiting, is disconnected. This includes clients of
-    /// event streams.
-    pub write_timeout: Duration,
 }
 
 impl Limits {
-    pub const HTTP: Self = Self {
-        connections: 1_000,
-        per_address: 64,
+    /// Many nodes share an address behind one router or in one data centre. A super takes its number of connections
+    /// from its [`capacity`].
+    pub const GRPC: Self = Self {
+        connections: 20_000,
+        per_address: 256,
         handshakes: 8,
         handshake_timeout: Duration::from_secs(5),
         first_bytes_timeout: Duration::from_secs(5),
-        write_timeout: Duration::from_secs(20),
     };
-    /// Limits for nodes. Many share an address behind one router or in one data centre. A super takes its
-    /// number of connections from its [`capacity`].
-    pub const GRPC: Self = Self { connections: 20_000, per_address: 256, ..Self::HTTP };
 
     /// Lowers the limit of connections to the number of `descriptors` that the process may open, minus `others`,
-    /// the number reserved for other listeners. The limit is never below 16, so that an operator can still connect.
+    /// the number reserved for other listeners.
     #[must_use]
     pub fn capped_to(self, descriptors: u64, others: usize) -> Self {
         let available = descriptors.saturating_sub(OWN_DESCRIPTORS).saturating_sub(others as u64);
-        Self { connections: self.connections.min(usize::try_from(available).unwrap_or(usize::MAX)).max(16), ..self }
+        let available = usize::try_from(available).unwrap_or(usize::MAX);
+        Self { connections: self.connections.min(available).max(MIN_CONNECTIONS), ..self }
     }
 }
 
@@ -108,11 +102,10 @@ pub fn raise_descriptor_limit() -> u64 {
     getrlimit(Resource::Nofile).current.or(current).unwrap_or(u64::MAX)
 }
 
-/// Decides which connections a listener accepts.
+/// Decides which connections a listener for nodes accepts.
 #[derive(Debug)]
 pub struct Gate {
     limits: Limits,
-    proxies: TrustedProxies,
     open: Mutex<OpenConnections>,
     handshakes: HandshakeQueue,
     /// Connections that were rejected or sent nothing, for `/metrics`.
@@ -123,7 +116,6 @@ pub struct Gate {
 #[derive(Debug, Default)]
 struct OpenConnections {
     total: usize,
-    requests: usize,
     by_network: BTreeMap<IpAddr, usize>,
     /// The addresses from which supers connected, the newest last.
     super_networks: VecDeque<IpAddr>,
@@ -132,25 +124,12 @@ struct OpenConnections {
 impl Gate {
     /// Starts without connections.
     pub fn new(limits: Limits, rejected: Counter) -> Arc<Self> {
-        Self::behind(TrustedProxies::default(), limits, rejected)
-    }
-
-    /// Starts without connections, and trusts these proxies.
-    pub fn behind(proxies: TrustedProxies, limits: Limits, rejected: Counter) -> Arc<Self> {
         let handshakes = HandshakeQueue::new(limits.handshakes);
-        Arc::new(Self { limits, proxies, open: Mutex::default(), handshakes, rejected, overloaded: AtomicU64::new(0) })
+        Arc::new(Self { limits, open: Mutex::default(), handshakes, rejected, overloaded: AtomicU64::new(0) })
     }
 
     pub const fn limits(&self) -> Limits {
         self.limits
-    }
-
-    /// The limits of a connection from this address.
-    fn limits_for(&self, from: IpAddr) -> Limits {
-        if !self.proxies.contains(from) {
-            return self.limits;
-        }
-        Limits { first_bytes_timeout: self.limits.first_bytes_timeout.max(PROXY_IDLE_TIMEOUT), ..self.limits }
     }
 
     /// The number of open connections.
@@ -175,47 +154,19 @@ impl Gate {
             return None;
         }
 
-        let network = if is_super { None } else { self.limited_network(from) };
-        if !self.count(&mut open, network) {
-            return None;
+        let is_exempt = is_super || from.to_canonical().is_loopback();
+        let network = (!is_exempt).then(|| network(from));
+        if let Some(network) = network {
+            let count = open.by_network.entry(network).or_default();
+            if *count >= self.limits.per_address {
+                self.rejected.inc();
+                return None;
+            }
+            *count += 1;
         }
 
         open.total += 1;
-        Some(Permit { gate: Arc::clone(self), network, is_connection: true })
-    }
-
-    /// Accepts a request that counts like a connection, until its permit is dropped.
-    fn admit_request(self: &Arc<Self>, client: IpAddr) -> Result<Permit, TooManyRequests> {
-        let network = self.limited_network(client);
-        let mut open = self.open.lock();
-        if open.requests >= self.limits.connections {
-            self.rejected.inc();
-            return Err(TooManyRequests::OfAllClients);
-        }
-        if !self.count(&mut open, network) {
-            return Err(TooManyRequests::OfThisAddress);
-        }
-
-        open.requests += 1;
-        Ok(Permit { gate: Arc::clone(self), network, is_connection: false })
-    }
-
-    /// The network whose limit applies to this address; `None` if it has no limit.
-    fn limited_network(&self, from: IpAddr) -> Option<IpAddr> {
-        let is_exempt = from.to_canonical().is_loopback() || self.proxies.contains(from);
-        (!is_exempt).then(|| network(from))
-    }
-
-    /// Counts a connection or request of this network, unless the network has reached its limit.
-    fn count(&self, open: &mut OpenConnections, network: Option<IpAddr>) -> bool {
-        let Some(network) = network else { return true };
-        let count = open.by_network.entry(network).or_default();
-        if *count >= self.limits.per_address {
-            self.rejected.inc();
-            return false;
-        }
-        *count += 1;
-        true
+        Some(Permit { gate: Arc::clone(self), network })
     }
 
     /// Remembers the address of a super that has proven its key. Connections from there are accepted even if others
@@ -261,35 +212,30 @@ impl Gate {
 
     fn count_overloaded(&self, limit: &'static str) {
         self.rejected.inc();
-        // Log only at powers of two, because a flood of connections must not fill the log.
-        let before = self.overloaded.fetch_add(1, Ordering::Relaxed);
-        if (before + 1).is_power_of_two() {
-            tracing::warn!(what = limit, turned_away = before + 1, "rejecting connections: limit reached");
-        }
+        log_overload(&self.overloaded, limit);
     }
 }
 
-/// The limit that a request would exceed.
-#[derive(Debug)]
-enum TooManyRequests {
-    OfAllClients,
-    OfThisAddress,
+/// Counts a connection that was rejected at a limit. It logs only at powers of two, so that a flood cannot fill the log.
+fn log_overload(count: &AtomicU64, limit: &'static str) {
+    let rejected = count.fetch_add(1, Ordering::Relaxed) + 1;
+    if rejected.is_power_of_two() {
+        tracing::warn!(what = limit, turned_away = rejected, "rejecting connections: limit reached");
+    }
 }
 
-/// Counts one open connection, or one request, until it is dropped.
+/// Counts one open connection until it is dropped.
 #[derive(Debug)]
 struct Permit {
     gate: Arc<Gate>,
     /// The network that it counts for; `None` if that has no limit.
     network: Option<IpAddr>,
-    is_connection: bool,
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut open = self.gate.open.lock();
-        let count = if self.is_connection { &mut open.total } else { &mut open.requests };
-        *count = count.saturating_sub(1);
+        open.total = open.total.saturating_sub(1);
 
         if let Some(network) = self.network
             && let Some(count) = open.by_network.get_mut(&network)
@@ -311,13 +257,35 @@ pub fn network(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// Accepts connections until `stop`. Then waits up to [`CLOSE_WITHIN`] for the open ones and closes the rest. `serve`
-/// runs in a separate task for each connection, and should end soon after `stop`.
+/// Accepts the connections of nodes that pass the gate until `stop`. Then waits up to [`CLOSE_WITHIN`] for the open
+/// ones and closes the rest. `serve` runs in a separate task for each connection, and should end soon after `stop`.
 pub async fn accept<F>(
     listener: TcpListener,
     gate: Arc<Gate>,
     stop: CancellationToken,
     serve: impl Fn(TcpStream, SocketAddr) -> F,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let shared_gate = Arc::clone(&gate);
+    let admit = move |socket, from: SocketAddr| {
+        let permit = shared_gate.admit(from.ip())?;
+        // Without the box, the task would have room for this large future twice.
+        let serving = Box::pin(serve(socket, from));
+        Some(async move {
+            serving.await;
+            drop(permit);
+        })
+    };
+    accept_all(listener, stop, admit, move || gate.count_overloaded("descriptors")).await;
+}
+
+/// The loop of both kinds of listener. `admit` returns the task of a connection, or `None` to close the connection.
+async fn accept_all<F>(
+    listener: TcpListener,
+    stop: CancellationToken,
+    admit: impl Fn(TcpStream, SocketAddr) -> Option<F>,
+    report_exhausted: impl Fn(),
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -329,18 +297,14 @@ pub async fn accept<F>(
             Some(ended) = connections.join_next() => log_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((socket, from)) => {
-                    let Some(permit) = gate.admit(from.ip()) else { continue };
                     // Send small messages at once, because the peer waits for each of them.
                     let _best_effort = socket.set_nodelay(true);
-                    // Without the box, the task would have room for this large future twice.
-                    let serving = Box::pin(serve(socket, from));
-                    connections.spawn(async move {
-                        serving.await;
-                        drop(permit);
-                    });
+                    if let Some(serving) = admit(socket, from) {
+                        connections.spawn(serving);
+                    }
                 }
                 Err(error) if is_exhausted(&error) => {
-                    gate.count_overloaded("descriptors");
+                    report_exhausted();
                     sleep(EXHAUSTED_PAUSE).await;
                 }
                 // This error concerns only the connection that was being accepted, which is closed already.

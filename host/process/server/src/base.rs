@@ -9,20 +9,23 @@ use anyhow::Context as _;
 use config::{Config, Role, Storage};
 use net::files::is_unwritable;
 use net::keys::{self, KeyError, NodeKey};
-use net::listen::capacity::{peer_descriptors, rest_descriptors};
+use net::listen::Limits;
+use net::listen::capacity::{peer_descriptors, rest_descriptors, rest_limits};
 use net::listen::certificate::ServedCertificate;
 use net::listen::http::serve_https;
-use net::listen::{Gate, Limits};
+use net::listen::http_gate::HttpGate;
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible, run_until};
 use notify::Sink;
 use rest::admin_socket::{SocketError, bind_socket, check_length};
 use rest::bus::Events;
+use rest::capacity::Capacity;
 use rest::hook_test::{self, HookTest};
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
-use rest::{Context, Part};
+use rest::{App, Context, Part};
 use tokio::net::{TcpListener, TcpSocket};
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::Node;
@@ -55,6 +58,8 @@ pub struct Options {
     pub watches_config: bool,
     /// The admin token of a node without a data folder.
     pub admin_token: Option<String>,
+    /// The threads that serve the REST API, which [`run`](crate::run) starts. Without them, it uses the caller's.
+    pub request_runtime: Option<Handle>,
 }
 
 /// The parts that a node of every role needs to start.
@@ -174,15 +179,22 @@ impl Base {
         peer_descriptors(self.descriptors)
     }
 
-    pub(crate) fn start_rest_listener(&self, rest: TcpListener) {
-        let limits = Limits::HTTP.capped_to(self.descriptors / 8, 0);
+    /// Sockets and tasks belong to the runtime in which they are created.
+    fn on_request_runtime<T>(&self, create: impl FnOnce() -> T) -> T {
+        let _entered = self.options.request_runtime.as_ref().map(Handle::enter);
+        create()
+    }
+
+    pub(crate) fn start_rest_listener(&self, rest: TcpListener) -> anyhow::Result<()> {
+        let rest = self.on_request_runtime(|| TcpListener::from_std(rest.into_std()?));
+        let rest = rest.context("cannot start the REST listener")?;
         let proxies = self.config.trusted_proxies.clone().into();
-        let gate = Gate::behind(proxies, limits, self.metrics.connections_refused.clone());
+        let gate = HttpGate::new(proxies, rest_limits(self.descriptors), self.metrics.connections_refused.clone());
 
         let router = self.startup_router.tcp();
         let grpc = self.startup_router.grpc();
         let served = serve_https(rest, gate, self.access.certificate.clone(), router, grpc, self.tasks.draining());
-        self.tasks.spawn("REST", infallible(served));
+        self.on_request_runtime(|| self.tasks.spawn("REST", infallible(served)));
 
         // A super raises an alert instead.
         if let Some(certificate) = self.certificate()
@@ -190,6 +202,7 @@ impl Base {
         {
             self.tasks.spawn("the certificate", infallible(run_until(self.tasks.draining(), log_expiry(certificate))));
         }
+        Ok(())
     }
 
     /// Opens the REST routes, which completes the start. If the node has a data folder, this also creates its admin
@@ -198,9 +211,11 @@ impl Base {
         let folder = self.has_folder.then_some(&self.config.data_dir);
         self.access.load_token(&self.config)?;
         let admin = self.access.admin.clone();
-        let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
+        let capacity = Arc::new(Capacity::new(rest_limits(self.descriptors).connections));
+        let app = App { capacity, ..App::new(Arc::clone(context), admin) };
+        let routes = app.routers().allow_origins(&self.config.allowed_origins);
 
-        let socket = match folder.map(|folder| bind_socket(folder)).transpose() {
+        let socket = match folder.map(|folder| self.on_request_runtime(|| bind_socket(folder))).transpose() {
             // A follower needs no disk to answer pings.
             Err(SocketError::Io { path, source }) if self.config.role == Role::Follower => {
                 tracing::warn!(file = %path.display(), error = %source, "running without an admin socket; check the disk");
@@ -211,7 +226,7 @@ impl Base {
         if let Some(socket) = socket {
             let router = hook_test::add_route(routes.socket.clone(), self.options.hook_test.clone());
             let served = socket.serve(router, self.tasks.draining());
-            self.tasks.spawn("the admin socket", infallible(served));
+            self.on_request_runtime(|| self.tasks.spawn("the admin socket", infallible(served)));
         }
 
         self.startup_router.set_routes(routes);

@@ -82,7 +82,7 @@ impl Node {
         // If the start fails or is cancelled, everything that has begun is stopped.
         let kill_guard = tasks.killed().drop_guard();
 
-        base.start_rest_listener(rest);
+        base.start_rest_listener(rest)?;
         match start_role(base).await {
             Ok(node) => {
                 kill_guard.disarm();

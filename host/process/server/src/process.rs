@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use config::{self, Config};
 use futures_util::future::BoxFuture;
+use net::separate_runtime::SeparateRuntime;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -36,6 +37,9 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hang_up = signal(SignalKind::hangup())?;
     let mut config_watch = options.watches_config.then(|| ConfigWatch::new(&config));
+
+    let requests = SeparateRuntime::start("requests", None).context("cannot start the threads of the REST API")?;
+    let options = Options { request_runtime: Some(requests.handle().clone()), ..options };
 
     let running = watch::Sender::new(None);
     let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::feed_watchdog(running.subscribe())));

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::FutureExt as _;
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use kernel::{Digest, LogIndex};
+use rest::capacity::blocking;
 use store::{Records, StoreError};
 use tokio::sync::{broadcast, watch};
 use wire::records::{RecordWithProof, record_with_shared_proofs};
@@ -199,7 +200,7 @@ impl SealedReader {
             };
 
             let store = Arc::clone(&self.store);
-            let page = tokio::task::spawn_blocking(move || store.after(position, PAGE_BYTES, PAGE_BATCHES));
+            let page = blocking(move || store.after(position, PAGE_BYTES, PAGE_BATCHES));
             let page = page.await.map_err(|_| ReadError::Panicked)??;
             match page.last() {
                 Some(last) => {

@@ -3,14 +3,14 @@
 use crate::App;
 use crate::access::{OperatorAuth, Right, guard};
 use crate::input::ReadLevel;
+use crate::requester;
 use api::problem::Problem;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{MatchedPath, State};
 use axum::middleware::{Next, from_fn_with_state};
-use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use net::listen::http::ConnectionCloser;
+use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
 use wire::pb;
@@ -36,11 +36,15 @@ pub fn router(app: &App) -> Router {
     Router::new().route_service(PATH, service).fallback(unknown_service).layer(middleware)
 }
 
-/// Counts requests, and limits the time until the response starts, because a client may send its request slowly.
+/// Counts and limits requests. It also limits the time until the response starts, because a client may send its request slowly.
 async fn track_request(State(app): State<App>, request: http::Request<Body>, next: Next) -> http::Response<Body> {
     let route = request.extensions().get::<MatchedPath>().map_or("none", |_| ROUTE);
-    let timed_out = || Status::deadline_exceeded("the request did not arrive in time").into_http();
-    let response = timeout(app.response_timeout, next.run(request)).await.unwrap_or_else(|_| timed_out());
+    let serving = requester::serve(&app, request, false, |request| next.run(request).map(Ok));
+    let response = match timeout(app.response_timeout, serving).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(busy)) => status(&busy).into_http(),
+        Err(_) => Status::deadline_exceeded("the request did not arrive in time").into_http(),
+    };
     app.context().metrics.count_request("POST", route, response.status().as_u16());
     response
 }
@@ -109,9 +113,7 @@ impl WatchService {
         let author = Some(author.as_str()).filter(|text| !text.is_empty());
         let params = WatchParams::parse(after, author, !no_follow).map_err(|problem| status(&problem))?;
 
-        let closer = request.extensions().get::<ConnectionCloser>().cloned();
-        let disconnect = Box::new(move || closer.iter().for_each(ConnectionCloser::close));
-        let stream = open_stream(&self.app, params, disconnect).map_err(|problem| status(&problem))?;
+        let stream = open_stream(&self.app, params).map_err(|problem| status(&problem))?;
 
         let ends_at = stream.ends_at.and_then(|end| end.to_string().parse().ok());
         let mut response = Response::new(match operator {

@@ -13,11 +13,13 @@ use axum::response::Response;
 use futures_util::stream::{self, StreamExt as _};
 use kernel::supers::backup::RecordBackup;
 use kernel::{Command, Feature, LogIndex};
+use net::share::Share;
 use rest::capacity::blocking;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
+use rest::requester::Requester;
 use rest::store_failed;
 use store::SpoolStream;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -34,12 +36,11 @@ const REPORT_INTERVAL_MS: u64 = 60_000;
 /// `pingward cluster restore` creates a cluster from it. The last 32 bytes are the SHA-256 of the bytes before them.
 #[utoipa::path(get, path = "/v1/cluster/backup", tag = "cluster", params(ReadQuery),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 503, description = "busy: another backup is being read")))]
+        (status = 503, description = "busy: other backups are being read")))]
 pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<ReadQuery>) -> Result<Response, Problem> {
     let part = &*app.part;
-    let backups = app.capacity.backups.clone();
-    let busy = |_| Problem::new(Code::Busy, "another backup is being read");
-    let permit = backups.try_acquire_owned().map_err(busy)?;
+    let share = Requester::current().take(&app.capacity.backups, 1);
+    let share = share.ok_or_else(|| Problem::new(Code::Busy, "other backups are being read"))?;
 
     let freshness = app.await_freshness(query.level()).await?;
     // Other excluded supers have an old state, which is worth saving. A wrong one must not become a cluster.
@@ -56,7 +57,7 @@ pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<Read
     });
     let (applied, backup) = snapshot.await??;
 
-    let mut response = Response::new(body(backup, permit));
+    let mut response = Response::new(body(backup, share));
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     freshness.set_header(applied, &mut response);
@@ -91,10 +92,10 @@ pub async fn report(
 }
 
 /// The backup is packed while it is sent, so its length is unknown. An incomplete body therefore ends with an error.
-fn body(backup: SpoolStream, permit: OwnedSemaphorePermit) -> Body {
+fn body(backup: SpoolStream, share: Share) -> Body {
     let (sender, chunks) = mpsc::channel(1);
-    // Unlike the body, a task also runs while the client reads nothing, and so can free the permit and the snapshot.
-    let sending = tokio::spawn(send(backup, sender, permit));
+    // Unlike the body, a task also runs while the client reads nothing, and so can free the share and the snapshot.
+    let sending = tokio::spawn(send(backup, sender, share));
 
     let failure = stream::once(sending).filter_map(|ended| async move {
         let error = ended.unwrap_or_else(|panic| Err(io::Error::other(panic))).err()?;
@@ -104,7 +105,7 @@ fn body(backup: SpoolStream, permit: OwnedSemaphorePermit) -> Body {
 }
 
 /// Sends the bytes as fast as the client accepts them.
-async fn send(mut backup: SpoolStream, sender: mpsc::Sender<Bytes>, _permit: OwnedSemaphorePermit) -> io::Result<()> {
+async fn send(mut backup: SpoolStream, sender: mpsc::Sender<Bytes>, _share: Share) -> io::Result<()> {
     loop {
         let read = blocking(move || backup.next_piece()).await.map_err(|_| io::Error::other("the node is stopping"))?;
         let next = read.inspect_err(|error| tracing::error!(%error, "cannot pack the backup"))?;
@@ -120,10 +121,8 @@ async fn send(mut backup: SpoolStream, sender: mpsc::Sender<Bytes>, _permit: Own
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
+    use net::share::{Client, Shared};
     use store::SpoolLocation;
-    use tokio::sync::Semaphore;
 
     use super::*;
 
@@ -131,8 +130,10 @@ mod tests {
     async fn a_client_that_stops_reading_frees_the_capacity_and_gets_an_error() {
         let spool = SpoolLocation::memory().create().unwrap();
         spool.append(&vec![7; 1 << 20]).unwrap();
-        let capacity = Arc::new(Semaphore::new(1));
-        let download = async || body(spool.clone().into_stream(), Arc::clone(&capacity).acquire_owned().await.unwrap());
+        let capacity = Shared::new("backups", 1);
+        let download = async || {
+            body(spool.clone().into_stream(), capacity.wait(Client::default(), 2 * READ_TIMEOUT).await.unwrap())
+        };
 
         let unread = download().await;
         let next = download().await;

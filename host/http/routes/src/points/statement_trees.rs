@@ -6,14 +6,11 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use kernel::RoundId;
 use kernel::points::statement::{SignedStatement, StatementLink, StatementTree};
+use parking_lot::Mutex;
 use rest::store_failed;
 use store::Store;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until};
 
-/// The pause after a rebuild, as a multiple of its duration. Anybody may request statements, and must not be able to
-/// occupy a core with that.
-const PAUSE_FACTOR: u32 = 3;
+use crate::App;
 
 /// A sealed statement with its tree.
 pub type SealedTree = Arc<(SignedStatement, StatementTree)>;
@@ -21,15 +18,18 @@ pub type SealedTree = Arc<(SignedStatement, StatementTree)>;
 /// The trees in memory.
 #[derive(Default)]
 pub struct StatementTrees {
-    latest: Arc<Mutex<CachedTree>>,
-    earlier: Arc<Mutex<CachedTree>>,
+    latest: CachedTree,
+    earlier: CachedTree,
 }
 
-#[derive(Default)]
-struct CachedTree {
-    /// The requested round, and the statement for it.
-    tree: Option<(RoundId, SealedTree)>,
-    paused_until: Option<Instant>,
+/// The requested round, and the statement for it.
+#[derive(Clone, Default)]
+struct CachedTree(Arc<Mutex<Option<(RoundId, SealedTree)>>>);
+
+impl CachedTree {
+    fn get(&self, round: RoundId) -> Option<SealedTree> {
+        self.0.lock().as_ref().filter(|(requested, _)| *requested == round).map(|(_, tree)| Arc::clone(tree))
+    }
 }
 
 impl StatementTrees {
@@ -37,26 +37,21 @@ impl StatementTrees {
     ///
     /// # Errors
     /// `no_statement` if history does not have it; `statement_mismatch` if this super derives another root.
-    pub async fn get(&self, store: Arc<Store>, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
+    pub async fn get(&self, app: &App, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
         let round = round.min(latest.round);
-        let mut cached =
-            Arc::clone(if round == latest.round { &self.latest } else { &self.earlier }).lock_owned().await;
-        if let Some((_, tree)) = cached.tree.as_ref().filter(|(requested, _)| *requested == round) {
-            return Ok(Arc::clone(tree));
+        let cached = if round == latest.round { &self.latest } else { &self.earlier }.clone();
+        if let Some(tree) = cached.get(round) {
+            return Ok(tree);
         }
 
-        if let Some(until) = cached.paused_until {
-            sleep_until(until).await;
-        }
-
-        // The thread owns the lock, so the result is stored even if the client has disconnected.
-        let rebuilt = tokio::task::spawn_blocking(move || {
-            let began = Instant::now();
-            let tree = rebuild(&store, latest, round);
-            cached.paused_until = Some(Instant::now() + began.elapsed() * PAUSE_FACTOR);
-            tree.inspect(|tree| cached.tree = Some((round, Arc::clone(tree))))
-        });
-        rebuilt.await.map_err(|_| Problem::of(Code::Internal))?
+        // The thread stores the result, even if the client has disconnected.
+        let store = Arc::clone(&app.part.store);
+        let work = move || match cached.get(round) {
+            // Another request has rebuilt it while this one waited.
+            Some(tree) => Ok(tree),
+            None => rebuild(&store, latest, round).inspect(|tree| *cached.0.lock() = Some((round, Arc::clone(tree)))),
+        };
+        app.capacity.replays.run(app.capacity_timeout(), work).await?
     }
 }
 

@@ -1,7 +1,5 @@
 //! Statements: balances and standings that a quorum of the validators has derived and signed.
 
-use std::sync::Arc;
-
 use api::problem::{Code, Problem};
 use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
 use axum::extract::State;
@@ -82,11 +80,8 @@ pub async fn node_statement(
     let latest = app.read(freshness, |state| state.meta.statement.ok_or_else(|| none_sealed(state)));
     let ReadResponse { applied, body: latest, .. } = latest.await?.transpose()?;
 
-    let store = Arc::clone(&app.part.store);
     let round = query.round.map_or(latest.round, RoundId);
-    let sealed = app.caches.statement_trees.get(store, latest, round);
-    let busy = |_| Problem::new(Code::Busy, "this super is rebuilding a statement from its history");
-    let sealed = tokio::time::timeout(app.response_timeout / 2, sealed).await.map_err(busy)??;
+    let sealed = app.caches.statement_trees.get(&app, latest, round).await?;
 
     let (signed, tree) = &*sealed;
     let proof = tree.proof(&node).ok_or_else(|| {

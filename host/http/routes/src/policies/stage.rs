@@ -230,7 +230,7 @@ async fn preview(
         let run = shadow::dry_run(&group, &store, &policies, slot, &admitted, &config, at)?;
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
     };
-    let differences = app.capacity.dry_runs.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
+    let differences = app.capacity.replays.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
     Ok(DryRunView { differences, ..view })
 }
 

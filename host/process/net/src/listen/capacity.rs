@@ -1,6 +1,7 @@
 //! Divides the open files of a super among its followers, its other peers, its API and its own files.
 
-use super::{Limits, OWN_DESCRIPTORS};
+use super::http_gate::HttpLimits;
+use super::{Limits, MIN_CONNECTIONS, OWN_DESCRIPTORS};
 
 /// Connections that followers' streams leave free: for supers, validators, bootstrap nodes, records and handshakes. A
 /// full super also needs them to tell a follower that it must go to another super.
@@ -26,12 +27,17 @@ impl Capacity {
 
 /// A limit of open files that suffices for a super with this many followers.
 pub const fn descriptors_for(followers: u64) -> u64 {
-    followers.saturating_add(OWN_DESCRIPTORS + (OTHER_CONNECTIONS + Limits::HTTP.connections) as u64)
+    followers.saturating_add(OWN_DESCRIPTORS + (OTHER_CONNECTIONS + HttpLimits::REST.connections) as u64)
 }
 
 /// The part of the open files that is reserved for clients of the API.
 pub fn rest_descriptors(descriptors: u64) -> usize {
-    Limits::HTTP.connections.min(usize::try_from(descriptors / 8).unwrap_or(usize::MAX))
+    HttpLimits::REST.connections.min(usize::try_from(descriptors / 8).unwrap_or(usize::MAX))
+}
+
+/// The limits of the REST listener in a process that may open `descriptors` files.
+pub fn rest_limits(descriptors: u64) -> HttpLimits {
+    HttpLimits { connections: rest_descriptors(descriptors).max(MIN_CONNECTIONS), ..HttpLimits::REST }
 }
 
 /// The part of the open files that remains for connections with nodes and their services.

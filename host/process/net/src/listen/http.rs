@@ -8,7 +8,7 @@
 use std::convert::Infallible;
 use std::future::Future as _;
 use std::io::{self, Cursor};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -16,19 +16,18 @@ use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use axum::Router;
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Request, Version};
-use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Sleep, sleep, timeout};
 use tokio_util::either::Either;
@@ -37,8 +36,9 @@ use tower::ServiceExt as _;
 
 use super::certificate::ServedCertificate;
 use super::half_close::{CurrentRequest, HalfClosable, with_guard};
+use super::http_gate::{HttpGate, HttpLimits};
 use super::proxy::ForwardedRequest;
-use super::{CLOSE_WITHIN, Gate, Limits, Permit, TooManyRequests, accept, https};
+use super::{CLOSE_WITHIN, accept_all, https};
 
 /// Maximum number of headers in an HTTP request.
 const HEADERS: usize = 64;
@@ -81,67 +81,29 @@ pub fn http2_bounded(calls: u32) -> http2::Builder<TokioExecutor> {
 #[derive(Clone, Debug)]
 pub struct Peer {
     address: SocketAddr,
-    gate: Arc<Gate>,
+    gate: Arc<HttpGate>,
+    must_close: CancellationToken,
 }
 
 impl Peer {
-    /// Adds the client's address to a request, as [`ConnectInfo`]. For a client behind a trusted proxy, this also adds
-    /// a [`ForwardedRequest`] and returns a permit, because the gate counts only the connections of the proxy. REST
-    /// requests over HTTP/2 need a permit too, because a connection can have several of them in progress.
-    fn identify_client(&self, request: &mut Request<Body>) -> Result<Option<Permit>, Problem> {
-        if !self.is_trusted_proxy() {
-            request.extensions_mut().insert(ConnectInfo(self.address));
-            let needs_permit = request.version() == Version::HTTP_2 && !is_grpc(request);
-            return if needs_permit { self.admit_request(self.address.ip()).map(Some) } else { Ok(None) };
+    /// Adds what the listener knows of the client to a request: its address as [`ConnectInfo`], a [`ConnectionCloser`],
+    /// and behind a trusted proxy a [`ForwardedRequest`].
+    fn identify_client(&self, request: &mut Request<Body>) {
+        let is_proxy = self.gate.proxies.contains(self.address.ip());
+        let mut client = self.address;
+        if is_proxy {
+            // Proxies do not report the port of their client.
+            client = SocketAddr::new(self.gate.proxies.client(self.address.ip(), request.headers()), 0);
+            let forwarded = ForwardedRequest::of(request.headers());
+            request.extensions_mut().insert(forwarded);
         }
+        request.extensions_mut().insert(ConnectInfo(client));
 
-        let client = self.gate.proxies.client(self.address.ip(), request.headers());
-        let permit = self.admit_request(client)?;
-
-        let forwarded = ForwardedRequest::of(request.headers());
-        let extensions = request.extensions_mut();
-        extensions.insert(forwarded);
-        // Proxies do not report the port of their client.
-        extensions.insert(ConnectInfo(SocketAddr::new(client, 0)));
-        Ok(Some(permit))
-    }
-
-    fn is_trusted_proxy(&self) -> bool {
-        self.gate.proxies.contains(self.address.ip())
-    }
-
-    fn admit_request(&self, client: IpAddr) -> Result<Permit, Problem> {
-        let Limits { connections, per_address, .. } = self.gate.limits();
-        self.gate.admit_request(client).map_err(|limit| match limit {
-            TooManyRequests::OfAllClients => {
-                Problem::new(Code::Busy, format!("this node has {connections} requests in progress"))
-            }
-            TooManyRequests::OfThisAddress => {
-                let detail = format!("{client} has {per_address} connections and requests in progress");
-                Problem::new(Code::Busy, detail).hint(
-                    "close event streams that are not needed; if this is the address of another proxy, add it to \
-                     rest.trusted_proxies in the node's config",
-                )
-            }
-        })
-    }
-}
-
-/// Keeps a permit until the body is sent. HTTP/2 takes the bytes of a body long before a slow client has read them.
-fn with_permit(body: Body, permit: Permit) -> Body {
-    struct Unsent {
-        bytes: Bytes,
-        _permit: Arc<Permit>,
-    }
-    impl AsRef<[u8]> for Unsent {
-        fn as_ref(&self) -> &[u8] {
-            &self.bytes
+        let has_other_clients = is_proxy && request.version() == Version::HTTP_2;
+        if !has_other_clients {
+            request.extensions_mut().insert(ConnectionCloser(self.must_close.clone()));
         }
     }
-    let permit = Arc::new(permit);
-    Body::new(body.map_frame(move |frame| {
-        frame.map_data(|bytes| Bytes::from_owner(Unsent { bytes, _permit: Arc::clone(&permit) }))
-    }))
 }
 
 /// Serves one request. `peer` is `None` on a socket without addresses.
@@ -152,24 +114,17 @@ async fn respond(peer: Option<&Peer>, router: Router, mut request: Request<Body>
         return Problem::of(Code::BadHost).into_response();
     }
 
-    let permit = match peer.map(|peer| peer.identify_client(&mut request)) {
-        Some(Ok(permit)) => permit,
-        Some(Err(busy)) => return busy.into_response(),
-        None => None,
-    };
-
-    let response = router.oneshot(request).await.into_response();
-    match permit {
-        Some(permit) => response.map(|body| with_permit(body, permit)),
-        None => response,
+    if let Some(peer) = peer {
+        peer.identify_client(&mut request);
     }
+    router.oneshot(request).await.into_response()
 }
 
 /// Serves HTTP on a listener until `stop`: `router` to all clients, and `grpc` to gRPC clients. Handlers get the
 /// client's address as [`ConnectInfo`].
 pub fn serve_http(
     listener: TcpListener,
-    gate: Arc<Gate>,
+    gate: Arc<HttpGate>,
     router: Router,
     grpc: Router,
     stop: CancellationToken,
@@ -180,50 +135,63 @@ pub fn serve_http(
 /// Like [`serve_http`], but only over TLS if there is a certificate.
 pub fn serve_https(
     listener: TcpListener,
-    gate: Arc<Gate>,
+    gate: Arc<HttpGate>,
     certificate: Option<ServedCertificate>,
     router: Router,
     grpc: Router,
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let shared_gate = Arc::clone(&gate);
-        let stopping = stop.clone();
-        accept(listener, gate, stop, move |socket, from| {
-            let gate = Arc::clone(&shared_gate);
-            let router = router.clone();
-            let grpc = grpc.clone();
-            let stop = stopping.clone();
-            let certificate = certificate.clone();
-            async move {
-                let limits = gate.limits_for(from.ip());
-                let mut socket = match &certificate {
-                    Some(certificate) => match Box::pin(https::handshake(socket, certificate, &limits, &stop)).await {
-                        Some(encrypted) => Either::Left(Box::new(encrypted)),
-                        None => return gate.count_rejected(),
-                    },
-                    None => Either::Right(socket),
-                };
+    let shared_gate = Arc::clone(&gate);
+    let stopping = stop.clone();
+    let admit = move |socket, address: SocketAddr| {
+        let gate = Arc::clone(&shared_gate);
+        let must_close = CancellationToken::new();
+        let share = gate.admit(address.ip(), &must_close)?;
 
-                let mut first_bytes = [0; HTTP2_PREFACE.len()];
-                if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_)))
-                {
-                    gate.count_rejected();
-                    return;
-                }
-
-                let (reads, writes) = tokio::io::split(socket);
-                let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
-                let peer = Peer { address: from, gate };
-                if first_bytes == *HTTP2_PREFACE {
-                    serve_http2_connection(io, peer, router, grpc, stop).await;
-                } else {
-                    serve_http_connection(io, Some(peer), router, &limits, stop).await;
-                }
+        let peer = Peer { address, gate: Arc::clone(&gate), must_close: must_close.clone() };
+        let serving = serve_socket(socket, peer, certificate.clone(), router.clone(), grpc.clone(), stopping.clone());
+        // Without the box, the task would have room for this large future twice.
+        let serving = Box::pin(serving);
+        Some(async move {
+            if must_close.run_until_cancelled(serving).await.is_none() {
+                gate.count_rejected();
             }
+            drop(share);
         })
-        .await;
-    })
+    };
+    Box::pin(accept_all(listener, stop, admit, move || gate.count_exhausted()))
+}
+
+/// Serves one connection. Its first bytes tell the version of HTTP.
+async fn serve_socket(
+    socket: TcpStream,
+    peer: Peer,
+    certificate: Option<ServedCertificate>,
+    router: Router,
+    grpc: Router,
+    stop: CancellationToken,
+) {
+    let limits = peer.gate.limits_for(peer.address.ip());
+    let mut socket = match &certificate {
+        Some(certificate) => match Box::pin(https::handshake(socket, certificate, &limits, &stop)).await {
+            Some(encrypted) => Either::Left(Box::new(encrypted)),
+            None => return peer.gate.count_rejected(),
+        },
+        None => Either::Right(socket),
+    };
+
+    let mut first_bytes = [0; HTTP2_PREFACE.len()];
+    if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_))) {
+        return peer.gate.count_rejected();
+    }
+
+    let (reads, writes) = tokio::io::split(socket);
+    let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
+    if first_bytes == *HTTP2_PREFACE {
+        serve_http2_connection(io, peer, router, grpc, stop).await;
+    } else {
+        serve_http_connection(io, Some(peer), router, &limits, stop).await;
+    }
 }
 
 /// Whether this is a gRPC call. All other requests are for the REST routes.
@@ -241,14 +209,8 @@ where
     let limits = gate.limits_for(peer.address.ip());
     let (calls, calls_in_progress) = watch::channel(0);
     let calls_after_shutdown = calls_in_progress.clone();
-    let must_close = CancellationToken::new();
-    let closer = ConnectionCloser(must_close.clone());
 
-    let service = service_fn(move |mut request: Request<Incoming>| {
-        // The connection of a proxy also has the requests of other clients, so one client must not close it.
-        if !peer.is_trusted_proxy() {
-            request.extensions_mut().insert(closer.clone());
-        }
+    let service = service_fn(move |request: Request<Incoming>| {
         let router = if is_grpc(&request) { grpc.clone() } else { router.clone() };
         let call = CallGuard::start(&calls);
         let peer = peer.clone();
@@ -267,10 +229,6 @@ where
             if let Err(error) = ended {
                 tracing::trace!(%error, "an HTTP/2 connection ended");
             }
-            return;
-        }
-        () = must_close.cancelled() => {
-            gate.count_rejected();
             return;
         }
         () = stop.cancelled() => false,
@@ -296,22 +254,14 @@ where
     };
     tokio::select! {
         _ = connection => {}
-        () = must_close.cancelled() => gate.count_rejected(),
         () = deadline => {}
     }
 }
 
-/// Closes the HTTP/2 connection of a request. Handlers use it if the client does not read: the unread data stays in the
-/// connection, and ending the answer would not remove it. Requests of a trusted proxy have none.
+/// Cancelling this token closes the connection of a request at once. That frees the data which the client has not read;
+/// ending the answer would not. A request has none if a proxy's connection also carries the requests of other clients.
 #[derive(Clone, Debug)]
-pub struct ConnectionCloser(CancellationToken);
-
-impl ConnectionCloser {
-    /// Closes the connection at once, with all calls in progress.
-    pub fn close(&self) {
-        self.0.cancel();
-    }
-}
+pub struct ConnectionCloser(pub CancellationToken);
 
 /// Counts a call in progress until it is dropped.
 struct CallGuard(watch::Sender<usize>);
@@ -347,7 +297,7 @@ pub async fn serve_http_connection<I>(
     io: I,
     peer: Option<Peer>,
     router: Router,
-    limits: &Limits,
+    limits: &HttpLimits,
     stop: CancellationToken,
 ) where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -448,40 +398,5 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<I> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use prometheus_client::metrics::counter::Counter;
-
-    use super::*;
-
-    #[test]
-    fn requests_over_http2_count_towards_the_limit_of_their_address() {
-        let gate = Gate::new(Limits { per_address: 2, ..Limits::HTTP }, Counter::default());
-        let identify = |from: &str, version, kind: &'static str| {
-            let peer = Peer { address: SocketAddr::new(from.parse().unwrap(), 4711), gate: Arc::clone(&gate) };
-            let request = Request::builder().version(version).header(CONTENT_TYPE, kind);
-            peer.identify_client(&mut request.body(Body::empty()).unwrap())
-        };
-
-        let json = "application/json";
-        let mut permits = Vec::new();
-        for _ in 0..2 {
-            permits.extend(identify("192.0.2.1", Version::HTTP_2, json).unwrap());
-        }
-        assert_eq!(permits.len(), 2);
-        assert_eq!(identify("192.0.2.1", Version::HTTP_2, json).unwrap_err().code, Code::Busy);
-        assert!(identify("192.0.2.1", Version::HTTP_11, json).unwrap().is_none(), "its connection counts");
-        assert!(identify("192.0.2.1", Version::HTTP_2, "application/grpc").unwrap().is_none());
-
-        for other in ["192.0.2.2", "127.0.0.1", "127.0.0.1", "127.0.0.1"] {
-            permits.extend(identify(other, Version::HTTP_2, json).unwrap());
-        }
-        assert_eq!(permits.len(), 6, "other addresses have their own limit, and loopback has none");
-
-        permits.clear();
-        assert!(identify("192.0.2.1", Version::HTTP_2, json).unwrap().is_some());
     }
 }

@@ -8,9 +8,9 @@ use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use super::Limits;
 use super::certificate::ServedCertificate;
 use super::http::{WriteTimeout, serve_http_connection};
+use super::http_gate::HttpLimits;
 
 /// The first byte of a TLS handshake. No HTTP request starts with it.
 const HANDSHAKE: u8 = 0x16;
@@ -20,13 +20,10 @@ const USE_HTTPS: &str = "This port expects HTTPS: write https:// instead of http
 pub(super) type Encrypted = TlsStream<WriteTimeout<TcpStream>>;
 
 /// Completes the handshake; `None` if it fails or takes too long. A request without TLS is answered with a hint.
-///
-/// This takes no handshake slot of the gate. One address may open as many connections as there are slots, and could
-/// block all other clients by leaving its handshakes unfinished.
 pub(super) async fn handshake(
     socket: TcpStream,
     certificate: &ServedCertificate,
-    limits: &Limits,
+    limits: &HttpLimits,
     stop: &CancellationToken,
 ) -> Option<Encrypted> {
     let mut first = [0];

@@ -13,31 +13,33 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::http::serve_http;
+use super::http_gate::{HttpGate, HttpLimits};
+use super::proxy::TrustedProxies;
 use super::*;
 
-const SHORT: Limits = Limits { first_bytes_timeout: Duration::from_millis(100), ..Limits::HTTP };
+const SHORT: HttpLimits = HttpLimits { first_bytes_timeout: Duration::from_millis(100), ..HttpLimits::REST };
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: a\r\n\r\n";
 
 struct Server {
     address: SocketAddr,
-    gate: Arc<Gate>,
+    gate: Arc<HttpGate>,
     rejected: Counter,
     stop: CancellationToken,
     serving: JoinHandle<()>,
 }
 
-async fn serve(limits: Limits, router: Router) -> Server {
+async fn serve(limits: HttpLimits, router: Router) -> Server {
     serve_behind(TrustedProxies::default(), limits, router.clone(), router).await
 }
 
 /// A server that trusts these proxies, and has other routes for gRPC.
-async fn serve_behind(proxies: TrustedProxies, limits: Limits, router: Router, grpc: Router) -> Server {
+async fn serve_behind(proxies: TrustedProxies, limits: HttpLimits, router: Router, grpc: Router) -> Server {
     steady_time::start();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let rejected = Counter::default();
     let stop = CancellationToken::new();
-    let gate = Gate::behind(proxies, limits, rejected.clone());
+    let gate = HttpGate::new(proxies, limits, rejected.clone());
     let serving = tokio::spawn(serve_http(listener, Arc::clone(&gate), router, grpc, stop.clone()));
     Server { address, gate, rejected, stop, serving }
 }
@@ -118,7 +120,7 @@ async fn an_http2_connection_stays_open_during_a_call() {
         async move { axum::body::Body::from_stream(tokio_stream::wrappers::ReceiverStream::new(pieces)) }
     });
 
-    let limits = Limits { first_bytes_timeout: Duration::from_millis(500), ..Limits::HTTP };
+    let limits = HttpLimits { first_bytes_timeout: Duration::from_millis(500), ..HttpLimits::REST };
     let server = serve(limits, Router::new().route("/", answer)).await;
     let (mut client, connection) = http2(&server).await;
     let mut answer = in_time(client.send_request(no_body())).await.unwrap().into_body();
@@ -139,15 +141,16 @@ async fn an_http2_connection_stays_open_during_a_call() {
 }
 
 #[tokio::test]
-async fn an_http2_connection_can_be_closed_during_a_call() {
+async fn a_connection_can_be_closed_during_a_request() {
     let answer = get(async |axum::Extension(closer): axum::Extension<http::ConnectionCloser>| {
-        closer.close();
+        closer.0.cancel();
         std::future::pending::<()>().await;
     });
-    let server = serve(Limits::HTTP, Router::new().route("/", answer)).await;
+    let server = serve(HttpLimits::REST, Router::new().route("/", answer)).await;
     let (mut client, _connection) = http2(&server).await;
     assert!(in_time(client.send_request(no_body())).await.is_err());
-    assert_eq!((server.gate.open_connections(), server.rejected.get()), (0, 1));
+    assert_eq!(ask(&server, "GET / HTTP/1.0\r\n\r\n").await, "");
+    assert_eq!((server.gate.open_connections(), server.rejected.get()), (0, 2));
 }
 
 #[tokio::test]
@@ -159,7 +162,7 @@ async fn a_client_cannot_close_the_connection_of_a_trusted_proxy() {
     let trusted = TrustedProxies::from(vec!["127.0.0.0/8".parse().unwrap()]);
 
     for (proxies, expected) in [(TrustedProxies::default(), "true"), (trusted, "false")] {
-        let server = serve_behind(proxies, Limits::HTTP, router.clone(), Router::new()).await;
+        let server = serve_behind(proxies, HttpLimits::REST, router.clone(), Router::new()).await;
         let (mut client, _connection) = http2(&server).await;
         let answer = in_time(client.send_request(no_body())).await.unwrap();
         assert_eq!(in_time(answer.into_body().collect()).await.unwrap().to_bytes(), expected);
@@ -169,7 +172,7 @@ async fn a_client_cannot_close_the_connection_of_a_trusted_proxy() {
 #[tokio::test]
 async fn http2_serves_the_same_routes_and_only_grpc_calls_have_their_own() {
     let grpc = Router::new().fallback(async || "grpc");
-    let server = serve_behind(TrustedProxies::default(), Limits::HTTP, hello(), grpc).await;
+    let server = serve_behind(TrustedProxies::default(), HttpLimits::REST, hello(), grpc).await;
     let (mut client, _connection) = http2(&server).await;
 
     let metadata = "m".repeat(8 << 10);
@@ -199,7 +202,7 @@ async fn a_client_that_closes_its_direction_after_the_request_gets_its_answer() 
         }
     };
 
-    let server = serve(Limits::HTTP, hello().route("/slow", axum::routing::any(answer))).await;
+    let server = serve(HttpLimits::REST, hello().route("/slow", axum::routing::any(answer))).await;
     for request in [
         "GET /slow HTTP/1.1\r\nhost: a\r\n\r\n",
         "POST /slow HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\nbody",
@@ -226,7 +229,7 @@ async fn an_event_stream_ends_when_its_client_disconnects() {
         let silence = tokio_stream::pending::<Result<bytes::Bytes, std::convert::Infallible>>();
         ([("content-type", "text/event-stream")], axum::body::Body::from_stream(silence))
     };
-    let server = serve(Limits::HTTP, Router::new().route("/", get(stream))).await;
+    let server = serve(HttpLimits::REST, Router::new().route("/", get(stream))).await;
 
     let mut socket = TcpStream::connect(server.address).await.unwrap();
     socket.write_all(REQUEST).await.unwrap();
@@ -247,7 +250,7 @@ async fn an_event_stream_ends_when_its_client_disconnects() {
 
 #[tokio::test]
 async fn a_request_with_two_host_headers_is_refused() {
-    let server = serve(Limits::HTTP, hello()).await;
+    let server = serve(HttpLimits::REST, hello()).await;
     for (request, status) in [
         ("GET / HTTP/1.1\r\nconnection: close\r\n\r\n", "HTTP/1.1 200"),
         ("GET / HTTP/1.1\r\nhost: a\r\nhost: b\r\nconnection: close\r\n\r\n", "HTTP/1.1 400"),
@@ -267,58 +270,12 @@ fn forwarded(path: &str, client: &str) -> String {
 #[tokio::test]
 async fn only_trusted_proxies_name_their_clients() {
     let request = forwarded("/", "203.0.113.7");
-    let server = serve(Limits::HTTP, hello()).await;
+    let server = serve(HttpLimits::REST, hello()).await;
     assert!(ask(&server, &request).await.ends_with("\r\n127.0.0.1"));
     let proxies = TrustedProxies::from(vec!["127.0.0.0/8".parse().unwrap()]);
-    let server = serve_behind(proxies, Limits::HTTP, hello(), Router::new()).await;
+    let server = serve_behind(proxies, HttpLimits::REST, hello(), Router::new()).await;
     assert!(ask(&server, &request).await.ends_with("\r\n203.0.113.7"));
     assert!(ask(&server, "GET / HTTP/1.0\r\n\r\n").await.ends_with("\r\n127.0.0.1"), "no header");
-}
-
-#[tokio::test]
-async fn clients_behind_a_trusted_proxy_have_their_own_limits() {
-    let proxies = TrustedProxies::from(vec!["127.0.0.1/32".parse().unwrap()]);
-    let limits = Limits { per_address: 1, ..Limits::HTTP };
-    let server = serve_behind(proxies, limits, hello().route("/endless", get(endless)), Router::new()).await;
-
-    let mut busy = TcpStream::connect(server.address).await.unwrap();
-    busy.write_all(forwarded("/endless", "203.0.113.7").as_bytes()).await.unwrap();
-    in_time(busy.read(&mut [0])).await.unwrap();
-
-    let refused = ask(&server, &forwarded("/", "203.0.113.7")).await;
-    assert!(
-        refused.starts_with("HTTP/1.1 503") && refused.contains("203.0.113.7 has 1 connections and requests"),
-        "{refused}"
-    );
-    assert!(ask(&server, &forwarded("/", "203.0.113.8")).await.starts_with("HTTP/1.1 200"));
-
-    drop(busy);
-    in_time(async { while !ask(&server, &forwarded("/", "203.0.113.7")).await.starts_with("HTTP/1.1 200") {} }).await;
-}
-
-#[tokio::test]
-async fn unread_http2_responses_of_all_clients_have_one_limit() {
-    let router = Router::new().route("/", get(async || "an answer"));
-    let server =
-        serve(Limits { connections: 2, first_bytes_timeout: Duration::from_secs(60), ..Limits::HTTP }, router).await;
-
-    let socket = TokioIo::new(TcpStream::connect(server.address).await.unwrap());
-    // With this window, the server takes a body, but can send only its first byte.
-    let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
-    let (mut client, connection) = builder.initial_stream_window_size(1).handshake(socket).await.unwrap();
-    tokio::spawn(connection);
-
-    let mut ask = async || in_time(client.send_request(no_body())).await.unwrap();
-    let first = ask().await;
-    let second = ask().await;
-    let third = ask().await;
-    assert_eq!([&first, &second, &third].map(|answer| answer.status().as_u16()), [200, 200, 503]);
-    assert_eq!(first.headers()["content-length"], "9");
-
-    let problem = in_time(third.collect()).await.unwrap().to_bytes();
-    assert!(String::from_utf8_lossy(&problem).contains("this node has 2 requests in progress"), "{problem:?}");
-    assert_eq!(in_time(first.collect()).await.unwrap().to_bytes(), "an answer");
-    assert_eq!(ask().await.status(), 200);
 }
 
 /// An answer without an end.
@@ -329,7 +286,7 @@ async fn endless() -> axum::body::Body {
 
 #[tokio::test]
 async fn a_client_that_does_not_read_is_disconnected() {
-    let limits = Limits { write_timeout: Duration::from_millis(500), ..Limits::HTTP };
+    let limits = HttpLimits { write_timeout: Duration::from_millis(500), ..HttpLimits::REST };
     let server = serve(limits, Router::new().route("/", get(endless))).await;
     let mut reader = TcpStream::connect(server.address).await.unwrap();
     reader.write_all(REQUEST).await.unwrap();
@@ -352,12 +309,12 @@ async fn a_client_that_does_not_read_is_disconnected() {
 }
 
 #[tokio::test]
-async fn connections_over_the_limit_are_closed_at_once_and_counted() {
-    let server = serve(Limits { connections: 2, ..Limits::HTTP }, hello()).await;
+async fn an_address_that_has_all_connections_gets_no_more() {
+    let server = serve(HttpLimits { connections: 2, ..HttpLimits::REST }, hello()).await;
     let open = [TcpStream::connect(server.address).await.unwrap(), TcpStream::connect(server.address).await.unwrap()];
     let mut third = TcpStream::connect(server.address).await.unwrap();
     assert_eq!(read_rest(&mut third).await, "");
-    assert_eq!((server.gate.open_connections(), server.gate.overloaded(), server.rejected.get()), (2, 1, 1));
+    assert_eq!((server.gate.open_connections(), server.rejected.get()), (2, 1));
 
     drop(open);
     in_time(async {
@@ -372,9 +329,28 @@ async fn connections_over_the_limit_are_closed_at_once_and_counted() {
     .await;
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn an_address_that_has_all_connections_makes_room_for_another() {
+    let limits = HttpLimits { connections: 2, first_bytes_timeout: Duration::from_secs(3_600), ..HttpLimits::REST };
+    let server = serve(limits, hello()).await;
+    let mut oldest = TcpStream::connect(server.address).await.unwrap();
+    let mut newest = TcpStream::connect(server.address).await.unwrap();
+
+    let other = tokio::net::TcpSocket::new_v4().unwrap();
+    other.bind("127.0.0.2:0".parse().unwrap()).unwrap();
+    let mut other = other.connect(server.address).await.unwrap();
+    assert_eq!(read_rest(&mut newest).await, "");
+
+    for (socket, address) in [(&mut other, "127.0.0.2"), (&mut oldest, "127.0.0.1")] {
+        socket.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
+        assert!(read_rest(socket).await.ends_with(address));
+    }
+}
+
 #[test]
-fn one_address_cannot_use_all_connections() {
-    let gate = Gate::new(Limits { connections: 100, per_address: 2, ..Limits::HTTP }, Counter::default());
+fn one_address_cannot_use_all_connections_for_nodes() {
+    let gate = Gate::new(Limits { connections: 100, per_address: 2, ..Limits::GRPC }, Counter::default());
     let mut permits = Vec::new();
     for (from, is_accepted) in [
         ("192.0.2.1", true),
@@ -404,12 +380,9 @@ fn one_address_cannot_use_all_connections() {
 }
 
 #[test]
-fn many_users_of_one_trusted_proxy_connect() {
+fn a_trusted_proxy_may_keep_idle_connections() {
     let proxies = TrustedProxies::from(vec!["10.0.0.5/32".parse().unwrap()]);
-    let gate = Gate::behind(proxies, Limits::HTTP, Counter::default());
-    let connect = |from: &str| -> Vec<_> { (0..200).map_while(|_| gate.admit(from.parse().unwrap())).collect() };
-    assert_eq!((connect("10.0.0.5").len(), connect("10.0.0.6").len()), (200, 64));
-    // Proxies keep idle connections open, and expect the same of the node.
+    let gate = HttpGate::new(proxies, HttpLimits::REST, Counter::default());
     let idle_s = |from: &str| gate.limits_for(from.parse().unwrap()).first_bytes_timeout.as_secs();
     assert_eq!((idle_s("10.0.0.5"), idle_s("10.0.0.6")), (75, 5));
 }
@@ -428,7 +401,7 @@ async fn stopping_finishes_requests_in_progress() {
         })
     });
 
-    let server = serve(Limits::HTTP, router).await;
+    let server = serve(HttpLimits::REST, router).await;
     let mut busy = TcpStream::connect(server.address).await.unwrap();
     busy.write_all(REQUEST).await.unwrap();
     in_time(requested.notified()).await;
@@ -442,7 +415,7 @@ async fn stopping_finishes_requests_in_progress() {
 
 #[tokio::test]
 async fn dropping_the_loop_ends_its_connections() {
-    let server = serve(Limits::HTTP, hello()).await;
+    let server = serve(HttpLimits::REST, hello()).await;
     let mut socket = TcpStream::connect(server.address).await.unwrap();
     socket.write_all(REQUEST).await.unwrap();
     in_time(socket.read(&mut [0])).await.unwrap();

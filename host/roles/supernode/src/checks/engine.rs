@@ -19,10 +19,11 @@ use kernel::round::link::Doubts;
 use kernel::round::observer::RoundChecks;
 use kernel::{RoundId, Term};
 use net::cluster_time::system_time_ms;
+use net::separate_runtime::SeparateRuntime;
 use parking_lot::Mutex;
 use probe::Prober;
 use prometheus_client::metrics::gauge::Gauge;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -31,13 +32,10 @@ use super::elapsed_us;
 use crate::connected_followers::ConnectedFollowers;
 use crate::rounds::leader::STACK_BYTES;
 
-/// Most threads for exchanges. They are at most half of the cores, which leaves the others to the pings.
-const MAX_WORKERS: usize = 4;
-
 /// Carries out checks.
 #[derive(Default)]
 pub struct Engine {
-    runtime: Mutex<Option<Runtime>>,
+    runtime: Mutex<Option<SeparateRuntime>>,
     pub(super) prober: Prober,
     /// The open exchanges of all rounds.
     in_flight: Gauge,
@@ -99,19 +97,7 @@ impl Engine {
         if let Some(runtime) = &*runtime {
             return Ok(runtime.handle().clone());
         }
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let mut builder = Builder::new_multi_thread();
-        builder.worker_threads((cores / 2).clamp(1, MAX_WORKERS)).thread_name("checks").thread_stack_size(STACK_BYTES);
-        Ok(runtime.insert(builder.enable_all().build()?).handle().clone())
-    }
-}
-
-impl Drop for Engine {
-    fn drop(&mut self) {
-        // A plain drop would wait for running components, which is not allowed in a task.
-        if let Some(runtime) = self.runtime.lock().take() {
-            runtime.shutdown_background();
-        }
+        Ok(runtime.insert(SeparateRuntime::start("checks", Some(STACK_BYTES))?).handle().clone())
     }
 }
 

@@ -1,0 +1,145 @@
+//! For whom a task works, so that each limit knows whose share to use.
+//!
+//! Nearly every function of a route can reach a limit. So the requester is a variable of the task, and no parameter.
+
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use api::problem::{Code, Problem};
+use axum::body::{Body, Bytes, HttpBody};
+use axum::extract::{ConnectInfo, Request};
+use axum::http::request::Parts;
+use axum::response::Response;
+use http_body::{Frame, SizeHint};
+use net::listen::http::ConnectionCloser;
+use net::share::{Client, Share, Shared};
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+
+use crate::App;
+use crate::access::OperatorAuth;
+use crate::capacity::Capacity;
+use crate::input::ReadLevel;
+
+tokio::task_local! {
+    static REQUESTER: Requester;
+}
+
+/// The client of the current request. The default stands for the node itself.
+#[derive(Clone, Debug, Default)]
+pub struct Requester {
+    pub(crate) client: Client,
+    pub(crate) capacity: Option<Arc<Capacity>>,
+    /// Ends the request, and closes its connection unless that serves other clients too.
+    must_end: CancellationToken,
+}
+
+impl Requester {
+    pub fn current() -> Self {
+        REQUESTER.try_with(Self::clone).unwrap_or_default()
+    }
+
+    async fn of(app: &App, request: &Parts) -> Self {
+        // This only chooses the reserve, and must not wait for a leader. The guard of the route reports a wrong token.
+        let is_operator = request.extensions.get::<OperatorAuth>().is_some()
+            || matches!(OperatorAuth::by_token(app, &request.headers, ReadLevel::Local).await, Ok(Some(_)));
+
+        let address = request.extensions.get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(address)| address.ip());
+        let closer = request.extensions.get::<ConnectionCloser>();
+        Self {
+            client: Client::new(address, is_operator),
+            capacity: Some(Arc::clone(&app.capacity)),
+            must_end: closer.map(|closer| closer.0.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// Lets `work` use the shares of this client, for example in a task that a request has started.
+    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+        REQUESTER.scope(self, work)
+    }
+
+    /// Takes a part of a resource. If that part must give way to another client, the request ends.
+    pub fn take(&self, resource: &Shared, amount: usize) -> Option<Share> {
+        resource.take(self.client, amount, &self.must_end)
+    }
+
+    /// Ends the request, because its client does not read.
+    pub(crate) fn disconnect(&self) {
+        self.must_end.cancel();
+    }
+}
+
+/// Answers a request within the share of its client. A request that `is_exempt` counts only if it must wait for a read.
+pub(crate) async fn serve<F: Future<Output = Result<Response, Problem>>>(
+    app: &App,
+    request: Request,
+    is_exempt: bool,
+    respond: impl FnOnce(Request) -> F,
+) -> Result<Response, Problem> {
+    let (parts, body) = request.into_parts();
+    let requester = Requester::of(app, &parts).await;
+    let request = Request::from_parts(parts, body);
+    if is_exempt {
+        return requester.scope(respond(request)).await;
+    }
+
+    let share = requester.take(&app.capacity.requests, 1).ok_or_else(over_share)?;
+    let is_read = request.method().is_safe();
+    let responding = requester.must_end.run_until_cancelled(requester.clone().scope(respond(request)));
+    let displaced = || if is_read { over_share() } else { Problem::of(Code::OutcomeUnknown) };
+    let response = responding.await.ok_or_else(displaced)??;
+
+    let must_end = Box::pin(requester.must_end.clone().cancelled_owned());
+    Ok(response.map(|body| Body::new(ServedBody { body, requester, must_end, share: Arc::new(share) })))
+}
+
+fn over_share() -> Problem {
+    Problem::new(Code::Busy, "this node is processing its maximum number of requests, and this address has its share")
+        .hint("send fewer requests at once; if this is the address of a proxy, add it to rest.trusted_proxies")
+}
+
+/// Keeps `share` as long as these bytes. A server drops a body when it has taken the bytes, long before a slow client
+/// has read them.
+pub(crate) fn hold(bytes: Bytes, share: Arc<Share>) -> Bytes {
+    struct Held(Bytes, #[expect(dead_code, reason = "dropping it frees the share")] Arc<Share>);
+    impl AsRef<[u8]> for Held {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+    Bytes::from_owner(Held(bytes, share))
+}
+
+/// The body of a response. It belongs to its request until the last byte is sent.
+struct ServedBody {
+    body: Body,
+    requester: Requester,
+    must_end: Pin<Box<WaitForCancellationFutureOwned>>,
+    share: Arc<Share>,
+}
+
+impl HttpBody for ServedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let Self { body, requester, must_end, share } = self.get_mut();
+        // An error, so that the client does not take a part for the whole.
+        if must_end.as_mut().poll(cx).is_ready() {
+            return Poll::Ready(Some(Err(axum::Error::new("the node has ended this response"))));
+        }
+
+        // A download reads its next part when it is polled.
+        let frame = REQUESTER.sync_scope(requester.clone(), || Pin::new(body).poll_frame(cx));
+        frame.map_ok(|frame| frame.map_data(|bytes| hold(bytes, Arc::clone(share))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,261 @@
+//! The one rule by which the clients of the REST API share connections, requests, streams, memory and reads.
+//!
+//! A client may use all of a resource that is free. When nothing is free, the client that holds the least comes first:
+//!
+//! - A read ends soon, so clients [`wait`](Shared::wait) for it. They take turns, however many requests each has queued.
+//! - A connection or a stream may never end, so clients [`take`](Shared::take) it at once. The client that holds the
+//!   most loses its newest one, unless it would then hold less than the newcomer.
+//!
+//! Operators have a reserve of the same size, which they share by the same rule.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::listen::network;
+
+/// The log names a client once in this time for each resource.
+const REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The log names at most this many clients in that time, because a flood may come from many addresses.
+const REPORTED_CLIENTS: usize = 8;
+
+/// Who uses a resource. The default stands for the node itself, when it works for all clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Client {
+    /// An IPv4 address or an IPv6 /64; `None` on the admin socket.
+    network: Option<IpAddr>,
+    is_operator: bool,
+}
+
+impl Client {
+    pub fn new(address: Option<IpAddr>, is_operator: bool) -> Self {
+        Self { network: address.map(network), is_operator }
+    }
+}
+
+/// A limited resource. Clones share it.
+#[derive(Clone, Debug)]
+pub struct Shared {
+    public: Arc<Mutex<Pool>>,
+    reserve: Arc<Mutex<Pool>>,
+}
+
+impl Shared {
+    /// `name` is the resource's name in the log.
+    pub fn new(name: &'static str, capacity: usize) -> Self {
+        let pool = || Arc::new(Mutex::new(Pool { name, capacity: capacity.max(1), ..Pool::default() }));
+        Self { public: pool(), reserve: pool() }
+    }
+
+    /// Takes a part of the resource at once; `None` if nothing is free and no other client must give way. The last part
+    /// may exceed the capacity, so that no amount is too large.
+    ///
+    /// `displaced` is cancelled when the share must give way. Its holder must then drop it.
+    pub fn take(&self, client: Client, amount: usize, displaced: &CancellationToken) -> Option<Share> {
+        let shared = self.pool_of(client);
+        let mut pool = shared.lock();
+        while pool.is_full() {
+            if !pool.displace_for(client, amount) {
+                pool.report(client);
+                return None;
+            }
+        }
+
+        let number = pool.next_number();
+        pool.grant(client, number, Holding { amount, displaced: Some(displaced.clone()) });
+        Some(Share { pool: Arc::clone(shared), client, number, amount })
+    }
+
+    /// Waits for the client's turn, and takes one unit of the resource; `None` if its turn does not come in time.
+    pub async fn wait(&self, client: Client, within: Duration) -> Option<Share> {
+        let shared = self.pool_of(client);
+        let (grant, granted) = oneshot::channel();
+        let number = shared.lock().enqueue(client, grant);
+        let share = Share { pool: Arc::clone(shared), client, number, amount: 1 };
+
+        if timeout(within, granted).await.is_err() {
+            shared.lock().report(client);
+            return None;
+        }
+        Some(share)
+    }
+
+    /// The amount that clients hold, with that of operators.
+    pub fn used(&self) -> usize {
+        [&self.public, &self.reserve].map(|pool| pool.lock().used).iter().sum()
+    }
+
+    const fn pool_of(&self, client: Client) -> &Arc<Mutex<Pool>> {
+        if client.is_operator { &self.reserve } else { &self.public }
+    }
+}
+
+/// A part of a resource, or a place in its queue. Dropping it frees either.
+#[derive(Debug)]
+pub struct Share {
+    pool: Arc<Mutex<Pool>>,
+    client: Client,
+    number: u64,
+    amount: usize,
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.pool.lock().release(self.client, self.number, self.amount);
+    }
+}
+
+#[derive(Debug, Default)]
+struct Pool {
+    name: &'static str,
+    capacity: usize,
+    /// The sum of all holdings.
+    used: usize,
+    /// The sum of the shares that were displaced, and are not dropped yet.
+    leaving: usize,
+    /// The number of places in all queues.
+    waiting: usize,
+    /// Orders shares and turns.
+    last_number: u64,
+    /// Only the clients that hold or wait.
+    accounts: BTreeMap<Client, Account>,
+    reported: BTreeSet<Client>,
+    reported_since: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    /// The sum of `holdings`.
+    held: usize,
+    /// When the client arrived or last finished. Among clients that hold the same amount, the lowest comes first.
+    turn: u64,
+    holdings: BTreeMap<u64, Holding>,
+    queue: BTreeMap<u64, oneshot::Sender<()>>,
+}
+
+#[derive(Debug)]
+struct Holding {
+    amount: usize,
+    /// `None` for work that cannot be interrupted.
+    displaced: Option<CancellationToken>,
+}
+
+impl Pool {
+    const fn is_full(&self) -> bool {
+        self.used >= self.capacity
+    }
+
+    const fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    fn account(&mut self, client: Client) -> &mut Account {
+        let turn = self.last_number;
+        self.accounts.entry(client).or_insert_with(|| Account { turn, ..Account::default() })
+    }
+
+    fn held_by(&self, client: Client) -> usize {
+        self.accounts.get(&client).map_or(0, |account| account.held)
+    }
+
+    fn grant(&mut self, client: Client, number: u64, holding: Holding) {
+        self.used += holding.amount;
+        let account = self.account(client);
+        account.held += holding.amount;
+        account.holdings.insert(number, holding);
+    }
+
+    /// Displaces the newest share of the client that holds the most, and returns whether that was allowed.
+    fn displace_for(&mut self, newcomer: Client, amount: usize) -> bool {
+        // A displaced share uses its memory or its descriptor until it is dropped, so those shares need a limit too.
+        if self.leaving > self.capacity / 8 {
+            return false;
+        }
+
+        // Without this condition, two clients with fair shares would displace each other for ever.
+        let wanted = self.held_by(newcomer) + amount;
+        let holds_more = self.accounts.iter_mut().filter(|(_, account)| account.held > wanted);
+        let Some((&largest, account)) = holds_more.max_by_key(|(_, account)| account.held) else { return false };
+        let Some(newest) = account.holdings.last_entry() else { return false };
+        let Some(displaced) = &newest.get().displaced else { return false };
+
+        displaced.cancel();
+        let freed = newest.remove().amount;
+        account.held -= freed;
+        self.used -= freed;
+        self.leaving += freed;
+        self.report(largest);
+        true
+    }
+
+    fn enqueue(&mut self, client: Client, grant: oneshot::Sender<()>) -> u64 {
+        let number = self.next_number();
+        self.account(client).queue.insert(number, grant);
+        self.waiting += 1;
+        self.serve_queues();
+        number
+    }
+
+    /// Gives what is free to the waiting clients, first to the one that holds the least.
+    fn serve_queues(&mut self) {
+        while self.waiting > 0 && !self.is_full() {
+            let waiting = self.accounts.iter_mut().filter(|(_, account)| !account.queue.is_empty());
+            let next = waiting.min_by_key(|(_, account)| (account.held, account.turn));
+            let next = next.and_then(|(client, account)| Some((*client, account.queue.pop_first()?)));
+            let Some((client, (number, grant))) = next else { return };
+
+            self.waiting -= 1;
+            self.grant(client, number, Holding { amount: 1, displaced: None });
+            // If that client is leaving at this moment, its own drop passes the share on.
+            let _has_left = grant.send(());
+        }
+    }
+
+    fn release(&mut self, client: Client, number: u64, amount: usize) {
+        let turn = self.next_number();
+        let account = self.account(client);
+        if account.holdings.remove(&number).is_some() {
+            account.held -= amount;
+            account.turn = turn;
+            self.used -= amount;
+        } else if account.queue.remove(&number).is_some() {
+            self.waiting -= 1;
+        } else {
+            self.leaving -= amount;
+        }
+
+        let account = self.account(client);
+        if account.holdings.is_empty() && account.queue.is_empty() {
+            self.accounts.remove(&client);
+        }
+        self.serve_queues();
+    }
+
+    /// Logs that a client was refused or displaced. All users of a proxy look like one client, until it is trusted.
+    fn report(&mut self, client: Client) {
+        if self.reported_since.is_none_or(|since| since.elapsed() >= REPORT_INTERVAL) {
+            self.reported.clear();
+            self.reported_since = Some(Instant::now());
+        }
+
+        let Some(address) = client.network else { return };
+        if self.reported.len() < REPORTED_CLIENTS && self.reported.insert(client) {
+            tracing::warn!(
+                client = %address,
+                limit = self.name,
+                capacity = self.capacity,
+                "a client has reached its share of a limit; if this address is a proxy, add it to rest.trusted_proxies"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
