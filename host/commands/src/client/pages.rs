@@ -1,12 +1,14 @@
 //! The one loop that reads a list of the API, page by page.
 
+mod sorted;
+
 use futures_util::future::BoxFuture;
 use http::Method;
 use rest::paging::{MAX_PAGE_ITEMS, START};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::{ApiClient, decode, query_text};
+use super::{ApiClient, decode, query_parameters, query_text};
 use crate::failure::Failure;
 
 /// Where the reading of a list begins.
@@ -59,18 +61,26 @@ pub struct List<'a> {
     pub(crate) field: &'static str,
     /// Each parameter as `&name=value`.
     query: String,
+    /// The parameter `sort`.
+    sort: Option<String>,
 }
 
 impl<'a> List<'a> {
     pub fn new(api: &'a ApiClient, path: impl Into<String>, field: &'static str) -> Self {
-        Self { api, path: path.into(), field, query: String::new() }
+        Self { api, path: path.into(), field, query: String::new(), sort: None }
     }
 
-    /// Adds parameters, each as `&name=value`.
+    /// Adds parameters, each as `&name=value`. For `sort`, use [`Self::sorted`].
     #[must_use]
     pub fn with(mut self, parameters: &str) -> Self {
         self.query.push_str(parameters);
         self
+    }
+
+    /// Sets the order. `None` is the list's own order.
+    #[must_use]
+    pub fn sorted(self, sort: Option<&str>) -> Self {
+        Self { sort: sort.map(Into::into), ..self }
     }
 
     /// Reads all items, and also returns the other fields of the last page.
@@ -99,7 +109,8 @@ impl<'a> List<'a> {
         Ok(())
     }
 
-    /// Reads up to `limit` items, or all. Only one page is in memory at a time, and `take` gets at least one.
+    /// Reads up to `limit` items, or all. `take` gets at least one page. Only one page is in memory at a time, unless
+    /// the list must be sorted here.
     pub fn read<'b>(
         &'b self,
         start: &'b Position,
@@ -109,6 +120,15 @@ impl<'a> List<'a> {
         Box::pin(async move {
             let wanted = limit.unwrap_or(usize::MAX);
             let first = self.page(start, wanted).await?;
+            let is_from_start = *start == Position::Default || *start == Position::After(START.into());
+            let needs_more_pages = first.next().is_some() && first.items.len() < wanted;
+            if is_from_start
+                && needs_more_pages
+                && let Some(order) = self.changing_order()?
+            {
+                return self.read_by_key_and_sort(order, wanted, take).await;
+            }
+
             let is_newest = *start == Position::Default && first.next().is_none() && first.previous().is_some();
 
             if is_newest && limit.is_none() {
@@ -162,7 +182,8 @@ impl<'a> List<'a> {
 
     pub(crate) async fn page(&self, position: &Position, wanted: usize) -> Result<Page, Failure> {
         let limit = wanted.min(MAX_PAGE_ITEMS.into());
-        let route = format!("{}?limit={limit}{}{}", self.path, position.parameter(), self.query);
+        let sort = query_parameters(&[("sort", &self.sort)]);
+        let route = format!("{}?limit={limit}{}{}{sort}", self.path, position.parameter(), self.query);
         let at_route = |failure: Failure| failure.at(self.api.location(&Method::GET, &route));
 
         let mut answer = self.api.get(&route).await?;

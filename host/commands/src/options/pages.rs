@@ -65,7 +65,7 @@ impl<'a> Listing<'a> {
     #[must_use]
     pub fn sorted(self, sort: Option<&str>, table_orders: &'static [&'static str]) -> Self {
         match sort {
-            Some(sort) => Self { list: self.list.with(&format!("&sort={sort}")), ..self },
+            Some(sort) => Self { list: self.list.sorted(Some(sort)), ..self },
             None => Self { table_orders, ..self },
         }
     }
@@ -122,7 +122,7 @@ impl PageOptions {
         let mut orders = table_orders.iter().copied().filter(|_| is_table && position == Position::Default);
         let (list, order) = loop {
             let order = orders.next();
-            let list = list.clone().with(&order.map(|order| format!("&sort={order}")).unwrap_or_default());
+            let list = if order.is_some() { list.clone().sorted(order) } else { list.clone() };
             let read = list.read(&position, limit, &mut |page| printer.add(page)).await;
             match read {
                 Err(failure) if order.is_some() && printer.is_unused() && is_bad_request(&failure) => {}

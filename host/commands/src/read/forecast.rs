@@ -93,7 +93,7 @@ impl Forecast {
 
         let sort = if is_first_week { "failures_7d".into() } else { format!("down_{hours}h_percent") };
         let is_ranked = |node: &NodeView| !known_figures(std::slice::from_ref(node), |name| name == sort).is_empty();
-        let list = List::new(api, "/v1/nodes", "nodes").with(&format!("&role=follower&sort=-{sort}"));
+        let list = List::new(api, "/v1/nodes", "nodes").with("&role=follower").sorted(Some(&format!("-{sort}")));
         if self.source.output().output == Format::Json {
             return pages::print_selection(&list, limit, decode(&answer)?, |item| Ok(is_ranked(&decode(item)?))).await;
         }

@@ -4,6 +4,7 @@
 //! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the data of events.
+//! - [`sorting`] has the orders of sorted lists.
 //! - [`pool`] has the URLs of services, and the mirror list.
 //! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.
 //!
@@ -27,5 +28,6 @@ pub mod pool;
 pub mod problem;
 pub mod request;
 pub mod saved_keys;
+pub mod sorting;
 pub mod text;
 pub mod view;

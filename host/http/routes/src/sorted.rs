@@ -4,7 +4,8 @@ use std::cmp::Ordering;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
+use api::sorting::{self, SortValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kernel::NodeId;
@@ -48,31 +49,6 @@ impl App {
     }
 }
 
-/// Parses the parameter `sort` to one of the fields, and whether the order is descending.
-pub fn parse_sort<F: Copy>(text: &str, fields: &[(&str, F)]) -> Result<(F, bool), Problem> {
-    let (name, is_descending) = text.strip_prefix('-').map_or((text, false), |name| (name, true));
-    let field = fields.iter().find(|(known, _)| *known == name);
-    field.map(|(_, field)| (*field, is_descending)).ok_or_else(|| {
-        let names: Vec<&str> = fields.iter().map(|(name, _)| *name).collect();
-        Problem::new(Code::BadQuery, format!("sort: `{text}` is not one of {}", names.join(", ")))
-            .hint("put `-` before the name to reverse the order")
-    })
-}
-
-/// The value by which a node is sorted.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SortValue {
-    Number(u64),
-    Text(String),
-}
-
-impl SortValue {
-    /// Sorts names as people expect: `home-2` before `home-10`. `None` for an empty name.
-    pub fn of_name(name: &str) -> Option<Self> {
-        (!name.is_empty()).then(|| Self::Text(api::text::sort_text(name)))
-    }
-}
-
 /// A position in a sorted list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SortedPosition {
@@ -82,14 +58,8 @@ pub struct SortedPosition {
 }
 
 impl SortedPosition {
-    /// Nodes without a value come last in both directions, and equal nodes are in the order of their keys.
     fn compare(&self, other: &Self, is_descending: bool) -> Ordering {
-        let by_value = match (&self.value, &other.value) {
-            (Some(a), Some(b)) if is_descending => b.cmp(a),
-            (Some(a), Some(b)) => a.cmp(b),
-            (a, b) => b.is_some().cmp(&a.is_some()),
-        };
-        by_value.then_with(|| self.node.cmp(&other.node))
+        sorting::compare((self.value.as_ref(), &self.node), (other.value.as_ref(), &other.node), is_descending)
     }
 }
 
@@ -196,23 +166,5 @@ mod tests {
             assert_eq!(SortedPosition::read(&position.write()), Some(position));
         }
         assert_eq!(SortedPosition::read(&node.to_string()), None, "a position in the order of the keys");
-    }
-
-    #[test]
-    fn nodes_without_a_value_come_last_in_both_directions() {
-        let at =
-            |value: Option<u64>, node| SortedPosition { value: value.map(SortValue::Number), node: NodeId([node; 32]) };
-        for (is_descending, expected) in [(false, [3, 1, 2, 4]), (true, [1, 2, 3, 4])] {
-            let mut nodes = [at(None, 4), at(Some(9), 2), at(Some(9), 1), at(Some(3), 3)];
-            nodes.sort_by(|a, b| a.compare(b, is_descending));
-            assert_eq!(nodes.map(|position| position.node.0[0]), expected);
-        }
-    }
-
-    #[test]
-    fn names_sort_by_their_numbers() {
-        let names = ["alpha", "home", "home-0", "home-2", "home-2b", "home-09", "home-10", "home-100", "zurich"];
-        assert!(names.map(SortValue::of_name).is_sorted_by(|a, b| a < b));
-        assert_eq!(SortValue::of_name(""), None);
     }
 }

@@ -1,28 +1,49 @@
 //! One loop reads every list.
 
+use commands::client::ApiClient;
+use commands::client::pages::{self, Page, Position};
 use serde_json::Value;
 
 use super::samples::rig;
 use super::{Operation, assert_none, fields_of, read_as_admin};
+use crate::command_client::with_client;
 use crate::openapi::api_description;
 use crate::rig::{Rig, column, id};
 
 /// Only a validator could fill it. `pingward-node` reads it from 0 on.
 const EMPTY_HERE: &str = "/v1/records";
 
-/// The loop of the guide, with pages of one item.
-async fn read_from_zero(rig: &Rig, path: &str, field: &str) -> Result<Vec<Value>, String> {
+/// The lists whose sorted pages can lose rows, each with the field of its items. Commands read them by key.
+const WITH_MOVING_ROWS: [(&str, &str); 2] = [("/v1/nodes", "nodes"), ("/v1/rewards", "rewards")];
+
+/// The fields that tell the rows of a list apart, and that no round changes.
+const IDENTITY: [&str; 7] = ["node", "key", "index", "part", "round", "from_ms", "start_ms"];
+
+/// A list of the past grows with each round, so a walk would not end if a round followed every page.
+const ROUNDS_PER_WALK: usize = 4;
+
+/// Each value of a list's parameter `sort`. The error for an unknown field names them, so a new one is tested too.
+async fn orders(rig: &Rig, path: &str) -> Vec<String> {
+    let problem = read_as_admin(rig, &format!("{path}?sort=unknown")).await.json();
+    let (_, fields) = problem["detail"].as_str().unwrap().split_once(" is not one of ").unwrap();
+    fields.split(", ").flat_map(|field| [field.to_owned(), format!("-{field}")]).collect()
+}
+
+/// The loop of the guide. A round is settled after each of the first `rounds` pages.
+async fn read_from_zero(rig: &mut Rig, path: &str, field: &str, rounds: usize) -> Vec<Value> {
     let mut items = Vec::new();
     let mut after = "0".to_owned();
-    for _ in 0..1_000 {
-        let answer = read_as_admin(rig, &format!("{path}limit=1&after={after}")).await;
-        let page = answer.json();
-        items.extend(page[field].as_array().ok_or(answer.text)?.iter().cloned());
+    for number in 0..1_000 {
+        let page = read_as_admin(rig, &format!("{path}&after={after}")).await.ok();
+        items.extend(page[field].as_array().unwrap().iter().cloned());
 
-        let Some(next) = page["next"].as_str() else { return Ok(items) };
+        let Some(next) = page["next"].as_str() else { return items };
         after = next.into();
+        if number < rounds {
+            rig.settle(&[]).await;
+        }
     }
-    Err("the list does not end".into())
+    panic!("{path}: the list does not end")
 }
 
 /// Fields such as an age change between two reads.
@@ -34,8 +55,36 @@ fn without_ages(items: &[Value]) -> Vec<Value> {
     items
 }
 
+/// Walks a list in pages of one item, first without rounds and then with them. Returns the faults.
+async fn walk(path: &str, field: &str) -> Vec<String> {
+    let mut rig = rig().await;
+    let whole = format!("{path}limit=1000");
+    let single = format!("{path}limit=1");
+    let mut findings = Vec::new();
+
+    let before = read_as_admin(&rig, &whole).await.ok()[field].as_array().unwrap().clone();
+    assert!(before.len() > 1 || path.starts_with(EMPTY_HERE), "{path}: give it several items in `samples::rig`");
+    let items = read_from_zero(&mut rig, &single, field, 0).await;
+    if without_ages(&items) != without_ages(&before) {
+        findings.push(format!("{path}: {} of {} items", items.len(), before.len()));
+    }
+
+    // A row that a round adds or removes may or may not be read.
+    let items = read_from_zero(&mut rig, &single, field, ROUNDS_PER_WALK).await;
+    let after = read_from_zero(&mut rig, &whole, field, 0).await;
+    for row in before.iter().chain(&items) {
+        assert!(IDENTITY.iter().any(|name| !row[*name].is_null()), "{path}: add a field of {row} to `IDENTITY`");
+        let is_same = |other: &&Value| IDENTITY.iter().all(|name| other[*name] == row[*name]);
+        let [before, read, after] = [&before, &items, &after].map(|rows| rows.iter().filter(is_same).count());
+        if !(before.min(after)..=before.max(after)).contains(&read) {
+            findings.push(format!("{path}: read {read} times while rounds settled: {row}"));
+        }
+    }
+    findings
+}
+
 #[tokio::test]
-async fn following_next_from_zero_reads_every_list_whole() {
+async fn following_next_from_zero_reads_each_row_once_while_rounds_settle() {
     let rig = rig().await;
     let api = api_description();
     let mut findings = Vec::new();
@@ -44,23 +93,13 @@ async fn following_next_from_zero_reads_every_list_whole() {
     for operation in Operation::all().iter().filter(|operation| operation.parameters().contains(&"before")) {
         let fields = fields_of(&api, &operation.described["responses"]["200"]);
         let (field, _) = fields.iter().find(|(_, schema)| schema["type"] == "array").unwrap();
-        let sort = match operation.id() {
-            "maintenance" => "sort=start&",
-            "objections" => "sort=time&",
-            _ if operation.parameters().contains(&"sort") => "sort=name&",
-            _ => "",
-        };
+        let path = operation.example_path();
+        findings.extend(Box::pin(walk(&format!("{path}?"), field)).await);
 
-        for query in ["", sort] {
-            let path = format!("{}?{query}", operation.example_path());
-            let whole = read_as_admin(&rig, &format!("{path}limit=1000")).await.ok();
-            let whole = whole[field].as_array().unwrap();
-            assert!(whole.len() > 1 || operation.path == EMPTY_HERE, "{path}: give it several items in `samples::rig`");
-
-            match read_from_zero(&rig, &path, field).await {
-                Ok(items) if without_ages(&items) == without_ages(whole) => {}
-                Ok(items) => findings.push(format!("{path}: {} of {} items", items.len(), whole.len())),
-                Err(why) => findings.push(format!("{path}: {why}")),
+        let has_moving_rows = WITH_MOVING_ROWS.iter().any(|(moving, _)| *moving == path);
+        if operation.parameters().contains(&"sort") && !has_moving_rows {
+            for sort in orders(&rig, &path).await {
+                findings.extend(Box::pin(walk(&format!("{path}?sort={sort}&"), field)).await);
             }
         }
         lists += 1;
@@ -68,6 +107,94 @@ async fn following_next_from_zero_reads_every_list_whole() {
 
     assert_none(&findings);
     assert!(lists >= 16, "only {lists} lists were found");
+}
+
+/// Reads a sorted list with the loop of all commands, from a super whose pages have at most three items. Returns the items
+/// and the last page's other fields.
+async fn read_as_command(
+    rig: &mut Rig,
+    (path, field): (&str, &'static str),
+    sort: &str,
+    limit: Option<usize>,
+    settles_rounds: bool,
+) -> Page {
+    let mut requests: u8 = 0;
+    let answer = async |target: String| {
+        // Another follower is down in each round, so that standings and uptimes move as well as points.
+        requests += 1;
+        if settles_rounds {
+            rig.settle(&[requests]).await;
+        }
+
+        let (start, rest) = target.split_once("limit=").unwrap();
+        let (limit, rest) = rest.split_once('&').unwrap_or((rest, ""));
+        rig.get(&format!("{start}limit={}&{rest}", limit.parse::<usize>().unwrap().min(3))).await
+    };
+
+    let client = async |api: ApiClient| {
+        let mut all = Page::default();
+        let mut add = |page: Page| {
+            all.items.extend(page.items);
+            all.fields = page.fields;
+            Ok(())
+        };
+        let list = pages::List::new(&api, path, field).sorted(Some(sort));
+        list.read(&Position::Default, limit, &mut add).await.unwrap();
+        all
+    };
+    with_client(answer, client).await
+}
+
+fn keys(rows: &[Value]) -> Vec<&str> {
+    rows.iter().map(|row| row["node"].as_str().unwrap()).collect()
+}
+
+#[tokio::test]
+async fn commands_read_each_row_once_in_every_order_while_rounds_settle() {
+    let mut rig = rig().await;
+    for (path, field) in WITH_MOVING_ROWS {
+        let by_key = rig.read(path).await;
+        for sort in orders(&rig, path).await {
+            let read = read_as_command(&mut rig, (path, field), &sort, None, true).await;
+            let mut found = keys(&read.items);
+            found.sort_unstable();
+            assert_eq!(found, keys(by_key[field].as_array().unwrap()), "{path} {sort}");
+            assert_eq!(read.fields["total"], found.len(), "{path} {sort}");
+            assert!(read.next().is_none() && read.previous().is_none(), "{path} {sort}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn commands_sort_as_the_super_does() {
+    const LIMIT: usize = 5;
+    let mut rig = rig().await;
+    for (path, field) in WITH_MOVING_ROWS {
+        for sort in orders(&rig, path).await {
+            let read = read_as_command(&mut rig, (path, field), &sort, None, false).await;
+
+            // Ages grow between two pages, so a command can only sort those that it shows.
+            if sort.ends_with("ago_ms") {
+                let mut ages: Vec<u64> =
+                    read.items.iter().filter_map(|row| row[sort.trim_start_matches('-')].as_u64()).collect();
+                if sort.starts_with('-') {
+                    ages.reverse();
+                }
+                assert!(ages.len() > 1 && ages.is_sorted(), "{sort}: {ages:?}");
+                continue;
+            }
+
+            let whole = rig.read(&format!("{path}?sort={sort}")).await;
+            let expected = keys(whole[field].as_array().unwrap());
+            assert_eq!(keys(&read.items), expected, "{path} {sort}");
+
+            let start = read_as_command(&mut rig, (path, field), &sort, Some(LIMIT), false).await;
+            let next = start.fields["next"].as_str().unwrap();
+            let rest = rig.read(&format!("{path}?sort={sort}&after={next}")).await;
+            assert_eq!(start.items.len(), LIMIT, "{path} {sort}");
+            assert_eq!([keys(&start.items), keys(rest[field].as_array().unwrap())].concat(), expected, "{path} {sort}");
+        }
+    }
 }
 
 #[test]

@@ -25,6 +25,11 @@ impl Percent {
         (u128::from(part.min(whole)) * u128::from(MILLION)).checked_div(whole.into()).map(|share| Self(share as u32))
     }
 
+    /// The share from 0 to 1,000,000.
+    pub const fn millionths(self) -> u32 {
+        self.0
+    }
+
     /// The share from 0 to 1.
     pub fn ratio(self) -> f64 {
         f64::from(self.0) / f64::from(MILLION)

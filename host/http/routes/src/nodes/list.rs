@@ -5,6 +5,7 @@ use std::ops::{RangeBounds as _, RangeInclusive};
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
+use api::sorting::STANDINGS;
 use api::view::{NodeView, Nodes, OtherNode, StateFilter, is_connected, other_view};
 use axum::extract::State;
 use config::Role;
@@ -61,7 +62,7 @@ list_query! {
         /// or a field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
         /// reverses the order. `connected_first` sorts the connected nodes by name, and then the others. Nodes without a value come last. The default
         /// is the order of the public keys. With `sort`, a node whose value changes meanwhile can be missing from the
-        /// pages or occur twice.
+        /// pages or occur twice. To get each node once, read without `sort`.
         pub sort: Option<String>,
     }
 }
@@ -256,9 +257,6 @@ pub fn check_word(parameter: &str, value: Option<&str>, words: &[&str]) -> Resul
         None => Ok(()),
     }
 }
-
-/// All standings, from the best to the worst.
-pub const STANDINGS: [&str; 5] = ["good", "probation", "warned", "suspended", "banned"];
 
 /// Maximum number of members that are read at once. This takes a few ms, during which commands wait.
 pub const MAX_ROWS_READ: usize = 20_000;

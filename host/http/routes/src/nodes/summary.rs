@@ -1,6 +1,7 @@
 //! Counts of members, for clients that would otherwise read the whole list.
 
 use api::problem::Problem;
+use api::sorting::STANDINGS;
 use api::view::{
     HeldMember, MemberSummary, MembersByActivity, NetworkHealth, NodeState, OldPoolView, PoolHealth, non_empty,
 };
@@ -15,7 +16,6 @@ use rest::input::{QueryParams, ReadQuery};
 use supernode::alerts::Health;
 
 use crate::App;
-use crate::nodes::list::STANDINGS;
 use crate::nodes::pool::{PoolCache, own_trouble};
 use crate::response::ReadResponse;
 use crate::stoppages::stoppages;

@@ -3,6 +3,7 @@
 use api::envelope::Envelope;
 use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload as _, PayloadKind};
 use api::problem::{Code, Problem};
+use api::sorting::{SortValue, parse_sort};
 use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, non_empty};
 use axum::extract::{Request, State};
 use kernel::State as Cluster;
@@ -17,7 +18,7 @@ use crate::nodes::no_member;
 use crate::owners::{respond, submit};
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
-use crate::sorted::{SortValue, SortedPage, parse_sort};
+use crate::sorted::SortedPage;
 
 /// Declares a maintenance window for a node.
 ///

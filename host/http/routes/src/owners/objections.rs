@@ -4,6 +4,7 @@ use api::envelope::Envelope;
 use api::payload::{ObjectionPayload, Payload as _};
 use api::problem::Problem;
 use api::request::ObjectionAnswerBody;
+use api::sorting::{SortValue, parse_sort};
 use api::view::{ObjectionView, Objections};
 use axum::extract::{Request, State};
 use kernel::State as Cluster;
@@ -20,7 +21,7 @@ use crate::operate::apply_change;
 use crate::owners::{respond, submit};
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
-use crate::sorted::{SortValue, SortedPage, SortedPosition, parse_sort};
+use crate::sorted::{SortedPage, SortedPosition};
 
 /// Objects to the last ban or suspension of a node.
 ///

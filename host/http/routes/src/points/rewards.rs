@@ -1,6 +1,7 @@
 //! The points of members.
 
 use api::problem::Problem;
+use api::sorting::{RewardField, parse_sort};
 use api::view::{PageLinks, RewardView, Rewards};
 use axum::extract::State;
 use kernel::NodeId;
@@ -14,7 +15,7 @@ use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map, page_links};
 use crate::App;
 use crate::nodes::list::{KeyList, OwnerFilter, Row};
 use crate::response::ReadResponse;
-use crate::sorted::{SortValue, SortedPage, parse_sort};
+use crate::sorted::SortedPage;
 
 list_query! {
     /// Parameters of the list of rewards.
@@ -27,6 +28,8 @@ list_query! {
         #[param(value_type = Option<String>)]
         pub owner: Option<OwnerFilter>,
         /// Sort by `name` or `earned`. A `-` before it reverses the order. The default is the order of the public keys.
+        /// With `sort`, a member whose value changes meanwhile can be missing from the pages or occur twice. To get each
+        /// member once, read without `sort`.
         pub sort: Option<String>,
     }
 }
@@ -37,13 +40,6 @@ impl RewardsQuery {
             && self.owner.is_none_or(|owner| member.owner_key() == Some(owner.0))
     }
 }
-
-type SortField = fn(&Member) -> Option<SortValue>;
-
-const FIELDS: [(&str, SortField); 2] = [
-    ("name", |member| SortValue::of_name(&member.profile.name)),
-    ("earned", |member| u64::try_from(member.hot.earned.0).ok().map(SortValue::Number)),
-];
 
 /// Lists the points that members earned, claimed, were paid and lost.
 ///
@@ -62,7 +58,8 @@ pub async fn rewards(
         Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total, total_issued: state.meta.issued.0 }
     };
 
-    let Some((field, is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &FIELDS)).transpose()? else {
+    let order = query.sort.as_deref().map(|text| parse_sort(text, &RewardField::ALL)).transpose()?;
+    let Some((field, is_descending)) = order else {
         let seek = query.seek::<NodeId>()?;
         let read = move |state: &Cluster| {
             let select = |node: &NodeId, member: &Member| query.matches(node, member).then_some(*node);
@@ -75,7 +72,7 @@ pub async fn rewards(
     let page = SortedPage::new(is_descending, query.seek()?, limit);
     let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
         if query.matches(node, member) {
-            page.add(node, field(member));
+            page.add(node, field.value(&member.profile.name, member.hot.earned.0));
         }
     };
     let finish = move |page: SortedPage, state: &Cluster| {

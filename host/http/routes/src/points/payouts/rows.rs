@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use api::problem::{Code, Problem};
+use api::sorting::{SortValue, parse_sort};
 use api::view::{PageLinks, PayoutRowView, PayoutRows, PayoutSum, PayoutView};
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -23,7 +24,6 @@ use crate::access::own::{OwnNodes, not_own};
 use crate::csv_file::{self, Format};
 use crate::path::PathParam;
 use crate::response::{Freshness, ReadResponse};
-use crate::sorted::{SortValue, parse_sort};
 
 list_query! {
     /// Parameters of the rows of a payout.
