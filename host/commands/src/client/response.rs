@@ -92,6 +92,10 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
             "give https://USER:PASSWORD@HOST in --api, or in PINGWARD_API to hide it from other users",
         )
         .with("cause", "proxy_password")),
+        Ok(Value::Null) | Err(_) if matches!(status, 414 | 431) => Err(Failure::new(
+            format!("the request is too long for the node or its proxy (status {status})"),
+            "name fewer nodes or filters at once; 100 keys fit",
+        )),
         Ok(body) => {
             let message = text(&body, "detail").or_else(|| text(&body, "title"));
             Err(Failure {

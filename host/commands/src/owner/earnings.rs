@@ -1,23 +1,24 @@
 //! `earnings`: shows what nodes earned in each day or month.
 
+pub mod batches;
 mod tables;
 
 use std::path::PathBuf;
 
+use api::view::{self, to_json};
 use clap::Args;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use kernel::base::text::trim_copied;
 
 use super::export;
 use crate::block_on;
-use crate::client::{ApiClient, query_parameters, query_text};
+use crate::client::{ApiClient, printable, query_parameters};
 use crate::failure::Failure;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::options::values::time_text;
 use crate::signed::Signer;
-use crate::text::terminal_width;
+use crate::text::{note, terminal_width};
 
 /// An offset stands for a zone if it has not changed in this time: three years.
 const STEADY_SECONDS: i64 = 3 * 366 * 86_400;
@@ -69,11 +70,16 @@ impl Earnings {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let (api, nodes) = self.select().await?;
+        let (api, selections) = self.select().await?;
         let zone = self.tz.clone().map_or_else(local_zone, Ok)?;
         let period = query_parameters(&[("tz", &Some(zone)), ("from", &self.from), ("to", &self.to)]);
-        let route = format!("/v1/earnings?{nodes}&by={}{period}", self.by);
-        let Err(failure) = self.show(&api, &route).await else { return Ok(()) };
+        let query = format!("&by={}{period}", self.by);
+
+        let shown = match selections.as_slice() {
+            [selection] => self.show(&api, &format!("/v1/earnings?{selection}{query}")).await,
+            several => batches::read(&api, several, &query).await.and_then(|sum| self.show_sum(&sum)),
+        };
+        let Err(failure) = shown else { return Ok(()) };
         let names: Vec<&str> = self.nodes.iter().map(String::as_str).collect();
         Err(resolve::suggest_name(&api, &names, failure).await)
     }
@@ -86,21 +92,32 @@ impl Earnings {
         self.source.output().show(&api.get(route).await?, |answer| tables::text(answer, terminal_width()))
     }
 
-    /// A super, and the parameter that names the nodes. The super looks up the names.
-    async fn select(&self) -> Result<(ApiClient, String), Failure> {
+    /// Shows the sum of several answers as [`Self::show`] shows one.
+    fn show_sum(&self, sum: &view::Earnings) -> Result<(), Failure> {
+        let Some(file) = &self.csv else {
+            return self.source.output().print(&to_json(sum), |_| tables::text(sum, terminal_width()));
+        };
+
+        for text in &sum.notes {
+            note(&format!("note: {}", printable(text)));
+        }
+        export::write(&batches::csv_file(sum)?, file, self.force, self.source.output())
+    }
+
+    /// A super, and for each request the parameter that names its nodes. The super looks up the names.
+    async fn select(&self) -> Result<(ApiClient, Vec<String>), Failure> {
         if self.all {
-            return Ok((self.source.api()?, "all=true".into()));
+            return Ok((self.source.api()?, vec!["all=true".into()]));
         }
         if let Some(owner) = &self.owner {
             let owner = Signer::load(owner)?;
-            return Ok((self.source.api()?.reading_as(&owner), format!("owner={}", owner.id())));
+            return Ok((self.source.api()?.reading_as(&owner), vec![format!("owner={}", owner.id())]));
         }
         if self.nodes.is_empty() {
-            return self.source.locate(None).await.map(|(api, node)| (api, format!("keys={node}")));
+            return self.source.locate(None).await.map(|(api, node)| (api, vec![format!("keys={node}")]));
         }
 
-        let names: Vec<_> = self.nodes.iter().map(|name| query_text(trim_copied(name))).collect();
-        Ok((self.source.api()?, format!("keys={}", names.join(","))))
+        Ok((self.source.api()?, batches::selections(&self.nodes)))
     }
 }
 

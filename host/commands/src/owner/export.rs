@@ -1,4 +1,4 @@
-//! Downloads a file from a node's API.
+//! Saves a file that a node's API sends, or that a command has made from its answers.
 
 use std::path::Path;
 
@@ -19,6 +19,17 @@ pub(crate) async fn download(
 ) -> Result<(), Failure> {
     let destination = Destination::find(file, Existing::ReplaceIf(force))?;
     let (bytes, _) = destination.download(api, route, |_| Ok(())).await?;
+    report(&destination, file, bytes, output)
+}
+
+/// Writes bytes to a file or a stream.
+pub(crate) fn write(bytes: &[u8], file: &Path, force: bool, output: OutputOptions) -> Result<(), Failure> {
+    let destination = Destination::find(file, Existing::ReplaceIf(force))?;
+    destination.write(bytes)?;
+    report(&destination, file, bytes.len() as u64, output)
+}
+
+fn report(destination: &Destination, file: &Path, bytes: u64, output: OutputOptions) -> Result<(), Failure> {
     if destination.is_standard_output() {
         return Ok(());
     }

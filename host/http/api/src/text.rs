@@ -59,6 +59,11 @@ pub fn by_name<T>(items: impl IntoIterator<Item = T>, name: impl Fn(&T) -> Optio
     items
 }
 
+/// The cells of the column `notes` in a CSV file. The first line has all notes, so that a large file does not repeat them.
+pub fn note_cells(notes: &[String]) -> impl Iterator<Item = String> + use<> {
+    std::iter::once(notes.join(" ")).chain(std::iter::repeat(String::new()))
+}
+
 /// Reads a time in any form that answers and commands print: ms since 1970, or with its offset.
 pub fn parse_time(text: &str) -> Option<Timestamp> {
     parse_ms(text).or_else(|| parse_with_offset(text))

@@ -87,11 +87,6 @@ pub fn response(words: &[&str], body: Body) -> Response {
     response
 }
 
-/// The cells of the column `notes`. The first line has all notes, so that a large file does not repeat them.
-pub fn note_cells(notes: &[String]) -> impl Iterator<Item = String> + use<> {
-    std::iter::once(notes.join(" ")).chain(std::iter::repeat(String::new()))
-}
-
 /// Sends the notes of a file as headers too, which commands print. A file without lines has no other place for them.
 pub fn with_notes(mut response: Response, notes: &[String]) -> Response {
     // Proxies refuse large headers, and each restore adds a note.

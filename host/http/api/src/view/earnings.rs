@@ -1,7 +1,10 @@
-//! What nodes earned, by day or month, as JSON.
+//! What nodes earned, by day or month, as JSON and as CSV.
 
+use kernel::base::plain;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::text::note_cells;
 
 /// The length of the periods of earnings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -163,6 +166,34 @@ pub struct Earnings {
     pub payouts: Vec<Payment>,
     /// Sentences for people: why periods are approximate or incomplete, and which nodes an owner's sums cover.
     pub notes: Vec<String>,
+}
+
+impl Earnings {
+    /// The columns of a CSV file. It has no lines with sums, so that each column can be added up.
+    pub const CSV_COLUMNS: [&'static str; 10] =
+        ["period", "node", "name", "rewards", "deductions", "penalties", "compensations", "points", "status", "notes"];
+
+    /// The lines of a CSV file: one for each period and node.
+    pub fn csv_rows(&self) -> impl Iterator<Item = [String; 10]> {
+        let rows = self.periods.iter().enumerate().flat_map(move |(at, period)| {
+            self.nodes.iter().filter_map(move |node| Some((period, node, node.periods.get(at)?)))
+        });
+
+        rows.zip(note_cells(&self.notes)).map(|((period, node, amounts), notes)| {
+            [
+                period.period.clone(),
+                node.node.clone(),
+                plain::for_spreadsheet(node.name.as_deref().unwrap_or_default()),
+                amounts.rewards.to_string(),
+                amounts.deductions.to_string(),
+                amounts.penalties.to_string(),
+                amounts.compensations.to_string(),
+                amounts.points.to_string(),
+                period.status.name().into(),
+                notes,
+            ]
+        })
+    }
 }
 
 /// The sums of all movements of an account in a period, on all pages.

@@ -15,7 +15,6 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use kernel::State as Cluster;
-use kernel::base::plain;
 use kernel::members::Member;
 use kernel::members::owner::past::PastOwner;
 use kernel::points::payout::coverage::Candidate;
@@ -48,7 +47,8 @@ type Times = Vec<Range<u64>>;
 #[into_params(parameter_in = Query)]
 pub struct EarningsQuery {
     /// Up to 1000 nodes, separated by commas: keys, their first digits, or names. A replaced key stands for the node's
-    /// current one. One of `keys`, `owner` and `all` is required.
+    /// current one. One of `keys`, `owner` and `all` is required. A request's head has at most 16 KiB, and proxies often
+    /// accept only 8 KiB, so send at most 100 whole keys in one request.
     pub keys: Option<String>,
     /// The nodes of this owner key, 64 hex digits. Each counts for the time in which the key owned it.
     pub owner: Option<String>,
@@ -384,37 +384,12 @@ enum Answer {
     Csv(Response),
 }
 
-/// The columns of a CSV file. It has no lines with sums, so that each column can be added up.
-const COLUMNS: [&str; 10] =
-    ["period", "node", "name", "rewards", "deductions", "penalties", "compensations", "points", "status", "notes"];
-
 fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<Answer, Problem> {
     if format == Format::Json {
         return Ok(Answer::Json(Rendered::json(earnings)));
     }
 
-    let line = |period: &EarningsPeriod, node: &NodeEarnings, amounts: &Amounts, notes: String| {
-        [
-            period.period.clone(),
-            node.node.clone(),
-            plain::for_spreadsheet(node.name.as_deref().unwrap_or_default()),
-            amounts.rewards.to_string(),
-            amounts.deductions.to_string(),
-            amounts.penalties.to_string(),
-            amounts.compensations.to_string(),
-            amounts.points.to_string(),
-            period.status.name().into(),
-            notes,
-        ]
-    };
-
-    let rows = earnings.periods.iter().enumerate().flat_map(|(at, period)| {
-        earnings.nodes.iter().filter_map(move |node| Some((period, node, node.periods.get(at)?)))
-    });
-    let rows = rows
-        .zip(csv_file::note_cells(&earnings.notes))
-        .map(|((period, node, sum), notes)| line(period, node, sum, notes));
-    let body = Body::from(csv_file::lines(Some(COLUMNS), rows)?);
+    let body = Body::from(csv_file::lines(Some(Earnings::CSV_COLUMNS), earnings.csv_rows())?);
 
     let subject = match (owner, earnings.nodes.as_slice()) {
         (Some(owner), _) => format!("owner-{}", csv_file::word_for(&owner.to_string(), None)),

@@ -2,7 +2,7 @@
 
 use api::period::Period;
 use api::problem::{Code, Problem};
-use api::text::format_utc;
+use api::text::{format_utc, note_cells};
 use api::view::{Amounts, Entries, EntriesTotal, EntryView, name_of};
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -267,7 +267,7 @@ async fn read_csv(
         move |store| account.read_checked(store, period, after.map(Seek::After), MAX_PAGE_ITEMS.into()),
         move |page, state| {
             let page = page?;
-            let items = page.items.iter().zip(csv_file::note_cells(notes.as_deref().unwrap_or_default()));
+            let items = page.items.iter().zip(note_cells(notes.as_deref().unwrap_or_default()));
             let rows = items.map(|(item, notes)| csv_line(EntryView::of(item, account.key(), state), notes));
             Ok::<_, Problem>((csv_file::lines(notes.is_some().then_some(COLUMNS), rows)?, page.next))
         },
