@@ -264,7 +264,7 @@ impl State {
     }
 
     /// Number of members whose strikes would start at 0, or be restored, if `policy` became active in the slot.
-    pub(crate) fn strikes_reset(&self, slot: Slot, policy: Digest) -> u64 {
+    pub fn strikes_reset(&self, slot: Slot, policy: Digest) -> u64 {
         if !self.has(Feature::MemoryBySchema) {
             return self.legacy_strikes_reset(slot, policy);
         }
@@ -273,7 +273,7 @@ impl State {
 
     /// Number of members whose memory would start empty, or be restored, if `policy` became active in the slot. 0 =
     /// `policy` would take over the memory, or there is none.
-    pub(crate) fn memory_empty(&self, slot: Slot, policy: Digest) -> u64 {
+    pub fn memory_empty(&self, slot: Slot, policy: Digest) -> u64 {
         let is_kept = self.handover(slot, policy).is_some_and(|handover| handover.source == IncomingMemory::TakenOver);
         if is_kept || self.slot(slot).memory.blocks.is_empty() { 0 } else { self.members.len() as u64 }
     }

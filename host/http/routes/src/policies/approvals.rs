@@ -138,6 +138,7 @@ pub async fn reset_approvers(
 ///
 /// Approvers can sign one envelope together, or send one each. Repeating an approval changes nothing.
 #[utoipa::path(post, path = "/v1/approvals", operation_id = "approve_policy", tag = "signed",
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated approval changes nothing")),
     request_body(content = Envelope, description = "The payload is an ApprovalPayload, type application/vnd.pingward.approval+json"),
     responses((status = 200, body = PolicyApproved), (status = 403, description = "not_an_approver"),
         (status = 404, description = "unknown_policy")))]
@@ -163,6 +164,7 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
 /// A change that lacks approvals is refused with `not_approved` and the number of its `request`. With enough approvals, the
 /// same change passes once.
 #[utoipa::path(post, path = "/v1/change-approvals", tag = "signed",
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated approval changes nothing")),
     request_body(content = Envelope, description = "The payload is a ChangeApprovalPayload, type application/vnd.pingward.change-approval+json"),
     responses((status = 200, body = ChangeRequestView), (status = 403, description = "not_an_approver"),
         (status = 404, description = "unknown_request")))]

@@ -23,9 +23,8 @@ use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
 use kernel::policies::decide::Slot;
 use kernel::policies::schema::MemorySchema;
-use kernel::{Digest, NodeId};
+use kernel::{Command, Digest, NodeId, OperateOnce, Operation};
 use policy::{Admitted, Findings};
-use rest::access::OperatorAuth;
 use rest::capacity::blocking;
 use rest::input::{QueryParams, body_within};
 use rest::layers::STAGE_ROUTE;
@@ -33,10 +32,12 @@ use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;
 use supernode::checks::trial::TrialResult;
+use supernode::policy_manager::Staged;
 use supernode::shadow;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
+use crate::conditions::{ChangeAuthor, require_key_support};
 use crate::path::{PathParam, require_round_slot};
 use crate::response::{ChangeResponse, Freshness};
 use crate::short_ids::{Origin, find_node};
@@ -89,7 +90,7 @@ pub struct StageQuery {
     responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`, `preview` or `try_on`: nothing was staged", body = DryRunView),
         (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")))]
 pub async fn stage(
-    by: OperatorAuth,
+    by: ChangeAuthor,
     State(app): State<App>,
     PathParam(slot): PathParam<Slot>,
     QueryParams(query): QueryParams<StageQuery>,
@@ -130,11 +131,13 @@ async fn stage_policy(
     slot: Slot,
     component: Arc<[u8]>,
     config: &str,
-    by: &OperatorAuth,
+    by: &ChangeAuthor,
 ) -> Result<StagedView, Problem> {
     app.require(slot.feature()).await?;
-    let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
-    let staged = staged.map_err(|findings| not_admitted(&findings))?;
+    let staged = match by.key {
+        Some(key) => stage_once(app, key, slot, component, config, by).await?,
+        None => stage_now(app, slot, component, config, by).await?,
+    };
     let PolicyWarnings { warnings, rehearsed } = super::warnings::of_staged(app, slot, staged.policy, config).await?;
 
     let view = app.read(Freshness::LOCAL, move |state| {
@@ -168,6 +171,57 @@ async fn stage_policy(
 
     // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
     view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
+}
+
+/// Stages a policy, unless a request with the same key has staged it already.
+///
+/// Staging takes several commands, none of which has a key. So one more command stores the key afterwards.
+async fn stage_once(
+    app: &App,
+    key: Digest,
+    slot: Slot,
+    component: Arc<[u8]>,
+    config: &str,
+    by: &ChangeAuthor,
+) -> Result<Staged, Problem> {
+    require_key_support(app).await?;
+    let _exclusive = app.caches.in_flight.enter(key).await;
+
+    let bytes = Arc::clone(&component);
+    let policy = Digest::of_policy(blocking(move || Digest::of(&bytes)).await?, Digest::of(config.as_bytes()));
+    let request = Digest::of(format!("stage {slot} {policy}").as_bytes());
+    if let Some(first) = app.answer_from_state(move |state| state.first_reply(&key, request).transpose()).await? {
+        first?;
+        by.repeat.set();
+        let describe = move |state: &Cluster| Staged {
+            policy,
+            memory_empty: state.memory_empty(slot, policy),
+            strikes_reset: state.strikes_reset(slot, policy),
+            removed: None,
+        };
+        return Ok(app.read(Freshness::LOCAL, describe).await?.body);
+    }
+
+    let staged = stage_now(app, slot, component, config, by).await?;
+
+    let group = &app.part.group;
+    let operate = by.decide(Operation::StoreGroupChange { replica: 0 }, String::new(), group.now_ms());
+    let stored = group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate }))).await;
+    // The policy is staged, so the error must not claim that the request had no effect.
+    stored.map_err(|_| Problem::of(Code::OutcomeUnknown))??;
+    Ok(staged)
+}
+
+async fn stage_now(
+    app: &App,
+    slot: Slot,
+    component: Arc<[u8]>,
+    config: &str,
+    by: &ChangeAuthor,
+) -> Result<Staged, Problem> {
+    let (method, author) = (by.operator.method(), by.operator.author());
+    let staged = app.part.policies.stage_candidate(slot, component, config, method, Some(author)).await?;
+    staged.map_err(|findings| not_admitted(&findings))
 }
 
 async fn preview(

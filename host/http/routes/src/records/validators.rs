@@ -246,6 +246,7 @@ pub struct AttestedBody {
 ///
 /// Any client can report it. The validator is removed from the set.
 #[utoipa::path(post, path = "/v1/evidence", tag = "records", request_body = EvidenceBody,
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated report gets `unknown_validator`, because the validator is removed")),
     responses((status = 200, body = Changed),
         (status = 409, description = "unsigned: the evidence does not prove equivocation"),
         (status = 404, description = "unknown_validator")))]

@@ -278,11 +278,11 @@ pub enum Operation {
         #[n(0)]
         days: u64,
     },
-    /// Stores the answer to a change of the group of supers, which was made already, under the idempotency key of its
-    /// request. Has no other effect.
+    /// Stores the idempotency key of a change that was made already: a change of the group of supers, or the staging of
+    /// a policy. Has no other effect.
     #[n(20)]
     StoreGroupChange {
-        /// Replica number of the super that was added, promoted or removed.
+        /// Replica number of the super that was added, promoted or removed; 0 for a policy.
         #[n(0)]
         replica: u64,
     },
