@@ -4,14 +4,20 @@ use serde_json::Value;
 
 use super::{get, try_get, until, until_event};
 
-/// Number of the last settled round; 0 if unknown.
+/// Number of the last settled round; `None` if the node does not answer, or knows no round yet.
+fn try_last_round(api: &str) -> Option<u64> {
+    try_get(api, "/v1/status")?["round"].as_u64()
+}
+
+/// Number of the last settled round, 0 before the first. Waits until the node tells it.
+#[track_caller]
 pub fn last_round(api: &str) -> u64 {
-    try_get(api, "/v1/status").and_then(|status| status["round"].as_u64()).unwrap_or(0)
+    until(&format!("the last round of {api}"), || try_last_round(api))
 }
 
 /// Waits until round `wanted` is settled.
 pub fn wait_for_round(api: &str, wanted: u64) {
-    until_event(api, &format!("round {wanted}"), || (last_round(api) >= wanted).then_some(()));
+    until_event(api, &format!("round {wanted}"), || (try_last_round(api)? >= wanted).then_some(()));
 }
 
 /// Waits until `count` more rounds are settled.
