@@ -12,7 +12,7 @@ use super::owner_keys::check_misuse;
 use super::rig::{Rig, id, sign};
 use super::stage::{staged, strikes, upload};
 
-fn list(version: u64, threshold: u32) -> Value {
+pub(super) fn list(version: u64, threshold: u32) -> Value {
     let keys = [("ada", 61), ("bob", 62), ("eve", 63)].map(|(name, n)| json!({ "name": name, "key": id(n) }));
     json!({ "version": version, "threshold": threshold, "keys": keys })
 }

@@ -6,6 +6,7 @@ mod parameters;
 mod repeats;
 mod reserve;
 mod samples;
+mod scenes;
 mod values;
 
 use serde_json::Value;

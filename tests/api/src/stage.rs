@@ -10,7 +10,7 @@ use super::rig::{Answer, Rig, TOKEN};
 /// The parts of a form: names and bytes.
 type Parts<'a> = &'a [(&'a str, &'a [u8])];
 
-fn form(parts: Parts<'_>) -> Vec<u8> {
+pub fn form(parts: Parts<'_>) -> Vec<u8> {
     let mut body = Vec::new();
     for (name, bytes) in parts {
         body.extend(format!("--x\r\ncontent-disposition: form-data; name=\"{name}\"\r\n\r\n").into_bytes());

@@ -4,6 +4,7 @@
 mod exit_codes;
 mod files;
 mod lists;
+mod outputs;
 mod values;
 
 use std::path::Path;

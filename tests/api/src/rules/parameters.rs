@@ -5,7 +5,8 @@ use axum::http::Request;
 use follower::role::FollowerView;
 use serde_json::{Value, json};
 
-use super::samples::{rig, samples};
+use super::samples::rig;
+use super::scenes::Subject;
 use super::{Operation, assert_none, fields_of};
 use crate::openapi::api_description;
 use crate::rig::{Answer, ask, follower};
@@ -71,27 +72,27 @@ async fn every_change_without_a_preview_refuses_dry_run_in_its_body() {
 
 #[tokio::test]
 async fn dry_run_previews_in_the_url_as_in_the_body() {
-    let rig = rig().await;
     let all = Operation::all();
+    let has_preview = |id: &str| all.iter().any(|it| it.id() == id && it.parameters().contains(&"dry_run"));
     let mut findings = Vec::new();
 
-    for sample in samples(&rig).await {
-        let operation = all.iter().find(|operation| operation.id() == sample.operation).unwrap();
-        if !operation.parameters().contains(&"dry_run") {
-            continue;
-        }
+    for subject in Subject::ALL {
+        let scene = subject.scene().await;
+        let applied = || scene.group.read(|state| state.meta.applied);
 
-        let before = rig.fingerprint();
-        let with = |dry_run: bool| {
-            let mut body = sample.body.clone();
-            body["dry_run"] = Value::from(dry_run);
-            body
-        };
-        for (query, body) in [("", with(true)), ("?dry_run=true", sample.body.clone()), ("?dry_run=true", with(false))]
-        {
-            let answer = sample.send_with(&rig, query, None, &body).await;
-            if answer.status != 200 || rig.fingerprint() != before {
-                findings.push(format!("{}{query} with {body}: {}", sample.operation, answer.text));
+        for sample in scene.samples.iter().filter(|sample| has_preview(sample.operation)) {
+            let before = applied();
+            let with = |dry_run: bool| {
+                let mut sample = sample.clone();
+                sample.body["dry_run"] = Value::from(dry_run);
+                sample
+            };
+            for (query, sample) in [("", with(true)), ("?dry_run=true", sample.clone()), ("?dry_run=true", with(false))]
+            {
+                let answer = scene.send(&sample, query, None).await;
+                if answer.status != 200 || applied() != before {
+                    findings.push(format!("{}{query} with {}: {}", sample.operation, sample.body, answer.text));
+                }
             }
         }
     }

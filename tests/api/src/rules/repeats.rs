@@ -7,11 +7,16 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::assert_none;
-use super::samples::{Sample, rig, samples, secret};
+use super::samples::{Repeat, Sample, rig, secret};
+use super::scenes::{Scene, Subject};
+use crate::pair::with_timeout;
 use crate::rig::{Answer, Rig, sign};
 
 /// They ask for a state that is there already, whatever their sequence and key.
 const NEVER_IN_CONFLICT: [&str; 1] = ["set_owner"];
+
+/// The codes with which a change of the group of supers asks for a moment's patience.
+const NOT_YET: [&str; 3] = ["not_caught_up", "unreachable", "group_busy"];
 
 fn is_repeat(answer: &Answer) -> bool {
     // A payout's field tells the request that has closed it from those that found it closed, also in a repeat.
@@ -25,53 +30,77 @@ fn has_code(answer: &Answer, code: &str) -> bool {
     answer.json()["code"] == code
 }
 
+/// Sends a sample until the cluster is ready for it. A refusal does not use up the key.
+async fn send_first(scene: &Scene, sample: &Sample) -> Answer {
+    let query = if sample.operation == "remove_validator" { "?force=true" } else { "" };
+    loop {
+        let answer = scene.send(sample, query, Some(sample.operation)).await;
+        if !NOT_YET.iter().any(|code| has_code(&answer, code)) {
+            return answer;
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
 /// What is wrong with the answers to requests that are like a sample that has succeeded.
-async fn check_later_requests(rig: &Rig, sample: &Sample) -> Vec<String> {
+async fn check_later_requests(scene: &Scene, sample: &Sample) -> Vec<String> {
     let name = sample.operation;
     let mut findings = Vec::new();
     let mut expect = |holds: bool, what: &str, answer: &Answer| {
         findings.extend((!holds).then(|| format!("{name}, {what}: {} {}", answer.status, answer.text)));
     };
 
-    let again = sample.send(rig, name).await;
-    expect(is_repeat(&again), "repeated", &again);
+    let again = scene.send(sample, "", Some(name)).await;
+    match &sample.repeat {
+        Repeat::Harmless => expect(again.status.is_success(), "repeated", &again),
+        Repeat::Refused(code) => expect(has_code(&again, code), "repeated", &again),
+        Repeat::ByKey { other_node, other_body } => {
+            expect(is_repeat(&again), "repeated", &again);
 
-    if let Some(signed_again) = &sample.signed_again {
-        for key in [Some(name), None] {
-            let answer = sample.send_with(rig, "", key, signed_again).await;
-            expect(is_repeat(&answer), "signed again", &answer);
+            let other = Sample { node: other_node.clone(), body: other_body.clone(), ..sample.clone() };
+            let answer = scene.send(&other, "", Some(name)).await;
+            expect(has_code(&answer, "key_used"), "as another request", &answer);
         }
-        for body in [signed_again, &sample.body].into_iter().filter(|_| !NEVER_IN_CONFLICT.contains(&name)) {
-            let answer = sample.send_with(rig, "", Some("another"), body).await;
-            expect(has_code(&answer, "stale_sequence"), "with another key", &answer);
+        Repeat::BySequence { signed_again } => {
+            expect(is_repeat(&again), "repeated", &again);
+
+            let signed_again = Sample { body: signed_again.clone(), ..sample.clone() };
+            for key in [Some(name), None] {
+                let answer = scene.send(&signed_again, "", key).await;
+                expect(is_repeat(&answer), "signed again", &answer);
+            }
+            for request in [&signed_again, sample].into_iter().filter(|_| !NEVER_IN_CONFLICT.contains(&name)) {
+                let answer = scene.send(request, "", Some("another")).await;
+                expect(has_code(&answer, "stale_sequence"), "with another key", &answer);
+            }
         }
-    } else {
-        let mut other = sample.body.clone();
-        other["reason"] = json!("another reason");
-        let answer = sample.send_with(rig, "", Some(name), &other).await;
-        expect(has_code(&answer, "key_used"), "with another body", &answer);
     }
     findings
 }
 
 #[tokio::test]
 async fn every_repeat_says_so_and_every_other_use_of_its_key_or_sequence_is_a_conflict() {
-    let rig = rig().await;
     let mut findings = Vec::new();
 
-    // A preview changes nothing, so it has no repeat.
-    for sample in samples(&rig).await.iter().filter(|sample| sample.operation != "preview") {
-        let query = if sample.operation == "remove_validator" { "?force=true" } else { "" };
-        let first = sample.send_with(&rig, query, Some(sample.operation), &sample.body).await;
-        if !first.status.is_success() || first.headers.contains_key("pingward-repeated") {
-            findings.push(format!("{}: {} {}", sample.operation, first.status, first.text));
-            continue;
-        }
+    for subject in Subject::ALL {
+        let scene = subject.scene().await;
+        let state = || {
+            scene
+                .group
+                .read(|state| (state.sum(), state.members.clone(), state.wallets.clone(), state.policies.clone()))
+        };
 
-        let state = || rig.group.read(|state| (state.sum(), state.members.clone(), state.wallets.clone()));
-        let before = state();
-        findings.extend(check_later_requests(&rig, sample).await);
-        assert!(state() == before, "a repeat of {} has changed the state", sample.operation);
+        for sample in &scene.samples {
+            let first = with_timeout(send_first(&scene, sample)).await;
+            if !first.status.is_success() || first.headers.contains_key("pingward-repeated") {
+                findings.push(format!("{}: {} {}", sample.operation, first.status, first.text));
+                continue;
+            }
+
+            let before = state();
+            findings.extend(check_later_requests(&scene, sample).await);
+            assert!(state() == before, "a repeat of {} has changed the state", sample.operation);
+        }
     }
 
     assert_none(&findings);

@@ -1,43 +1,14 @@
-//! A cluster in which every list has several items, and a valid request for each change.
+//! A cluster in which every list has several items, and a valid request for each change that succeeds there. The other
+//! changes are in [`super::scenes`].
 
 use api::payload::{
     ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload,
     Payload, PayoutAddressPayload, RetirementPayload, TransferPayload,
 };
-use axum::body::Body;
-use axum::http::Request;
 use kernel::{Digest, Operation as Decision};
 use serde_json::{Value, json};
 
-use super::Operation;
-use crate::rig::{Answer, Rig, TOKEN, id, key, sign};
-
-/// The changes without a sample, because this rig lacks what they need. The tests of their subjects repeat them.
-pub const WITHOUT_SAMPLE: [&str; 16] = [
-    // They need a second super.
-    "add_super",
-    "promote",
-    "remove_super",
-    // They need approvers, and are repeated by their signatures.
-    "approve_change",
-    "approve_policy",
-    "set_approvers",
-    "reset_approvers",
-    // They need a component that runs.
-    "stage",
-    "activate",
-    "rollback",
-    "check_node",
-    // They need a fault: a wrong clock, or two roots from one validator.
-    "rewind_time",
-    "evidence",
-    // It needs keys that a super has signed.
-    "import_sets",
-    // It needs a member that left more than a day ago.
-    "remove_node",
-    // It only notes a time, so its key is ignored.
-    "report_backup",
-];
+use crate::rig::{Rig, id, key, sign};
 
 /// Followers 1 to 9 have earned points. 1 and 2 have payout addresses and maintenance, 3 and 4 were banned and have
 /// objected, and the payouts `january` and `february` are closed.
@@ -72,32 +43,45 @@ pub async fn rig() -> Rig {
     rig
 }
 
-/// A change that succeeds in [`rig`], after the samples before it.
+/// A change that succeeds in its scene, after the samples before it.
 #[derive(Clone)]
 pub struct Sample {
     pub operation: &'static str,
     /// The node in its path.
     pub node: String,
+    /// For a form: its parts.
     pub body: Value,
-    /// For a request with a sequence: the same one, signed again with another expiry.
-    pub signed_again: Option<Value>,
+    pub repeat: Repeat,
+}
+
+/// How a route treats a repeat of its sample.
+#[derive(Clone)]
+pub enum Repeat {
+    /// The key identifies the request. The fields are those of another valid request, which must not pass for a repeat.
+    ByKey { other_node: String, other_body: Value },
+    /// The sequence identifies the request, also if it is signed again with another expiry.
+    BySequence { signed_again: Value },
+    /// The route ignores the key, and succeeds again.
+    Harmless,
+    /// The route ignores the key, and refuses a repeat with this code.
+    Refused(&'static str),
 }
 
 impl Sample {
-    /// Sends `body` in place of its own. `query` is empty, or begins with `?`.
-    pub async fn send_with(&self, rig: &Rig, query: &str, idempotency_key: Option<&str>, body: &Value) -> Answer {
-        let all = Operation::all();
-        let operation = all.iter().find(|operation| operation.id() == self.operation).unwrap();
-        let path = operation.path_with(&self.node);
-
-        let request = Request::builder().method(operation.method.as_str()).uri(format!("{path}{query}"));
-        let request = request.header("authorization", format!("Bearer {TOKEN}"));
-        let request = idempotency_key.into_iter().fold(request, |request, key| request.header("idempotency-key", key));
-        rig.ask(request.body(Body::from(body.to_string())).unwrap()).await
+    /// A change whose key identifies it, and whose body may have a reason.
+    pub fn new(operation: &'static str, node: String, body: Value) -> Self {
+        let mut other_body = body.clone();
+        other_body["reason"] = json!("another reason");
+        Self { operation, repeat: Repeat::ByKey { other_node: node.clone(), other_body }, node, body }
     }
 
-    pub async fn send(&self, rig: &Rig, idempotency_key: &str) -> Answer {
-        self.send_with(rig, "", Some(idempotency_key), &self.body).await
+    pub fn with_repeat(self, repeat: Repeat) -> Self {
+        Self { repeat, ..self }
+    }
+
+    /// For a body without a reason.
+    pub fn with_other_body(self, other_body: Value) -> Self {
+        Self { repeat: Repeat::ByKey { other_node: self.node.clone(), other_body }, ..self }
     }
 }
 
@@ -105,7 +89,8 @@ fn signed<P: Payload>(rig: &Rig, operation: &'static str, signers: &[u8], fields
     let mut payload = rig.payload(fields);
     let body = json!(sign::<P>(signers, &payload));
     payload["expires_ms"] = json!(payload["expires_ms"].as_u64().unwrap() + 1);
-    Sample { operation, node: String::new(), body, signed_again: Some(json!(sign::<P>(signers, &payload))) }
+    let repeat = Repeat::BySequence { signed_again: json!(sign::<P>(signers, &payload)) };
+    Sample { operation, node: String::new(), body, repeat }
 }
 
 pub fn secret(name: &str) -> String {
@@ -115,7 +100,7 @@ pub fn secret(name: &str) -> String {
 pub async fn samples(rig: &Rig) -> Vec<Sample> {
     let rows = json!({ "rows": [{ "id": "berlin", "url": "https://mirror.example.org/" }] });
     let mirror = rig.operate("PUT", "/v1/lists/others", &rows).await.ok()["changes"][0]["node"].clone();
-    let about = |operation, node: String, body| Sample { operation, node, body, signed_again: None };
+    let about = Sample::new;
     let plain = |operation, body| about(operation, id(2), body);
     let why = || json!({ "reason": "asked" });
 
@@ -135,7 +120,7 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
         plain("begin", why()),
         plain("set_page", json!({ "title": "Mirrors" })),
         plain("set", json!({ "settings": { "round.interval_ms": 5_000 } })),
-        plain("preview", json!({ "settings": { "round.interval_ms": 6_000 } })),
+        plain("preview", json!({ "settings": { "round.interval_ms": 6_000 } })).with_repeat(Repeat::Harmless),
         plain("add_operator", json!({ "name": "january", "role": "auditor", "digest": secret("operator") })),
         plain("revoke_operator", why()),
         plain("issue_permit", json!({ "digest": secret("permit"), "role": "follower", "valid_ms": 600_000 })),
@@ -152,6 +137,7 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
         about("remove_validator", id(120), why()),
         plain("confirm_restore", why()),
         plain("confirm_time", why()),
+        plain("report_backup", json!({ "cluster": rig.cluster() })).with_repeat(Repeat::Harmless),
         signed::<ClaimPayload>(rig, "claim", &[7], &json!({ "sequence": 1, "amount": 40 })),
         signed::<TransferPayload>(rig, "transfer", &[7], &json!({ "sequence": 1, "to": id(7), "amount": 10 })),
         signed::<MaintenancePayload>(
@@ -172,17 +158,4 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
         ),
         signed::<RetirementPayload>(rig, "retire", &[9], &json!({ "sequence": 1, "reason": "sold" })),
     ]
-}
-
-#[tokio::test]
-async fn every_change_of_a_super_has_a_sample() {
-    let samples = samples(&rig().await).await;
-    let mut covered: Vec<&str> = samples.iter().map(|sample| sample.operation).chain(WITHOUT_SAMPLE).collect();
-    covered.sort_unstable();
-
-    let all = Operation::all();
-    let changes = all.iter().filter(|operation| operation.is_change() && !operation.is_of_other_roles());
-    let mut changes: Vec<&str> = changes.map(Operation::id).collect();
-    changes.sort_unstable();
-    assert_eq!(covered, changes);
 }

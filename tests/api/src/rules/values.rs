@@ -1,10 +1,14 @@
 //! The API accepts the times and names that it prints.
 
 use api::text::format_utc;
+use kernel::Command;
+use kernel::base::envelope::STATEMENT_TYPE;
+use kernel::points::statement::{SealStatement, SignedStatement, StatementTree};
 use serde_json::json;
 
 use super::samples::rig;
 use super::{Operation, assert_none, read_as_admin};
+use crate::rig::{Rig, id, key};
 
 #[tokio::test]
 async fn every_period_takes_the_times_that_answers_have() {
@@ -28,10 +32,22 @@ async fn every_period_takes_the_times_that_answers_have() {
     assert_none(&findings);
 }
 
+/// Adds a validator, and lets it sign the statement of the next round.
+async fn seal_statement(rig: &mut Rig) {
+    rig.operate("POST", "/v1/validators", &json!({ "node": id(120), "address": "127.0.0.1:7201" })).await.ok();
+    rig.settle(&[]).await;
+
+    let statement = rig.group.read(|state| StatementTree::of(state).statement);
+    let signatures = vec![(key(120).id(), key(120).sign(STATEMENT_TYPE, &statement.payload()))];
+    let seal = SealStatement { signed: SignedStatement { statement, signatures }, previous: None };
+    rig.propose(Command::SealStatement(Box::new(seal))).await;
+}
+
 #[tokio::test]
 async fn every_read_about_a_node_takes_its_name() {
-    let rig = rig().await;
-    let key = crate::rig::id(1);
+    let mut rig = rig().await;
+    seal_statement(&mut rig).await;
+    let key = id(1);
     let mut findings = Vec::new();
 
     for operation in Operation::all().iter().filter(|operation| !operation.is_change()) {
@@ -46,9 +62,9 @@ async fn every_read_about_a_node_takes_its_name() {
         }
 
         let by_key = read_as_admin(&rig, &path(&key)).await;
-        for node in ["follower-1", &key[..8]] {
+        for node in [key.as_str(), "follower-1", &key[..8]] {
             let answer = read_as_admin(&rig, &path(node)).await;
-            if answer.status != by_key.status || answer.text.contains(&key) != by_key.text.contains(&key) {
+            if answer.status != 200 || answer.text.contains(&key) != by_key.text.contains(&key) {
                 findings.push(format!("{}: {}", path(node), answer.text));
             }
         }

@@ -1,4 +1,4 @@
-//! Files behave as in other tools.
+//! Files behave as in other tools. Here the node fails, so [`super::outputs`] covers what commands write after its answer.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
@@ -16,11 +16,11 @@ use cluster::kit::{Website, program, run, start_followers, start_super, wait_unt
 use super::{Leaf, accepts, assert_none, errors, is_path, leaves, process, value_name, write_inputs};
 
 /// With some of these paths, they run until they are stopped.
-const ENDLESS: [&str; 2] = ["demo", "notify watch"];
+pub(super) const ENDLESS: [&str; 2] = ["demo", "notify watch"];
 const NOBODY: u32 = 65_534;
 
 /// Each path of each command. Those that several commands share, such as `--config`, count once.
-fn paths(leaves: &[Leaf]) -> Vec<(&Leaf, &Arg)> {
+pub(super) fn paths(leaves: &[Leaf]) -> Vec<(&Leaf, &Arg)> {
     let mut seen = BTreeSet::new();
     let all = leaves.iter().flat_map(|leaf| leaf.command.get_arguments().map(move |argument| (leaf, argument)));
     let is_new = |(leaf, argument): &(&Leaf, &Arg)| {
@@ -58,7 +58,7 @@ fn walk(path: &str, prepare: impl Fn(&Path, &mut Command), check: impl Fn(&Path,
     assert_none(&findings);
 }
 
-fn copy_of(inputs: &Path) -> tempfile::TempDir {
+pub(super) fn copy_of(inputs: &Path) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     for input in fs::read_dir(inputs).unwrap().flatten() {
         fs::copy(input.path(), folder.path().join(input.file_name())).unwrap();
@@ -73,7 +73,7 @@ fn forced_line(leaf: &Leaf, argument: &Arg, path: &str) -> Vec<String> {
     leaf.line(Some((argument, path))).into_iter().chain(force).collect()
 }
 
-fn says_missing(output: &Output) -> bool {
+pub(super) fn says_missing(output: &Output) -> bool {
     let errors = errors(output);
     ["No such file", "there is no", "does not exist", "is missing", "has no ", "contains no", "no Cargo.toml"]
         .iter()
@@ -141,55 +141,8 @@ fn a_failed_command_leaves_the_previous_file() {
     });
 }
 
-/// Against a real super, commands get as far as their output. Whichever argument creates a file is tried again.
-#[test]
-fn every_output_keeps_a_pipe_and_a_link_and_creates_no_folder() {
-    let base = tempfile::tempdir().unwrap();
-    let (site, _super) = start_super(base.path(), "");
-    let token = fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
-    let inputs = tempfile::tempdir().unwrap();
-    write_inputs(inputs.path());
-
-    let leaves = leaves();
-    let mut outputs = Vec::new();
-    let mut findings = Vec::new();
-    for (leaf, argument) in paths(&leaves).into_iter().filter(|(leaf, _)| !ENDLESS.contains(&leaf.name.as_str())) {
-        let folder = copy_of(inputs.path());
-        let at = |name: &str| folder.path().join(name);
-        let run = |path: &str| {
-            let mut command = process(folder.path(), &site.api, &forced_line(leaf, argument, path));
-            command.env("PINGWARD_TOKEN", token.trim()).output().unwrap().status.success()
-        };
-        if !run("new") || !at("new").is_file() {
-            continue;
-        }
-
-        // This end reads and writes, so neither side waits for the other.
-        rustix::fs::mkfifoat(rustix::fs::CWD, at("pipe"), 0o600.into()).unwrap();
-        let mut reader = fs::File::options().read(true).write(true).open(at("pipe")).unwrap();
-        std::thread::spawn(move || std::io::copy(&mut reader, &mut std::io::sink()));
-        std::os::unix::fs::symlink("target", at("link")).unwrap();
-        run("pipe");
-        let is_link_written = run("link");
-        run("missing/file");
-
-        let name = format!("{} {argument}", leaf.name);
-        let is_key = value_name(argument) == "FILE" && leaf.name.starts_with("key");
-        if at("pipe").is_file() || !at("link").is_symlink() || is_link_written != at("target").is_file() {
-            findings.push(format!("{name} replaces a pipe or a link"));
-        }
-        if at("missing").exists() && !is_key {
-            findings.push(format!("{name} creates a folder"));
-        }
-        outputs.push(name);
-    }
-
-    assert_none(&findings);
-    assert!(outputs.len() >= 4, "{outputs:?}");
-}
-
 /// Runs a command as a user to whom modes apply, in a folder that this user owns.
-fn without_privileges(folder: &Path, command: &mut Command) {
+pub(super) fn without_privileges(folder: &Path, command: &mut Command) {
     if !rustix::process::geteuid().is_root() {
         return;
     }
