@@ -15,7 +15,8 @@ use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
 use crate::state::read::{LineKey, RoundRow, direction_of};
 use crate::state::rows::day::{self, Day, Settled};
-use crate::state::rows::{meta, past_member, round};
+use crate::state::rows::round::{self, SelectedRound, Selection};
+use crate::state::rows::{meta, past_member};
 
 /// Maximum number of column entries read for one page: about fifty rounds of a large cluster.
 const ENTRIES: usize = 500_000;
@@ -144,6 +145,8 @@ impl RewardQuery<'_> {
         seek: Option<Seek<LineKey>>,
         sources: &mut dyn Iterator<Item = Source<'_>>,
     ) -> Result<RewardLines, StoreError> {
+        let selection = Selection::rewards_of(self.numbers);
+        let rounds = reader.open_table(ROUNDS)?;
         let columns_table = reader.open_table(COLUMNS)?;
         let day_points = reader.open_table(DAY_POINTS)?;
         let is_wanted = |item: &AccountLine| match seek {
@@ -163,12 +166,10 @@ impl RewardQuery<'_> {
 
             match source {
                 Source::Round(row) => {
-                    let (key, row) = row?;
-                    let mut record = round::decode_head(key.value(), row.value())?;
-                    if let Some(columns) = columns_table.get(key.value())? {
-                        round::restore_columns(&mut record, round::decode_columns(key.value(), columns.value())?);
-                    }
-                    entries += record.members.len();
+                    let (key, _) = row?;
+                    let selected = selection.read(&rounds, &columns_table, RoundId(key.value()))?;
+                    let Some(SelectedRound { record, queue_len }) = selected else { continue };
+                    entries += queue_len;
                     last = Some(record.index);
                     rewards.lines.extend(self.round_line(&record));
                 }

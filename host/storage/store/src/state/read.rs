@@ -11,12 +11,13 @@ use kernel::{
 use redb::{AccessGuard, OwnedRange, ReadOnlyTable, ReadableDatabase as _, ReadableTable, StorageError};
 
 use crate::Store;
-use crate::disk::tables::{CHANGES, LINES, LINES_BY_KEY, MOVES, MOVES_BY_NODE, ROUNDS};
+use crate::disk::tables::{CHANGES, COLUMNS, LINES, LINES_BY_KEY, MOVES, MOVES_BY_NODE, ROUNDS};
 use crate::error::StoreError;
 use crate::page::{Direction, Page, Seek};
 use crate::state::account::{AccountLine, RewardQuery};
 use crate::state::rows::replaced_key::{self, Replacement};
-use crate::state::rows::{change, entry, line, moved, past_member, round};
+use crate::state::rows::round::{self, Selection};
+use crate::state::rows::{change, entry, line, moved, past_member};
 
 /// Maximum number of items of a page, even if the caller requests more.
 const PAGE: usize = 1_000;
@@ -86,6 +87,19 @@ impl Store {
     /// One settled round with its columns; `None` if it is not settled yet or no longer stored.
     pub fn round(&self, round: RoundId) -> Result<Option<RoundRecord>, StoreError> {
         round::read(&self.reader()?, round)
+    }
+
+    /// Like [`Store::round`], but the columns have only these members. In a large network, this is much cheaper.
+    pub fn round_of_members(
+        &self,
+        round: RoundId,
+        members: &[MemberNumber],
+    ) -> Result<Option<RoundRecord>, StoreError> {
+        let reader = self.reader()?;
+        let rounds = reader.open_table(ROUNDS)?;
+        let columns = reader.open_table(COLUMNS)?;
+        let selected = Selection::all_of(members).read(&rounds, &columns, round)?;
+        Ok(selected.map(|selected| selected.record))
     }
 
     /// The oldest round that is stored.

@@ -15,7 +15,8 @@ use crate::disk::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS, SUBTOTAL_POINTS, SU
 use crate::error::StoreError;
 use crate::state::account::first_round;
 use crate::state::rows::day::{self, Day, Settled};
-use crate::state::rows::{round, subtotal, sums};
+use crate::state::rows::round::{SelectedRound, Selection};
+use crate::state::rows::{subtotal, sums};
 
 /// The sums of a day up to some round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,6 +115,7 @@ struct Rewards<'a, 'b> {
     tally: &'a mut Tally<'b>,
     /// In ascending order.
     members: Vec<MemberNumber>,
+    selection: Selection,
     /// The position of each member's earner.
     earners: Vec<usize>,
     /// The stored rounds that lie in the periods.
@@ -139,9 +141,10 @@ impl<'a, 'b> Rewards<'a, 'b> {
         };
         let wanted = first_at(1)?..first_at(tally.edges_ms.len())?;
 
-        let (members, earners) = members.iter().copied().unzip();
+        let (members, earners): (Vec<_>, Vec<_>) = members.iter().copied().unzip();
         Ok(Self {
             tally,
+            selection: Selection::rewards_of(&members),
             members,
             earners,
             wanted,
@@ -219,8 +222,9 @@ impl<'a, 'b> Rewards<'a, 'b> {
             if self.tally.is_exhausted() {
                 break;
             }
-            let Some(record) = round::read_from(&self.rounds, &self.columns, RoundId(round))? else { continue };
-            self.tally.cost += subtotal::reading_cost(&record);
+            let selected = self.selection.read(&self.rounds, &self.columns, RoundId(round))?;
+            let Some(SelectedRound { record, queue_len }) = selected else { continue };
+            self.tally.cost += subtotal::reading_cost(queue_len);
 
             let points_of = |member: &MemberNumber| {
                 let points = record.members.binary_search(member).ok().and_then(|at| record.points.get(at));

@@ -7,12 +7,14 @@
 //!
 //! Invariant: any columns are restored exactly. Unusual values cost only space.
 
+mod lazy;
 mod numbers;
 #[cfg(test)]
 mod tests;
 
 use std::fmt::Display;
 
+pub(crate) use lazy::{LazyColumn, LazyReader};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use numbers::Numbers;
@@ -271,6 +273,12 @@ impl Reader {
         key: impl Display,
         row: &[u8],
     ) -> Result<Option<(T, Self)>, StoreError> {
+        let Some((rest, reader)) = Self::open_packed(table, &key, row)? else { return Ok(None) };
+        Ok(Some((decode(table, &key, &pack::unpack(table, &key, &rest)?)?, reader)))
+    }
+
+    /// Like [`Reader::open`], but the rest stays deflated CBOR.
+    fn open_packed(table: &'static str, key: impl Display, row: &[u8]) -> Result<Option<(ByteVec, Self)>, StoreError> {
         let Some(row) = row.strip_prefix(&[COLUMNAR]) else { return Ok(None) };
         let Row { rest, len, patterns, symbols, columns } = decode(table, &key, row)?;
         let taken = columns.iter().flatten().count().max(1);
@@ -279,10 +287,9 @@ impl Reader {
 
         let symbols = pack::unpack(table, &key, &symbols)?;
         let symbols: Vec<_> = symbols.chunks((symbols.len() / taken).max(1)).take(taken).map(<[u8]>::to_vec).collect();
-        let rest = decode(table, &key, &pack::unpack(table, &key, &rest)?)?;
         let symbols = symbols.into_iter();
         let columns = columns.into_iter();
-        Ok(Some((rest, Self { table, key: key.to_string(), patterns, symbols, previous: vec![0; len], columns })))
+        Ok(Some((rest, Self { table, key: key.to_string(), patterns, symbols, previous: Vec::new(), columns })))
     }
 
     /// The values of the next column; `None` if it stayed in the rest.
@@ -292,7 +299,11 @@ impl Reader {
             Some(Some(stored)) => self.values_of(&stored),
             None => None,
         };
-        values.map(Some).ok_or_else(|| StoreError::damaged(self.table, &self.key, "a column is missing or invalid"))
+        values.map(Some).ok_or_else(|| self.invalid_column())
+    }
+
+    fn invalid_column(&self) -> StoreError {
+        StoreError::damaged(self.table, &self.key, "a column is missing or invalid")
     }
 
     fn values_of(&mut self, stored: &Stored) -> Option<Vec<i64>> {
@@ -311,6 +322,7 @@ impl Reader {
                 update_previous(&mut self.previous, &column, false);
             }
             Stored::Many { is_related, values, differences } => {
+                self.previous.resize(symbols.len(), 0);
                 let count = |wanted| symbols.iter().filter(|symbol| **symbol == wanted).count();
                 let mut values = values.unpack(count(WITHOUT_PREVIOUS))?.into_iter();
                 let mut differences = differences.unpack(count(DIFFERENT))?.into_iter();

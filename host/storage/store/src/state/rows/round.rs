@@ -1,5 +1,7 @@
 //! A settled round, in two rows. The first has the values of the round itself, for lists. The second has the columns,
-//! with one entry per member, deflated. It is read only for a single round or for the lines of an account.
+//! with one entry per member, deflated. Readers that need only some members use a [`Selection`].
+
+mod selection;
 
 use kernel::members::facts::RecordedFacts;
 use kernel::round::facts::RoundFacts;
@@ -7,6 +9,7 @@ use kernel::settlement::exceptions::Exception;
 use kernel::{Feature, FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
+pub(crate) use selection::{SelectedRound, Selection};
 
 use crate::disk::encoding::{decode, encode};
 use crate::disk::file_format::HistoryBytes;
@@ -19,7 +22,7 @@ const TABLE: &str = "rounds";
 
 /// The columns of a record. Members are stored as the differences between their numbers. In a queue without gaps all
 /// differences are 1, which deflates to almost nothing.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Columns {
     #[n(0)]
     pub(crate) steps: Vec<u32>,
@@ -73,7 +76,7 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
     }
 }
 
-pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
+fn restore_columns(record: &mut RoundRecord, columns: Columns) {
     let mut number = 0_u32;
     let member = |step: u32| {
         number = number.wrapping_add(step);
@@ -100,12 +103,7 @@ pub(crate) fn write(
     record: &RoundRecord,
 ) -> Result<u64, StoreError> {
     let key = record.round.0;
-    let columns = columns(record);
-    let columns = if level.has(Feature::HistoryColumns) {
-        columnar::pack(packer, columns, record.members.len(), Columns::of_all_members)?
-    } else {
-        packer.pack(&encode(TABLE, &columns)?)
-    };
+    let columns = pack_columns(packer, level, record)?;
 
     let mut space = 0;
     for (table, row) in [(ROUNDS, encode(TABLE, &head(record))?), (COLUMNS, columns)] {
@@ -115,11 +113,19 @@ pub(crate) fn write(
     Ok(space)
 }
 
+fn pack_columns(packer: &mut Packer, level: FeatureLevel, record: &RoundRecord) -> Result<Vec<u8>, StoreError> {
+    let columns = columns(record);
+    if !level.has(Feature::HistoryColumns) {
+        return Ok(packer.pack(&encode(TABLE, &columns)?));
+    }
+    columnar::pack(packer, columns, record.members.len(), Columns::of_all_members)
+}
+
 pub(crate) fn decode_head(key: u64, row: &[u8]) -> Result<RoundRecord, StoreError> {
     decode(TABLE, key, row)
 }
 
-pub(crate) fn decode_columns(key: u64, row: &[u8]) -> Result<Columns, StoreError> {
+fn decode_columns(key: u64, row: &[u8]) -> Result<Columns, StoreError> {
     columnar::unpack(TABLE, key, row, Columns::of_all_members)
 }
 
@@ -152,10 +158,13 @@ pub(crate) fn read_from<T: ReadableTable<u64, &'static [u8]>>(
 ) -> Result<Option<RoundRecord>, StoreError> {
     let Some(row) = rounds.get(round.0)? else { return Ok(None) };
     let mut record = decode_head(round.0, row.value())?;
-    let row = columns_table.get(round.0)?;
-    let row = row.ok_or_else(|| StoreError::damaged(TABLE, round, "its columns are missing"))?;
+    let row = columns_table.get(round.0)?.ok_or_else(|| missing_columns(round))?;
     restore_columns(&mut record, decode_columns(round.0, row.value())?);
     Ok(Some(record))
+}
+
+fn missing_columns(round: RoundId) -> StoreError {
+    StoreError::damaged(TABLE, round, "its columns are missing")
 }
 
 /// Deletes the rounds that were settled up to a log index; returns the space that they took.

@@ -37,8 +37,8 @@ pub(crate) struct Subtotal {
 }
 
 /// The work to read a round, in entries of its columns. Its head counts like 200 of them.
-pub(crate) const fn reading_cost(record: &RoundRecord) -> usize {
-    record.members.len() + 200
+pub(crate) const fn reading_cost(queue_len: usize) -> usize {
+    queue_len + 200
 }
 
 pub(crate) fn decode_row(key: u64, row: &[u8]) -> Result<Subtotal, StoreError> {
@@ -74,7 +74,7 @@ pub(crate) fn catch_up(
         } else if cost < CATCH_UP_COST
             && let Some(record) = round::read_from(&rounds, &columns, round)?
         {
-            cost += reading_cost(&record);
+            cost += reading_cost(record.members.len());
             running.add(transaction, packer, &record, space)?;
         } else {
             break;
