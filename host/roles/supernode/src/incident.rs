@@ -27,7 +27,7 @@ pub fn read_cause(store: &Store, (node, number): MemberKeys, moved: &Move) -> Re
     if moved.to == Standing::Banned {
         return read_ban_cause(store, &node, moved.round);
     }
-    let failed = store.round(moved.round)?.filter(|record| record.has_failed_check(number));
+    let failed = store.round_of_members(moved.round, &[number])?.filter(|record| record.has_failed_check(number));
     Ok(failed.map(|_| Cause::new(CauseKind::FailedCheck, None)))
 }
 

@@ -103,8 +103,11 @@ impl StoredRound {
         if exceptions.is_empty() && verdict.is_some_and(|verdict| verdict.standing != Standing::Banned) {
             exceptions.push(Exception::EarlierBan);
         }
-        let last_exceptions =
-            if round == settled { exceptions.clone() } else { exceptions_in(store.round(settled)?.as_ref(), &numbers) };
+        let last_exceptions = if round == settled {
+            exceptions.clone()
+        } else {
+            exceptions_in(store.round_of_members(settled, &numbers)?.as_ref(), &numbers)
+        };
 
         let recent_facts = read_recent(store, &numbers, round)?;
         let recent: Vec<_> = recent_facts.iter().map(|facts| facts.map_or(RecentRound::Out, RecentRound::of)).collect();
@@ -294,7 +297,7 @@ impl RecentRound {
 fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<Option<RoundFacts>>, StoreError> {
     let mut recent = Vec::new();
     for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
-        let Some(record) = store.round(RoundId(round))? else { break };
+        let Some(record) = store.round_of_members(RoundId(round), numbers)? else { break };
         recent.push(facts_in(&record, numbers));
     }
     recent.reverse();

@@ -99,11 +99,11 @@ fn read_strips(store: &Store, members: &[ShownMember]) -> Result<PageRounds, Sto
         return Ok(page);
     }
 
-    // A round has the columns of all members, so it is decoded once for all strips.
+    let numbers: Vec<MemberNumber> = members.iter().map(|member| member.number).collect();
     let mut conditions: Vec<Vec<&'static str>> = vec![Vec::new(); members.len()];
     for head in store.rounds(None, ROUNDS)?.items {
         // History may have deleted the round meanwhile.
-        let Some(record) = store.round(head.round)? else { continue };
+        let Some(record) = store.round_of_members(head.round, &numbers)? else { continue };
         page.rounds.push(PageRound { round: record.round.0, time_ms: record.now_ms });
 
         for (member, strip) in members.iter().zip(&mut conditions) {

@@ -206,7 +206,7 @@ pub async fn node_rounds(
     PathParam(node): PathParam<NodeId>,
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<NodeRounds>, Problem> {
-    // Each round is decoded with the columns of all members, so pages are short.
+    // The cost of each round grows with the number of members, so pages are short.
     let limit = query.limit(HISTORY_PAGE)?.min(HISTORY_PAGE.into());
     let seek = query.seek::<RoundId>()?;
 
@@ -221,7 +221,7 @@ pub async fn node_rounds(
         let mut rounds = Vec::new();
         for head in &page.items {
             // History may have deleted the round meanwhile.
-            let Some(record) = store.round(head.round)? else { continue };
+            let Some(record) = store.round_of_members(head.round, &[number])? else { continue };
             let at = record.members.binary_search(&number).ok();
             let facts = record.facts_of(number);
             rounds.push(NodeRound {
