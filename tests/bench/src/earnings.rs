@@ -1,4 +1,7 @@
-//! Measures a year's earnings of many nodes, against reading the entries of only one of them.
+//! Measures a year's earnings of many nodes, against reading the entries of only one of them. Then
+//! measures the reads about [one node](one_node) in larger networks.
+
+mod one_node;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use api::view::{EarningsBy, SumStatus};
@@ -29,6 +32,9 @@ pub(crate) struct Options {
     /// Limit of the history in bytes. With the default, most rounds of the year are deleted.
     #[arg(long, default_value_t = 16 << 20)]
     history_max_bytes: u64,
+    /// Numbers of members among which the reads about one node are measured.
+    #[arg(long, value_delimiter = ',', default_values_t = [1_000, 10_000])]
+    one_among: Vec<u32>,
 }
 
 /// Runs the benchmark. Returns whether the target was met.
@@ -76,7 +82,13 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         ensure!(entries.time(|| add_up_entries(&cluster, *node))? == member.hot.earned.0, "entries are missing");
     }
     entries.print("all entries of one node, for comparison");
-    println!("\n  against the entries of one node: {:.2} x\n\ntargets", slowest_ms / entries.ms(50));
+    println!("\n  against the entries of one node: {:.2} x", slowest_ms / entries.ms(50));
+
+    for members in &options.one_among {
+        one_node::run(*members, &policies)?;
+    }
+
+    println!("\ntargets");
     Ok(print_target("the slowest of these answers, median", slowest_ms, 1_000.0, "ms"))
 }
 

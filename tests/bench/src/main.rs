@@ -110,7 +110,7 @@ enum Command {
     Search(search::Options),
     /// Simulate a month of rounds, and measure the audit of its history.
     Audit(audit::Options),
-    /// Simulate a year of rounds, and measure the earnings of 100 nodes by day and month.
+    /// Simulate a year of rounds, and measure the earnings of 100 nodes, and the reads about one node among many.
     Earnings(earnings::Options),
     /// Simulate a month of outages, and measure the pages that show them and the cost of recording them.
     Outages(outages::Options),
