@@ -71,18 +71,29 @@ impl ApiGroup {
     }
 
     pub(crate) fn leader(&self) -> Result<&SuperProcess> {
-        let leads = |process: &&SuperProcess| {
-            process.json("/v1/status").is_ok_and(|status| status.get("leader") == status.get("node"))
-        };
-        self.supers.iter().find(leads).context("the supers have no leader")
+        find_leader(&self.supers)
     }
+}
+
+pub(crate) fn find_leader(supers: &[SuperProcess]) -> Result<&SuperProcess> {
+    let leads = |process: &&SuperProcess| {
+        process.json("/v1/status").is_ok_and(|status| status.get("leader") == status.get("node"))
+    };
+    supers.iter().find(leads).context("the supers have no leader")
 }
 
 pub(crate) async fn connect<B>(address: SocketAddr) -> Result<SendRequest<B>>
 where
     B: Body<Data = Bytes, Error = Infallible> + Send + 'static,
 {
-    let socket = TcpStream::connect(address).await?;
+    handshake(TcpStream::connect(address).await?).await
+}
+
+/// Starts HTTP/1.1 on a connected socket.
+pub(crate) async fn handshake<B>(socket: TcpStream) -> Result<SendRequest<B>>
+where
+    B: Body<Data = Bytes, Error = Infallible> + Send + 'static,
+{
     socket.set_nodelay(true)?;
     let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
     tokio::spawn(connection);

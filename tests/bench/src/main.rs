@@ -20,6 +20,7 @@
 //! cargo run --release --bin bench -- payout
 //! cargo run --release --bin bench -- console
 //! cargo run --release --bin bench -- memory
+//! cargo run --release --bin bench -- flood
 //! cargo run --release --bin bench -- soak
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
@@ -40,6 +41,7 @@ mod console;
 mod earnings;
 mod etcd;
 mod figures;
+mod flood;
 mod followers;
 mod group;
 mod growth;
@@ -120,6 +122,8 @@ enum Command {
     Followers(followers::Options),
     /// Compare the peak memory of a super with its ceiling, while clients and other nodes misbehave.
     Memory(memory::Options),
+    /// Flood each public read from one address, and check that rounds and other clients are not disturbed.
+    Flood(flood::Options),
     /// Check that the memory of supers stays flat under churn, checks, payouts and records. Takes ten minutes.
     Soak(soak::Options),
     /// Measure the console in Chromium: first paint, scrolling through many nodes, and what a viewer costs a super.
@@ -173,6 +177,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Payout(options) => payout::run(&options)?,
         Command::Console(options) => console::run(&options)?,
         Command::Memory(options) => memory::run(&options)?,
+        Command::Flood(options) => flood::run(&options)?,
         Command::Soak(options) => soak::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     })

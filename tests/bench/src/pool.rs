@@ -26,8 +26,8 @@ use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, own_address};
 use crate::process::SuperProcess;
 
 const ROUTE: &str = "/v1/pool";
-const CHECKS: &str = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.0/8\"]\n\n\
-                      [policy.check]\ncomponent = \"builtin:check-tcp\"\n";
+pub(crate) const CHECKS: &str = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.0/8\"]\n\n\
+                                 [policy.check]\ncomponent = \"builtin:check-tcp\"\n";
 /// The median turn counts.
 const TURNS: usize = 3;
 

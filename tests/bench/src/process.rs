@@ -46,7 +46,8 @@ impl SuperProcess {
         Self::group_with(binary, dir, round_ms, supers, "")
     }
 
-    /// Like [`SuperProcess::group`], with configs that end with these sections.
+    /// Like [`SuperProcess::group`], with configs that end with these sections. Keys before the first section
+    /// belong to `[round]`.
     pub(crate) fn group_with(
         binary: Option<&Path>,
         dir: &Path,
@@ -112,8 +113,8 @@ impl SuperProcess {
             format!(
                 "[node]\nrole = \"super\"\nname = \"super-{number}\"\n\n[listen]\ngrpc = \"{grpc}\"\nrest = \"{rest}\"\n{capacity}\n\
                  [cluster]\nid = \"{cluster}\"\nsupers = [\"{super_address}\"]\n\n\
-                 [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n\n\
-                 [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n{sections}"
+                 [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n\
+                 [round]\ninterval_ms = {round_ms}\nrequire_declared_port = true\n\n{sections}"
             ),
         )?;
         let mut process = Process::run_node(dir, &mut command)?;
@@ -206,9 +207,7 @@ impl SuperProcess {
     }
 
     fn metric(&self, name: &str) -> Result<u64> {
-        let text = self.get("/metrics")?.text;
-        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        Ok(value.with_context(|| format!("no {name} in /metrics"))?.parse()?)
+        metric_value(&self.get("/metrics")?.text, name)
     }
 
     /// The JSON of a successful response.
@@ -275,6 +274,12 @@ pub(crate) fn call(api: SocketAddr, method: &str, route: &str, headers: &[(&str,
     let answer = request(&api.to_string(), method, route, headers, body.as_bytes())?;
     ensure!(answer.status / 100 == 2, "{route} answered {}: {}", answer.status, answer.text);
     Ok(answer)
+}
+
+/// The value of a metric without labels, from the text of `/metrics`.
+pub(crate) fn metric_value(metrics: &str, name: &str) -> Result<u64> {
+    let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    Ok(value.with_context(|| format!("no {name} in /metrics"))?.parse()?)
 }
 
 /// A counter in the file `io` of the process with this name in `/proc`.

@@ -86,7 +86,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         for (node, (validator, _)) in &mut turns {
             for _ in 0..RECORDS_PER_JOIN {
                 let started = Instant::now();
-                retry("a record", || submit_record(validator, &cluster))?;
+                retry("a record", || submit_record(validator, &cluster, VALIDITY_MS))?;
                 std::thread::sleep(PACE.saturating_sub(started.elapsed()));
             }
             let (key, stop) = followers.pop_front().context("no follower")?;
@@ -135,11 +135,16 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     Ok(met)
 }
 
-fn text(object: &Value, name: &str) -> Result<String> {
+pub(crate) fn text(object: &Value, name: &str) -> Result<String> {
     Ok(object.get(name).and_then(Value::as_str).with_context(|| format!("no `{name}` in {object}"))?.to_owned())
 }
 
-fn start_validator(binary: Option<&Path>, dir: &Path, number: u16, to: &SuperProcess) -> Result<(Site, Process)> {
+pub(crate) fn start_validator(
+    binary: Option<&Path>,
+    dir: &Path,
+    number: u16,
+    to: &SuperProcess,
+) -> Result<(Site, Process)> {
     let site = Site::new(dir, &format!("validator-{number}"));
     site.configure("validator", &[to.grpc.to_string()]);
     site.add_config(&format!("id = \"{}\"\n", SuperProcess::CLUSTER));
@@ -163,15 +168,15 @@ fn start_follower(number: u32, supers: &[SuperProcess], port: u16, events: &Even
 }
 
 /// Submits a record of a new author, and waits until it is sealed.
-fn submit_record(validator: &Site, cluster: &str) -> Result<()> {
-    let header = Header { cluster: cluster.into(), nonce: "1".into(), expires_ms: system_time_ms() + VALIDITY_MS };
+pub(crate) fn submit_record(validator: &Site, cluster: &str, validity_ms: u64) -> Result<()> {
+    let header = Header { cluster: cluster.into(), nonce: "1".into(), expires_ms: system_time_ms() + validity_ms };
     let body = serde_json::to_vec(&NodeKey::generate()?.envelope(RECORD_TYPE, &header.payload(b"a record")))?;
     let answer = request(&validator.api, "POST", "/v1/records", &[("content-type", "application/json")], &body)?;
     ensure!(answer.status / 100 == 2, "a validator answered {}: {}", answer.status, answer.text);
     Ok(())
 }
 
-fn set_payout_address(node: &SuperProcess, key: &NodeKey, cluster: &str) -> Result<()> {
+pub(crate) fn set_payout_address(node: &SuperProcess, key: &NodeKey, cluster: &str) -> Result<()> {
     let member = node.json(&format!("/v1/nodes/{}", key.id()))?;
     let (sequence, expires_ms) = (member.get("next_owner_sequence"), system_time_ms() + VALIDITY_MS);
     let address = format!("account-{}", key.id());

@@ -1,0 +1,108 @@
+//! Starts a cluster in which every public read has an answer: three supers, a validator and followers with services.
+//! It has rounds, records, statements, a payout, and a change that waits for approval.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use kernel::base::envelope::APPROVERS_TYPE;
+use kernel::base::limits::SIGNED_EXPIRY_MS;
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
+use serde_json::{Value, json};
+use test_cluster::kit::{Process, TIMEOUT, Website, try_until};
+
+use super::Options;
+use super::reads::Sample;
+use crate::followers::{FollowerProcess, wait_for_first_turns};
+use crate::group::SUPERS;
+use crate::pool::CHECKS;
+use crate::process::{SuperProcess, retry};
+use crate::soak::{set_payout_address, start_validator, submit_record, text};
+
+/// The highest default of `round.ping_timeout_ms`.
+const LONGEST_PING_TIMEOUT_MS: u64 = 2_000;
+/// Rounds between two statements. The floods begin only after the first statement that has the followers.
+const STATEMENT_ROUNDS: u64 = 5;
+const RECORDS: u32 = 20;
+/// Supers forget a record when it expires, so it must outlast the run.
+const VALIDITY_MS: u64 = SIGNED_EXPIRY_MS / 2;
+const PAYOUT: &str = "closed";
+/// Members beyond one page of a payout's rows need no payout address.
+const PAYOUT_ROWS: u32 = 1_000;
+
+/// The processes are killed when this is dropped.
+pub(super) struct Network {
+    pub(super) supers: Vec<SuperProcess>,
+    pub(super) samples: Vec<Sample>,
+    _validator: Process,
+    _followers: FollowerProcess,
+}
+
+impl Network {
+    pub(super) fn start(options: &Options, dir: &Path) -> Result<Self> {
+        // The longest allowed timeout brings short rounds closest to those of a real network.
+        let timeout_ms = LONGEST_PING_TIMEOUT_MS.min(options.round_ms / 2);
+        let config = format!("ping_timeout_ms = {timeout_ms}\n\n[statements]\nrounds = {STATEMENT_ROUNDS}\n\n{CHECKS}");
+        let binary = options.binary.as_deref();
+        let supers = SuperProcess::group_with(binary, dir, options.round_ms, SUPERS.into(), &config)?;
+        let first = supers.first().context("no super")?;
+        let cluster = retry("the status", || text(&first.json("/v1/status")?, "cluster"))?;
+
+        // The service of each follower is at its own address.
+        let (service, _) = Website::fixed("200 OK", "").start_thread(Ipv4Addr::UNSPECIFIED);
+        let followers = FollowerProcess::with_services(options.members.into(), &supers, service.port())?;
+        let (site, validator) = start_validator(binary, dir, 1, first)?;
+        wait_for_first_turns(first, options.members.into(), options.round_ms)?;
+
+        let round = retry("the last round", || first.settled())? + options.rounds;
+        for number in 0..options.members.min(PAYOUT_ROWS) {
+            retry("a payout address", || set_payout_address(first, &followers.key(number), &cluster))?;
+        }
+        for _ in 0..RECORDS {
+            retry("a record", || submit_record(&site, &cluster, VALIDITY_MS))?;
+        }
+        let timeout = TIMEOUT + Duration::from_millis(2 * options.rounds * options.round_ms);
+        try_until(timeout, "the rounds of history", || Ok(retry("the last round", || first.settled())? >= round))?;
+        retry("a payout", || first.send("/v1/payouts", &json!({ "name": PAYOUT }).to_string()))?;
+
+        let member = followers.key(0).id().to_string();
+        let samples = vec![
+            ("digest", retry("a sealed record", || record_digest(first))?),
+            ("key", member.clone()),
+            ("name", PAYOUT.to_owned()),
+            ("node", member),
+            ("number", request_change(first, &cluster)?.to_string()),
+            ("round", round.to_string()),
+            ("slot", "reward".to_owned()),
+        ];
+        Ok(Self { supers, samples, _validator: validator, _followers: followers })
+    }
+}
+
+fn record_digest(node: &SuperProcess) -> Result<String> {
+    text(node.json("/v1/records")?.pointer("/records/0").context("no record in /v1/records")?, "digest")
+}
+
+/// Makes payouts need an approval, and asks for one. Returns the number of the change request.
+fn request_change(node: &SuperProcess, cluster: &str) -> Result<u64> {
+    let key = NodeKey::generate()?;
+    let approvers = json!({
+        "cluster": cluster,
+        "expires_ms": system_time_ms() + VALIDITY_MS,
+        "version": 1,
+        "threshold": 1,
+        "keys": [{ "name": "approver", "key": key.id().to_string() }],
+        "require": ["payouts"],
+    });
+    let envelope = serde_json::to_string(&key.envelope(APPROVERS_TYPE, approvers.to_string().as_bytes()))?;
+    retry("the list of approvers", || node.operate("PUT", "/v1/approvers", &envelope))?;
+
+    retry("a change request", || {
+        // The super refuses the payout, and stores the request.
+        let refusal = node.send("/v1/payouts", r#"{"name":"waiting"}"#);
+        let number = node.json("/v1/approvers")?.pointer("/requests/0/number").and_then(Value::as_u64);
+        number.with_context(|| format!("no request in /v1/approvers after {refusal:?}"))
+    })
+}
