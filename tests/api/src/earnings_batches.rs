@@ -2,7 +2,7 @@
 
 use api::payload::PayoutAddressPayload;
 use api::text::format_utc;
-use api::view::{Earnings, to_json};
+use api::view::to_json;
 use commands::client::ApiClient;
 use commands::owner::earnings::batches;
 use serde_json::json;

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::http::{Request, StatusCode};
-use axum::response::Response;
 use axum::routing::get;
 use kernel::base::envelope::CLAIM_TYPE;
 use rest::App;
 use serde_json::json;
-use tower::ServiceExt as _;
 
 use super::rig::{Rig, TOKEN, ask, key};
 

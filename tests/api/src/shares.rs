@@ -178,7 +178,7 @@ async fn fixed_and_cached_answers_are_compressed_once() {
     let router = app.router();
     let with_gzip = |path| send(&router, from(1, path).header("accept-encoding", "gzip"));
 
-    let stored = ["/openapi.json", "/v1/problems", "/console/lib/api.js", "/v1/strips"];
+    let stored = ["/openapi.json", "/v1/problems", "/console/lib/api.js", "/v1/page/rounds"];
     for path in stored {
         assert_eq!(with_gzip(path).await.headers()["content-encoding"], "gzip", "{path}");
     }

@@ -96,7 +96,7 @@ async fn the_api_is_served_over_tls_only_and_unfinished_handshakes_block_nobody(
     let certificate = setup.renew();
     let node = setup.start().await.unwrap();
     let mut stalled = Vec::new();
-    for _ in 0..=net::listen::Limits::HTTP.handshakes {
+    for _ in 0..=net::listen::Limits::GRPC.handshakes {
         let mut socket = TcpStream::connect(node.rest_address()).await.unwrap();
         socket.write_all(&[0x16, 3, 1]).await.unwrap();
         stalled.push(socket);
