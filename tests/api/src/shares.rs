@@ -113,7 +113,7 @@ async fn health_routes_answer_an_address_that_has_used_its_share() {
 
     assert_eq!(ask(&router, empty(from(1, "/livez"))).await.text, "ok\n");
     assert_eq!(ask(&router, empty(from(1, "/readyz"))).await.code(), "not_ready", "the failed checks, and not busy");
-    assert_eq!(send(&router, from(2, "/metrics")).await.status(), StatusCode::OK);
+    assert_eq!(send(&router, from(1, "/metrics")).await.status(), StatusCode::OK);
 }
 
 /// The later parts of a download are read while its body is sent.

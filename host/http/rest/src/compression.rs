@@ -26,13 +26,11 @@ const TEXT_TYPES: [&str; 6] =
 pub struct CompressedOnce(Arc<OnceLock<Bytes>>);
 
 impl CompressedOnce {
-    /// The compressed form of `text`, which is made at the first call.
-    ///
-    /// # Errors
-    /// `busy` if the client's turn does not come in time.
-    pub(crate) async fn get(self, app: &App, text: Bytes) -> Result<Bytes, Problem> {
+    /// The compressed form of `text`, which is made at the first call; `None` if the client's turn does not come in
+    /// time. The plain text is then a better answer than `busy`.
+    pub(crate) async fn get(self, app: &App, text: Bytes) -> Result<Option<Bytes>, Problem> {
         if let Some(compressed) = self.0.get() {
-            return Ok(compressed.clone());
+            return Ok(Some(compressed.clone()));
         }
 
         let compress = move || match self.0.get() {
@@ -40,7 +38,10 @@ impl CompressedOnce {
             Some(compressed) => Ok(compressed.clone()),
             None => gzip(&text).map(|compressed| self.0.get_or_init(|| compressed).clone()),
         };
-        app.capacity.compression.run(app.capacity_timeout(), compress).await?
+        match app.capacity.compression.run(app.capacity_timeout(), compress).await {
+            Err(problem) if problem.code == Code::Busy => Ok(None),
+            compressed => compressed?.map(Some),
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::compression::CompressedOnce;
 /// The description of the routes of all roles. A test compares this file with what the routes declare.
 pub const DESCRIPTION: &str = include_str!("../assets/openapi.json");
 /// Routes that need no share of the requests, because a flood must not make the node look dead to its own proxy.
-pub const UNLIMITED_ROUTES: [&str; 3] = ["/startupz", "/livez", "/readyz"];
+pub const UNLIMITED_ROUTES: [&str; 4] = ["/startupz", "/livez", "/readyz", "/metrics"];
 
 /// Returns the OpenAPI 3.1 description of this API.
 #[utoipa::path(get, path = "/openapi.json", tag = "health",

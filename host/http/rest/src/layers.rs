@@ -13,7 +13,7 @@ use api::problem::{Code, Problem};
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
-use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode, Version, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::format::hex;
@@ -146,7 +146,9 @@ async fn limit_request(State(app): State<Arc<App>>, request: Request, next: Next
     }
 
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-    let is_exempt = route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
+    // Over HTTP/1, the limit of connections is enough for these requests.
+    let is_health_check = route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));
+    let is_exempt = is_health_check && request.version() < Version::HTTP_2;
     let is_read = request.method().is_safe();
     let compile_time = Duration::from_secs(if route == Some(STAGE_ROUTE) && !is_read { STAGE_S } else { 0 });
 
@@ -187,8 +189,9 @@ async fn prepare_body(app: &App, response: Response, wants_gzip: bool) -> Result
         if !head.headers.get_all(header::VARY).iter().any(|name| name == header::ACCEPT_ENCODING.as_str()) {
             head.headers.append(header::VARY, header::ACCEPT_ENCODING.into());
         }
-        if wants_gzip {
-            bytes = head.extensions.remove::<CompressedOnce>().unwrap_or_default().get(app, bytes).await?;
+        let stored = head.extensions.remove::<CompressedOnce>().unwrap_or_default();
+        if wants_gzip && let Some(compressed) = stored.get(app, bytes.clone()).await? {
+            bytes = compressed;
             head.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
             head.headers.remove(header::CONTENT_LENGTH);
         }

@@ -40,18 +40,23 @@ impl Requester {
         REQUESTER.try_with(Self::clone).unwrap_or_default()
     }
 
-    async fn of(app: &App, request: &Parts) -> Self {
-        // This only chooses the reserve, and must not wait for a leader. The guard of the route reports a wrong token.
-        let is_operator = request.extensions.get::<OperatorAuth>().is_some()
-            || matches!(OperatorAuth::by_token(app, &request.headers, ReadLevel::Local).await, Ok(Some(_)));
-
+    /// The client of a request. With `checks_token`, an operator's token gives it the reserve.
+    async fn of(app: &App, request: &Parts, checks_token: bool) -> Self {
         let address = request.extensions.get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(address)| address.ip());
         let closer = request.extensions.get::<ConnectionCloser>();
-        Self {
-            client: Client::new(address, is_operator),
+        let is_socket = request.extensions.get::<OperatorAuth>().is_some();
+        let requester = Self {
+            client: Client::new(address, is_socket),
             capacity: Some(Arc::clone(&app.capacity)),
             must_end: closer.map(|closer| closer.0.clone()).unwrap_or_default(),
+        };
+        if is_socket || !checks_token {
+            return requester;
         }
+
+        // This only chooses the reserve, and must not wait for a leader. The guard of the route reports a wrong token.
+        let operator = requester.clone().scope(OperatorAuth::by_token(app, &request.headers, ReadLevel::Local)).await;
+        Self { client: Client::new(address, matches!(operator, Ok(Some(_)))), ..requester }
     }
 
     /// Lets `work` use the shares of this client, for example in a task that a request has started.
@@ -78,7 +83,7 @@ pub(crate) async fn serve<F: Future<Output = Result<Response, Problem>>>(
     respond: impl FnOnce(Request) -> F,
 ) -> Result<Response, Problem> {
     let (parts, body) = request.into_parts();
-    let requester = Requester::of(app, &parts).await;
+    let requester = Requester::of(app, &parts, !is_exempt).await;
     let request = Request::from_parts(parts, body);
     if is_exempt {
         return requester.scope(respond(request)).await;

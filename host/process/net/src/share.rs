@@ -6,7 +6,8 @@
 //! - A connection or a stream may never end, so clients [`take`](Shared::take) it at once. The client that holds the
 //!   most loses its newest one, unless it would then hold less than the newcomer.
 //!
-//! Operators have a reserve of the same size, which they share by the same rule.
+//! There is a reserve of the same size, which its clients share by the same rule. Operators use it for their requests,
+//! and trusted proxies for their connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -30,12 +31,12 @@ const REPORTED_CLIENTS: usize = 8;
 pub struct Client {
     /// An IPv4 address or an IPv6 /64; `None` on the admin socket.
     network: Option<IpAddr>,
-    is_operator: bool,
+    uses_reserve: bool,
 }
 
 impl Client {
-    pub fn new(address: Option<IpAddr>, is_operator: bool) -> Self {
-        Self { network: address.map(network), is_operator }
+    pub fn new(address: Option<IpAddr>, uses_reserve: bool) -> Self {
+        Self { network: address.map(network), uses_reserve }
     }
 }
 
@@ -86,13 +87,13 @@ impl Shared {
         Some(share)
     }
 
-    /// The amount that clients hold, with that of operators.
+    /// The amount that clients hold, including the reserve.
     pub fn used(&self) -> usize {
         [&self.public, &self.reserve].map(|pool| pool.lock().used).iter().sum()
     }
 
     const fn pool_of(&self, client: Client) -> &Arc<Mutex<Pool>> {
-        if client.is_operator { &self.reserve } else { &self.public }
+        if client.uses_reserve { &self.reserve } else { &self.public }
     }
 }
 
@@ -181,17 +182,21 @@ impl Pool {
 
         // Without this condition, two clients with fair shares would displace each other for ever.
         let wanted = self.held_by(newcomer) + amount;
-        let holds_more = self.accounts.iter_mut().filter(|(_, account)| account.held > wanted);
+        let holds_more = self.accounts.iter().filter(|(_, account)| account.held > wanted);
         let Some((&largest, account)) = holds_more.max_by_key(|(_, account)| account.held) else { return false };
-        let Some(newest) = account.holdings.last_entry() else { return false };
-        let Some(displaced) = &newest.get().displaced else { return false };
-
+        let Some((&number, Holding { amount: freed, displaced: Some(displaced) })) = account.holdings.last_key_value()
+        else {
+            return false;
+        };
+        let freed = *freed;
         displaced.cancel();
-        let freed = newest.remove().amount;
+        self.report(largest);
+
+        let account = self.account(largest);
+        account.holdings.remove(&number);
         account.held -= freed;
         self.used -= freed;
         self.leaving += freed;
-        self.report(largest);
         true
     }
 
@@ -245,7 +250,10 @@ impl Pool {
             self.reported_since = Some(Instant::now());
         }
 
-        let Some(address) = client.network else { return };
+        // A client with a single request has only found the resource full.
+        let has_several = |account: &Account| account.holdings.len() + account.queue.len() > 1;
+        let may_be_proxy = !client.uses_reserve && self.accounts.get(&client).is_some_and(has_several);
+        let Some(address) = client.network.filter(|_| may_be_proxy) else { return };
         if self.reported.len() < REPORTED_CLIENTS && self.reported.insert(client) {
             tracing::warn!(
                 client = %address,

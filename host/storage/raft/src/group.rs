@@ -72,6 +72,9 @@ pub(crate) struct Inner {
     pub(crate) roster: Arc<dyn Roster>,
     pub(crate) spool_location: SpoolLocation,
     pub(crate) view: Arc<StateView>,
+    /// The runtime in which the group was opened. Tasks that several callers wait for run there, and never on the
+    /// threads of an API request that happened to come first.
+    pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) calls: Calls,
     pub(crate) waiting: Waiting,
     pub(crate) timing: Timing,
@@ -276,6 +279,15 @@ impl Core {
 }
 
 impl Inner {
+    /// Starts a task in the group's own runtime.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        task: futures_util::future::BoxFuture<'static, T>,
+    ) -> tokio::task::JoinHandle<T> {
+        let _entered = self.runtime.enter();
+        crate::runtime::spawn(task)
+    }
+
     /// Returns this replica's core if `id` is its own. After an offer, the first message starts the replica.
     pub(crate) async fn core_for(self: &Arc<Self>, caller: Caller, id: u64) -> Result<&Core, Status> {
         if self.stopping.is_cancelled() {

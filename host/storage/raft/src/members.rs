@@ -160,8 +160,8 @@ impl Inner {
         via: NodeId,
         change: ChangeRequest,
     ) -> LeaderAnswer<ChangeResult> {
-        let inner = Arc::clone(inner);
-        let task = tokio::spawn(async move { Self::run_change(&inner, via, change).await });
+        let shared = Arc::clone(inner);
+        let task = inner.spawn(Box::pin(async move { Self::run_change(&shared, via, change).await }));
         task.await.unwrap_or(LeaderAnswer::Answer(ChangeResult::Unknown))
     }
 

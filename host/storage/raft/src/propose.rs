@@ -26,7 +26,6 @@ use wire::raft::{COMMAND_BYTES, FORWARD_BYTES, FORWARD_COMMANDS};
 use crate::group::{Core, GroupError, Inner};
 use crate::messages::calls::LeaderAnswer;
 use crate::network::CallError;
-use crate::runtime;
 use crate::types::{RaftPlace, Types};
 
 mod leader_call;
@@ -162,7 +161,7 @@ impl Inner {
             waiting.len() == 1
         };
         if is_first {
-            runtime::spawn(Box::pin(Self::send_waiting(Arc::clone(inner), leader)));
+            inner.spawn(Box::pin(Self::send_waiting(Arc::clone(inner), leader)));
         }
 
         match timeout_at(deadline, attempt).await {
@@ -277,7 +276,7 @@ impl Inner {
             waiting.len() == 1
         };
         if is_first {
-            runtime::spawn(Box::pin(Self::read_for_waiting(Arc::clone(inner))));
+            inner.spawn(Box::pin(Self::read_for_waiting(Arc::clone(inner))));
         }
         read.await.unwrap_or(Err(GroupError::Stopped))
     }

@@ -13,6 +13,7 @@ use openraft::errors::{InitializeError, RaftError};
 use openraft::{Config, Raft, SnapshotPolicy};
 use parking_lot::Mutex;
 use store::{Disk, Identity, Replica, SpoolLocation, Store};
+use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, SetOnce, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -215,7 +216,8 @@ impl Group {
             roster: options.roster,
             spool_location: options.spool_location,
             view,
-            calls: Calls::new(dialer),
+            runtime: Handle::current(),
+            calls: Calls::new(dialer, Handle::current()),
             waiting: Waiting::default(),
             timing: options.timing,
             blocking: options.blocking,

@@ -26,9 +26,13 @@ async fn every_route_refuses_a_client_without_a_share_and_answers_its_operator()
         router.clone().oneshot(request).await.unwrap().status().as_u16()
     };
 
-    // A profile would record for seconds.
+    // A profile would record for seconds, and health checks use no reserve.
     let operations = Operation::all();
-    let reads = || operations.iter().filter(|operation| !operation.is_change() && operation.path != "/v1/profile");
+    let reads = || {
+        operations.iter().filter(|operation| {
+            !operation.is_change() && !["/v1/profile", "/metrics"].contains(&operation.path.as_str())
+        })
+    };
     let mut statuses = Vec::new();
     for read in reads() {
         statuses.push(status_of(read, Some(TOKEN)).await);
@@ -55,7 +59,8 @@ async fn every_route_refuses_a_client_without_a_share_and_answers_its_operator()
         }
     }
 
-    let is_probe = |operation: &&Operation| ["/startupz", "/livez", "/readyz"].contains(&operation.path.as_str());
+    let is_probe =
+        |operation: &&Operation| ["/startupz", "/livez", "/readyz", "/metrics"].contains(&operation.path.as_str());
     for operation in operations.iter().filter(|operation| !is_probe(operation)) {
         let status = status_of(operation, None).await;
         if status != 503 {

@@ -171,9 +171,10 @@ async fn serve_socket(
     grpc: Router,
     stop: CancellationToken,
 ) {
-    let limits = peer.gate.limits_for(peer.address.ip());
+    let from = peer.address.ip();
+    let limits = peer.gate.limits_for(from);
     let mut socket = match &certificate {
-        Some(certificate) => match Box::pin(https::handshake(socket, certificate, &limits, &stop)).await {
+        Some(certificate) => match Box::pin(https::handshake(socket, certificate, &peer.gate, from, &stop)).await {
             Some(encrypted) => Either::Left(Box::new(encrypted)),
             None => return peer.gate.count_rejected(),
         },

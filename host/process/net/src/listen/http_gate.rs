@@ -1,6 +1,7 @@
 //! Decides which connections the REST listener accepts, and how long they may be silent.
 //!
-//! Addresses [share](crate::share) the connections. A proxy is one address here, because a connection names no client.
+//! Addresses [share](crate::share) the connections. A trusted proxy carries the requests of many clients, so it uses
+//! the reserve, where no direct client can displace it.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,6 +18,9 @@ use crate::share::{Client, Share, Shared};
 /// Time without a request after which the connection of a trusted proxy is closed. Proxies reuse connections, and keep
 /// them open for up to a minute. If the node closed them earlier, a request that was just being sent would be lost.
 const PROXY_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// TLS handshakes that begin at once. All requests wait for their processor time.
+const HANDSHAKES: usize = 8;
 
 /// Limits of a listener for HTTP.
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +52,7 @@ pub struct HttpGate {
     limits: HttpLimits,
     pub(super) proxies: TrustedProxies,
     connections: Shared,
+    handshakes: Shared,
     /// Connections that were rejected, displaced or silent, for `/metrics`.
     rejected: Counter,
     /// How often the process had no descriptor for a connection.
@@ -58,7 +63,8 @@ impl HttpGate {
     /// Starts without connections.
     pub fn new(proxies: TrustedProxies, limits: HttpLimits, rejected: Counter) -> Arc<Self> {
         let connections = Shared::new("connections", limits.connections);
-        Arc::new(Self { limits, proxies, connections, rejected, exhausted: AtomicU64::new(0) })
+        let handshakes = Shared::new("TLS handshakes", HANDSHAKES);
+        Arc::new(Self { limits, proxies, connections, handshakes, rejected, exhausted: AtomicU64::new(0) })
     }
 
     /// The number of open connections.
@@ -68,11 +74,20 @@ impl HttpGate {
 
     /// Accepts a connection, which must be closed when `must_close` is cancelled.
     pub(super) fn admit(&self, from: IpAddr, must_close: &CancellationToken) -> Option<Share> {
-        let share = self.connections.take(Client::new(Some(from), false), 1, must_close);
+        let share = self.connections.take(self.client(from), 1, must_close);
         if share.is_none() {
             self.count_rejected();
         }
         share
+    }
+
+    /// Waits until a client may begin its TLS handshake; `None` if its turn does not come in time.
+    pub(super) async fn wait_for_handshake(&self, from: IpAddr) -> Option<Share> {
+        self.handshakes.wait(self.client(from), self.limits.handshake_timeout).await
+    }
+
+    fn client(&self, from: IpAddr) -> Client {
+        Client::new(Some(from), self.proxies.contains(from))
     }
 
     pub(super) fn count_rejected(&self) {

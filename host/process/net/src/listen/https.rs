@@ -1,6 +1,9 @@
 //! Begins TLS on a connection to the REST address.
 
+use std::net::IpAddr;
+
 use axum::Router;
+use futures_util::future::join;
 use http::StatusCode;
 use http::header::CONNECTION;
 use tokio::net::TcpStream;
@@ -10,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::certificate::ServedCertificate;
 use super::http::{WriteTimeout, serve_http_connection};
-use super::http_gate::HttpLimits;
+use super::http_gate::HttpGate;
 
 /// The first byte of a TLS handshake. No HTTP request starts with it.
 const HANDSHAKE: u8 = 0x16;
@@ -23,9 +26,11 @@ pub(super) type Encrypted = TlsStream<WriteTimeout<TcpStream>>;
 pub(super) async fn handshake(
     socket: TcpStream,
     certificate: &ServedCertificate,
-    limits: &HttpLimits,
+    gate: &HttpGate,
+    from: IpAddr,
     stop: &CancellationToken,
 ) -> Option<Encrypted> {
+    let limits = &gate.limits_for(from);
     let mut first = [0];
     stop.run_until_cancelled(timeout(limits.first_bytes_timeout, socket.peek(&mut first))).await?.ok()?.ok()?;
     if first != [HANDSHAKE] {
@@ -34,7 +39,16 @@ pub(super) async fn handshake(
         return None;
     }
 
+    // The turn covers only the answer to the client's first message, so a client that stalls occupies none.
+    let turn = stop.run_until_cancelled(gate.wait_for_handshake(from)).await??;
+    let ending_turn = async move {
+        tokio::task::yield_now().await;
+        drop(turn);
+    };
+
     let accepting = certificate.acceptor().accept(WriteTimeout::new(limits.write_timeout, socket));
-    let accepted = stop.run_until_cancelled(timeout(limits.handshake_timeout, accepting)).await?.ok()?;
+    let (accepted, ()) =
+        stop.run_until_cancelled(join(timeout(limits.handshake_timeout, accepting), ending_turn)).await?;
+    let accepted = accepted.ok()?;
     accepted.inspect_err(|error| tracing::debug!(%error, "a TLS handshake of a REST client failed")).ok()
 }

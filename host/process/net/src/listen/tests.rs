@@ -380,9 +380,16 @@ fn one_address_cannot_use_all_connections_for_nodes() {
 }
 
 #[test]
-fn a_trusted_proxy_may_keep_idle_connections() {
+fn a_trusted_proxy_keeps_its_connections() {
     let proxies = TrustedProxies::from(vec!["10.0.0.5/32".parse().unwrap()]);
     let gate = HttpGate::new(proxies, HttpLimits::REST, Counter::default());
+    let must_close = CancellationToken::new();
+    let connect =
+        |from: &str| -> Vec<_> { std::iter::from_fn(|| gate.admit(from.parse().unwrap(), &must_close)).collect() };
+    let open = [connect("10.0.0.5"), connect("10.0.0.6")];
+    assert!(open.iter().all(|open| open.len() == 1_000) && !must_close.is_cancelled());
+
+    // Proxies keep idle connections open, and expect the same of the node.
     let idle_s = |from: &str| gate.limits_for(from.parse().unwrap()).first_bytes_timeout.as_secs();
     assert_eq!((idle_s("10.0.0.5"), idle_s("10.0.0.6")), (75, 5));
 }

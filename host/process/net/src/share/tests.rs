@@ -83,7 +83,7 @@ fn a_large_amount_displaces_until_something_is_free() {
 fn operators_share_a_reserve_by_the_same_rule() {
     let shared = Shared::new("streams", 4);
     let mut held = Held::default();
-    let clients = [visitor(1), Client { is_operator: true, ..visitor(1) }, Client::new(None, true)];
+    let clients = [visitor(1), Client { uses_reserve: true, ..visitor(1) }, Client::new(None, true)];
     for client in clients {
         held.take_all(&shared, client);
     }
@@ -159,13 +159,14 @@ async fn a_client_that_leaves_the_queue_passes_its_turn_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_log_names_few_clients_and_each_once_an_hour() {
-    let shared = Shared::new("streams", 1);
-    let mut held = Held::default();
-    (0..100).for_each(|number| held.take_all(&shared, visitor(number)));
+async fn the_log_names_few_clients_once_an_hour_and_none_with_a_single_share() {
+    let shared = Shared::new("streams", 2);
+    let fill = |number| Held::default().take_all(&shared, visitor(number));
+    (0..100).for_each(fill);
     assert_eq!(shared.public.lock().reported.len(), REPORTED_CLIENTS);
 
     tokio::time::advance(REPORT_INTERVAL).await;
-    held.take_all(&shared, visitor(99));
-    assert_eq!(shared.public.lock().reported, [visitor(99)].into());
+    let mut held = Held::default();
+    (1..=3).for_each(|number| held.take_all(&shared, visitor(number)));
+    assert_eq!(shared.public.lock().reported, [visitor(1)].into());
 }

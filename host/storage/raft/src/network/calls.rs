@@ -5,14 +5,16 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::NodeId;
 use parking_lot::Mutex;
 use store::Replica;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::transport::Channel;
@@ -71,6 +73,7 @@ pub(crate) struct Calls {
 #[derive(Debug)]
 struct Inner {
     dialer: Dialer,
+    runtime: Handle,
     channels: Mutex<Channels>,
 }
 
@@ -92,8 +95,8 @@ impl ChannelKey {
 }
 
 impl Calls {
-    pub(crate) fn new(dialer: Dialer) -> Self {
-        Self { inner: Arc::new(Inner { dialer, channels: Mutex::default() }) }
+    pub(crate) fn new(dialer: Dialer, runtime: Handle) -> Self {
+        Self { inner: Arc::new(Inner { dialer, runtime, channels: Mutex::default() }) }
     }
 
     /// The dialer, which knows the addresses of the replicas.
@@ -250,10 +253,15 @@ impl Calls {
         }));
         let dial_once =
             move || first.take().unwrap_or_else(|| Box::pin(async { Err(io::ErrorKind::NotConnected.into()) }));
-        let channel = endpoint()
-            .connect_with_connector(tonic_connector(Box::new(dial_once)))
-            .await
-            .map_err(|source| CallError::NotSent { address: to.address.clone(), source })?;
+        let endpoint = endpoint();
+        let mut connecting = pin!(endpoint.connect_with_connector(tonic_connector(Box::new(dial_once))));
+
+        // Later callers share the connection, so its socket and its tasks must belong to the group's runtime.
+        let connected = poll_fn(|context| {
+            let _entered = self.inner.runtime.enter();
+            connecting.as_mut().poll(context)
+        });
+        let channel = connected.await.map_err(|source| CallError::NotSent { address: to.address.clone(), source })?;
 
         let mut channels = self.inner.channels.lock();
         if channels.len() >= CHANNELS {
