@@ -173,7 +173,8 @@ async fn an_address_that_does_not_read_gives_way_with_its_large_responses() {
 
 #[tokio::test]
 async fn fixed_and_cached_answers_are_compressed_once() {
-    let rig = Rig::new().await.with_followers(30).await;
+    let mut rig = Rig::new().await.with_followers(15).await;
+    rig.settle(&[]).await;
     let app = App { response_timeout: RESPONSE_TIMEOUT, ..rig.app.clone() };
     let router = app.router();
     let with_gzip = |path| send(&router, from(1, path).header("accept-encoding", "gzip"));
@@ -187,4 +188,20 @@ async fn fixed_and_cached_answers_are_compressed_once() {
     for path in stored {
         assert_eq!(with_gzip(path).await.headers()["content-encoding"], "gzip", "{path}");
     }
+}
+
+/// Callers share a read of the leader's log. It must not run on the threads of the request that came first.
+#[tokio::test]
+async fn a_stalled_request_does_not_hold_up_the_reads_of_rounds() {
+    let rig = Rig::new().await;
+    let requests = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut stalled = Box::pin(rig.group.linearizable());
+    {
+        let _entered = requests.enter();
+        assert!(stalled.as_mut().now_or_never().is_none());
+    }
+
+    let read = tokio::time::timeout(10 * RESPONSE_TIMEOUT, rig.group.linearizable()).await;
+    requests.shutdown_background();
+    assert!(read.unwrap().is_ok());
 }

@@ -280,10 +280,7 @@ impl Core {
 
 impl Inner {
     /// Starts a task in the group's own runtime.
-    pub(crate) fn spawn<T: Send + 'static>(
-        &self,
-        task: futures_util::future::BoxFuture<'static, T>,
-    ) -> tokio::task::JoinHandle<T> {
+    pub(crate) fn spawn<T: Send + 'static>(&self, task: BoxFuture<'static, T>) -> tokio::task::JoinHandle<T> {
         let _entered = self.runtime.enter();
         crate::runtime::spawn(task)
     }
