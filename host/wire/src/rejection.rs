@@ -29,6 +29,8 @@ codes! {
     Internal "internal",
     /// The validator belongs to another cluster.
     WrongCluster "wrong_cluster",
+    /// The cluster orders no records until it is restored.
+    LostHistory "lost_history",
     /// The validator is not in the set.
     NotAValidator "not_a_validator",
     /// The message cannot be read.

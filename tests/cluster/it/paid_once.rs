@@ -5,7 +5,7 @@ use std::process::Command;
 
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, get, last_round, request, run, run_err, start_followers, start_super, try_get, until,
+    Process, Site, get, last_round, request, run, run_err, seal_record, start_followers, start_super, try_get, until,
     wait_for_round, wait_for_rounds, wait_until_paid_again,
 };
 use serde_json::Value;
@@ -72,9 +72,7 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     until("the hold", || alerts(&site).contains("restore_unconfirmed").then_some(()));
     assert!(run_err(&site.folder, &words("payout close february --yes")).1.contains("may be paid already"));
     assert!(site.run_ok(&words("cluster confirm-restore --dry-run")).contains("validator v-1"));
-    site.run_ok(&words("cluster confirm-restore --yes"));
-    site.run_ok(&words("payout close february --yes"));
-
+    assert!(run_err(&site.folder, &words("cluster confirm-restore --yes")).1.contains("--replace"));
     assert!(site.run_ok(&["audit"]).contains("lost rounds"));
 
     let seen = |text: &str| until(text, || fs::read_to_string(validator.folder.join("seen")).ok()?.find(text));
@@ -86,6 +84,8 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     running.stop();
     site.run_ok(&words("cluster restore --replace"));
     let _running = site.start();
+    site.run_ok(&words("cluster confirm-restore --yes"));
+    site.run_ok(&words("payout close february --yes"));
     until("the refusal", || try_get(&validator.api, "/v1/status")?["alerts"].to_string().find("restored since"));
 
     checking.stop();
@@ -116,6 +116,63 @@ fn a_validator_that_is_ahead_of_the_supers_tells_its_operator() {
     let _running = site.start();
     until("the validator's alert", || alerts(&validator).find("which the supers no longer have"));
     until("the hold", || alerts(&site).find("restore_unconfirmed"));
+}
+
+#[test]
+fn an_old_disk_orders_no_record_until_it_is_restored() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "v-1", &site);
+    let _signing = validator.start();
+    site.add_validator(&validator);
+    let seal_and_find = |text: &str| {
+        let path = format!("/v1/records/{}", seal_record(&validator, text));
+        until("the stored record", || (try_get(&validator.api, &path)?["state"] == "signed").then_some(()));
+    };
+    seal_and_find("before the copy");
+    running.stop();
+    copy_data(&site);
+
+    let running = site.start();
+    seal_and_find("after the copy");
+    running.stop();
+    put_back_data(&site);
+
+    let running = site.start();
+    until("the stop of records", || alerts(&site).find("orders no record"));
+    fs::write(validator.folder.join("new.txt"), "new").unwrap();
+    until("the refusal of a record", || {
+        run_err(&validator.folder, &words("record submit new.txt --config node.toml")).1.find("--replace")
+    });
+
+    running.stop();
+    site.run_ok(&words("cluster restore --replace --keep-supers"));
+    let _running = site.start();
+    site.run_ok(&words("cluster confirm-restore --yes"));
+    seal_and_find("after the restore");
+}
+
+#[test]
+fn a_validator_of_a_trial_holds_no_payout_and_is_told_how_to_join() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "v-1", &site);
+    let trial = validator.start();
+    site.add_validator(&validator);
+    seal_record(&validator, "a trial");
+    trial.stop();
+    running.stop();
+
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    fs::remove_file(site.folder.join("node.key.cluster")).unwrap();
+    let _running = site.start();
+    let key = validator.run_ok(&words("key show node.key"));
+    site.run_ok(&["validators", "add", &format!("{}@{}", key.trim(), validator.grpc)]);
+
+    let refused = validator.start();
+    refused.wait_for_line("the advice", |line| line.contains("pingward join TOKEN"));
+    assert!(validator.doctor().contains("--no-run"), "{}", validator.doctor());
+    assert_eq!(get(&site.api, "/v1/cluster/restore")["missing_rounds"].to_string(), "[]");
 }
 
 #[test]

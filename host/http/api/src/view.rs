@@ -127,7 +127,9 @@ pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
     ReliabilityView, UptimeShare, UptimeView,
 };
-pub use restore::{ChangeAfterBackup, ChangesAfterBackup, MissingRoundsView, RestoreStatus, RestoreView};
+pub use restore::{
+    ChangeAfterBackup, ChangesAfterBackup, LOST_HISTORY_HINT, MissingRoundsView, RestoreStatus, RestoreView,
+};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;

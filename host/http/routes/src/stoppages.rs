@@ -19,6 +19,7 @@ pub(crate) enum RecordsState {
     Ok,
     NoSpareValidator,
     NoValidators,
+    LostHistory,
     NoPolicy,
     FailingPolicy,
     TooFewConnected,
@@ -30,7 +31,9 @@ impl RecordsState {
         let stuck = if health.leads { health.stuck_batches.first().copied() } else { overdue_batch(state) };
         let validators = state.validators.set.len();
 
-        if let Some(batch) = stuck {
+        if state.has_lost_records() {
+            Self::LostHistory
+        } else if let Some(batch) = stuck {
             Self::Stuck { batch }
         } else if validators == 0 {
             Self::NoValidators
@@ -55,6 +58,7 @@ impl fmt::Display for RecordsState {
             Self::Ok => f.write_str("ok"),
             Self::NoSpareValidator => f.write_str("tolerates no failure"),
             Self::NoValidators => f.write_str("no validators"),
+            Self::LostHistory => f.write_str("lost history"),
             Self::NoPolicy => f.write_str("no policy"),
             Self::FailingPolicy => f.write_str("failing policy"),
             Self::TooFewConnected => f.write_str("too few validators connected"),
@@ -95,7 +99,10 @@ pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
     match RecordsState::of(state, health) {
         RecordsState::Ok | RecordsState::NoSpareValidator | RecordsState::NoValidators => {}
         RecordsState::FailingPolicy => all.push(Stoppage::Signing),
-        RecordsState::NoPolicy | RecordsState::TooFewConnected | RecordsState::Stuck { .. } => {
+        RecordsState::LostHistory
+        | RecordsState::NoPolicy
+        | RecordsState::TooFewConnected
+        | RecordsState::Stuck { .. } => {
             all.push(Stoppage::Sealing);
         }
     }

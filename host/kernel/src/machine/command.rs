@@ -171,7 +171,7 @@ pub enum Command {
     /// A super has refused this follower for its ban, which shows that the follower runs.
     #[n(105)]
     BannedHello(#[n(0)] NodeId),
-    /// A validator has checked rounds that the proposing super lacks. If the cluster lacks them, payouts wait.
+    /// A validator has rounds or a batch that the proposing super lacks. If the cluster lacks them, it must be restored.
     #[n(106)]
     ValidatorAhead(#[n(0)] ValidatorAhead),
 }

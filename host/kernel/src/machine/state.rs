@@ -169,7 +169,7 @@ impl State {
             Command::AdjustTime(adjust) => self.adjust_time(adjust, fx),
             Command::SpotChecks(checks) => self.store_spot_checks(checks, fx),
             Command::RecordBackup(backup) => self.record_backup(*backup),
-            Command::ValidatorAhead(ahead) => self.note_validator_ahead(*ahead, fx),
+            Command::ValidatorAhead(ahead) => self.note_validator_ahead(ahead, fx),
             Command::OperateOnce(once) => self.operate_once(once, fx),
         }
     }

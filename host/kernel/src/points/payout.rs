@@ -143,8 +143,8 @@ impl fmt::Display for PayoutError {
                 f.write_str("the cluster was restored from a backup, and closes no payout until an admin confirms that")
             }
             Self::MissingRounds => f.write_str(
-                "a validator knows rounds that this cluster lacks, so these points may be paid already; no payout closes \
-                 until an admin confirms that",
+                "a validator knows history that this cluster lacks, so these points may be paid already; no payout closes \
+                 until the cluster is restored",
             ),
             Self::WrongRows => f.write_str("these are not the rows of the payout; nothing was returned"),
         }

@@ -164,6 +164,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
+        self.check_record_numbers()?;
         let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
         let batch = self.unsealed_batch(number)?;
         let from = batch.policy.to_string();
@@ -175,6 +176,7 @@ impl State {
 
     /// Retries every unsealed batch. Those behind the stuck ones usually have the same policy, and would be stuck next.
     pub(crate) fn retry_batches(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.check_record_numbers()?;
         let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
         let pending = self.record_index.pending.clone();
         let count = pending.len() as u64;

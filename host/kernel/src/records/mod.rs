@@ -40,6 +40,7 @@ pub mod disagreement;
 pub mod export;
 pub mod fee;
 pub mod filter;
+mod lost_batches;
 pub mod order;
 pub mod past;
 pub mod record;

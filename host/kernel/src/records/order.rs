@@ -266,6 +266,7 @@ impl State {
     /// record is refused if it is invalid or expired, or if its author cannot pay the fee. It then costs nothing and is
     /// not stored.
     pub(crate) fn order(&mut self, order: &Order, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.check_record_numbers()?;
         let now_ms = self.advance_time(order.now_ms);
         self.drop_batches(now_ms, fx);
 

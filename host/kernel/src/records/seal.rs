@@ -144,6 +144,7 @@ impl State {
         if batch.sealed.is_some() {
             return Ok(Reply::Done);
         }
+        self.check_record_numbers()?;
         if seal.attempt != batch.attempt {
             return Err(Rejection::StaleAttempt { attempt: batch.attempt });
         }

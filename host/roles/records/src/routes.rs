@@ -99,7 +99,7 @@ pub enum Wait {
     responses((status = 202, body = Submitted, description = "The record is ordered; with wait=sealed: it is not sealed yet"),
         (status = 201, body = Submitted, description = "wait=sealed: a quorum has signed or refused it"),
         (status = 401, description = "sign_it"), (status = 403, description = "ask_a_node: supers accept no records"),
-        (status = 409, description = "insufficient: the fee is above the balance of the author's wallet"),
+        (status = 409, description = "insufficient: the fee is above the balance of the author's wallet; restore_unconfirmed: the cluster has lost history"),
         (status = 503, description = "no_policy, no_validators, records_full, no_super")))]
 pub async fn submit(
     caller: Caller,

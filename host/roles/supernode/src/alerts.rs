@@ -225,6 +225,7 @@ impl Alerts {
                 payout_hold: hold::alert(state),
                 other_cluster: self.other_cluster.alert(state),
                 level: state.meta.level,
+                has_lost_history: state.has_lost_history(),
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
                 large_outages,

@@ -51,6 +51,11 @@ impl AuditReports {
         *self.started.get_or_init(Instant::now)
     }
 
+    /// Whether a running validator may not have reached this super yet.
+    pub(crate) fn is_shortly_after_start(&self) -> bool {
+        self.started.get().is_none_or(|started| started.elapsed() < FIRST_REPORT_WITHIN)
+    }
+
     /// Waits for the validators that may still report, shortly after a start, that this super runs on old data.
     pub async fn wait_for_first(&self, validators: &BTreeSet<NodeId>) {
         let mut changes = self.first_report.subscribe();

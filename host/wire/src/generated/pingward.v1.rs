@@ -3007,6 +3007,9 @@ pub mod from_validator {
         /// Which records the validator stores, in CBOR. Releases before level 9 send none.
         #[prost(bytes = "vec", optional, tag = "9")]
         pub holdings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+        /// The certificate of the newest batch that the validator stores, in CBOR. Releases before level 12 send none.
+        #[prost(bytes = "vec", optional, tag = "10")]
+        pub newest_seal: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Able {

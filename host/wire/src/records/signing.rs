@@ -7,6 +7,7 @@ use kernel::base::limits::OPEN_BATCHES;
 use kernel::policies::decide::LimitSettings;
 use kernel::policies::decide::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
+use kernel::records::certificate::Certificate;
 use kernel::records::copies::Holdings;
 use kernel::records::order::Batch;
 use kernel::records::seal::Seal;
@@ -88,6 +89,8 @@ pub struct ValidatorHello {
     pub level: FeatureLevel,
     /// Which records it stores. Releases before level 9 send none.
     pub holdings: Option<Holdings>,
+    /// The certificate of the newest batch that it stores. Releases before level 12 send none.
+    pub newest_seal: Option<Box<Certificate>>,
 }
 
 /// A message from a super to a validator.
@@ -170,6 +173,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
             software: hello.software.clone(),
             level: hello.level.0,
             holdings: hello.holdings.as_ref().map(write_holdings),
+            newest_seal: hello.newest_seal.as_ref().map(encode),
         }),
         FromValidator::StoredUpTo(at) => What::HeldTo(at.0),
         FromValidator::PolicyReadiness { policy, error } => {
@@ -211,6 +215,10 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
             software: check_name(hello.software)?,
             level: FeatureLevel(hello.level),
             holdings: hello.holdings.as_deref().map(read_holdings).transpose()?,
+            newest_seal: hello
+                .newest_seal
+                .map(|bytes| decode(&bytes, "a certificate that cannot be read"))
+                .transpose()?,
         }),
         What::HeldTo(at) => FromValidator::StoredUpTo(LogIndex(at)),
         What::Able(able) => FromValidator::PolicyReadiness {

@@ -100,7 +100,7 @@ fn commands() -> Vec<Kind> {
         BannedHello: Few => Command::BannedHello(n.follower()),
         ValidatorAhead: Few => {
             let checked = RoundId(n.now_ms);
-            Command::ValidatorAhead(ValidatorAhead { validator: n.follower(), checked, is_replaced: false, now_ms: n.now_ms })
+            Command::ValidatorAhead(ValidatorAhead { validator: n.follower(), checked, is_replaced: false, now_ms: n.now_ms, certificate: None })
         },
         SpotChecks: Few => n.spot_checks()?,
         Owner: Few => n.payout_address()?,

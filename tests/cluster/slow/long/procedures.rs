@@ -5,6 +5,7 @@
 //! `SEEDS=all` runs it with 20,000 records and three supers. `PROCEDURES_SEED` chooses another order.
 
 mod clients;
+mod lost_history;
 mod mistakes;
 mod operator;
 mod payouts;
@@ -16,12 +17,13 @@ use std::sync::atomic::Ordering;
 use clients::{Clients, EndOnDrop};
 use cluster::kit::{Site, get, try_get, until};
 use kernel::Digest;
+use lost_history::Loss;
 use mistakes::Mistake;
 use operator::{Operator, Step};
 use test_support::seeds;
 
 /// Each kind of step at least once.
-const STEPS: [Step; 22] = [
+const STEPS: [Step; 24] = [
     Step::Add,
     Step::Replace,
     Step::Replace,
@@ -35,7 +37,9 @@ const STEPS: [Step; 22] = [
     Step::WrongClocks,
     Step::Payout,
     Step::Payout,
-    Step::OldDisks,
+    Step::OldDisks(Loss::Payout),
+    Step::OldDisks(Loss::Records),
+    Step::OldDisks(Loss::Restore),
     Step::RestoreDuringPartition,
     Step::Restore { keeps_files: true, times: 2 },
     Step::Restore { keeps_files: false, times: 1 },
@@ -94,8 +98,8 @@ fn take_all_steps(operator: &mut Operator, clients: &Clients, records: usize) {
         clients.target.store(target, Ordering::Relaxed);
 
         let step = steps.swap_remove(operator.random.index(steps.len()));
-        // A cluster on old disks would give the numbers of its lost batches to other records.
-        let pause = matches!(step, Step::OldDisks).then(|| clients.pause.write());
+        // A seal that has reached no validator yet would be lost with the newer disks.
+        let pause = matches!(step, Step::OldDisks(_)).then(|| clients.pause.write());
         operator.take(step);
         drop(pause);
         wait_for(target.max(signed() + 1));

@@ -122,6 +122,7 @@ fn fuzz_messages_of_validators() {
         software: "0.6.0".into(),
         level: kernel::FeatureLevel::NEWEST,
         holdings: Some(holdings.clone()),
+        newest_seal: None,
     };
     let sent = [
         FromValidator::Hello(hello),

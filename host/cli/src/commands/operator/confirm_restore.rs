@@ -1,7 +1,8 @@
 //! `pingward cluster confirm-restore`, and the text about what a restore has lost.
 
+use api::problem::Code;
 use api::request::Reason;
-use api::view::{ChangeAfterBackup, Changed, ChangesAfterBackup, RestoreStatus, RestoreView};
+use api::view::{ChangeAfterBackup, Changed, ChangesAfterBackup, LOST_HISTORY_HINT, RestoreStatus, RestoreView};
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
@@ -21,18 +22,12 @@ const WITHOUT_FILES: [&str; 6] = [
     "  points, new nodes, bans, classes, approved endpoints and maintenance",
 ];
 
-const OLD_DISK: [&str; 3] = [
-    "was an old copy of the data put back? A payout or a claim of the missing rounds would be paid again",
-    "if the newer data folder exists, stop the supers, and put it back; or else restore a newer backup with --no-previous",
-    "otherwise compare `pingward payout list` with the payouts that you have exported",
-];
-
 /// List what a restore has lost, and let the cluster close payouts again
 ///
 /// First repeat the lost changes that still matter. A payout that is lost would be paid a second time.
 ///
-/// Payouts also wait if a validator has checked rounds that the cluster lacks, as after the return of an old disk. The command
-/// refuses while a super that the restore has kept has not rejoined.
+/// The command refuses while a super that the restore has kept has not rejoined. It also refuses if the cluster has lost
+/// history, as after the return of an old disk: run `pingward cluster restore --replace` first.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster confirm-restore --dry-run --config super-1/node.toml
@@ -61,6 +56,11 @@ impl ConfirmRestore {
         }
 
         let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
+        // A cluster below feature level 12 would accept the confirmation, and then use sealed numbers again.
+        if let Some(message) = lost_history_text(&status) {
+            return Err(Failure::new(message, LOST_HISTORY_HINT).with_code(Code::RestoreUnconfirmed));
+        }
+
         // An older super has no parameter `force`, and awaits no super.
         let force = self.force && !status.awaited_supers.is_empty();
         let will_be_refused = !force && !status.awaited_supers.is_empty();
@@ -85,7 +85,16 @@ pub(super) enum Length {
     Whole,
 }
 
+/// `None` unless a validator has reported lost history.
+fn lost_history_text(status: &RestoreStatus) -> Option<String> {
+    let reports: Vec<String> = status.missing_rounds.iter().map(|missing| field(&missing.text())).collect();
+    (!reports.is_empty()).then(|| format!("the cluster has lost history, and must be restored: {}", reports.join("; ")))
+}
+
 fn status_text(status: &RestoreStatus) -> String {
+    if let Some(text) = lost_history_text(status) {
+        return sentences(&format!("{text}\n{LOST_HISTORY_HINT}"));
+    }
     match (hold_text(status, Length::Whole), &status.confirmed) {
         (Some(text), _) => text + "the restore is not confirmed; nothing was changed\n",
         (None, Some(report)) => report_text(report, Length::Whole) + "an admin has confirmed the restore\n",
@@ -93,19 +102,14 @@ fn status_text(status: &RestoreStatus) -> String {
     }
 }
 
-/// Why payouts wait; `None` if they do not.
+/// What the confirmation accepts; `None` if no restore waits for one.
 fn hold_text(status: &RestoreStatus, length: Length) -> Option<String> {
-    let mut lines: Vec<String> = status.missing_rounds.iter().map(|missing| field(&missing.text())).collect();
-    if !lines.is_empty() {
-        lines.extend(OLD_DISK.map(String::from));
-    }
+    let mut text = report_text(status.unconfirmed.as_ref()?, length);
     if !status.awaited_supers.is_empty() {
         let names = field(&status.awaited_supers);
-        lines.push(format!("not rejoined: {names}; a payout that only these supers know would be paid again"));
+        text += &sentences(&format!("not rejoined: {names}; a payout that only these supers know would be paid again"));
     }
-
-    let report = status.unconfirmed.as_ref().map(|report| report_text(report, length));
-    if lines.is_empty() { report } else { Some(report.unwrap_or_default() + &sentences(&lines.join("\n"))) }
+    Some(text)
 }
 
 /// Whether the restore has read a previous data folder. After a fork, the report has a conflict instead of a time.

@@ -9,6 +9,7 @@ use api::view::{Alert, HistoryReach, OwnStatus, PoliciesView, ServiceView, Statu
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
+use kernel::base::plain;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, ProtocolVersion, Standing};
 use net::connect::LocalEndpoint;
@@ -126,9 +127,16 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         return None;
     }
 
-    let mut findings = vec![match api.get("/readyz").await {
-        Ok(_) => Finding::ok("node", "it is running and ready"),
-        Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
+    // A super's refusal of a validator names the cure.
+    let refusal = status.validator.as_ref().and_then(|validator| validator.refused.as_deref());
+    let mut findings = vec![match (api.get("/readyz").await, refusal) {
+        (Ok(_), _) => Finding::ok("node", "it is running and ready"),
+        (Err(_), Some(refusal)) => {
+            Finding::problem("node", "it is not ready: a super refuses it", plain::line(refusal))
+        }
+        (Err(failure), None) => {
+            Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log")
+        }
     }];
     findings.extend(status.own.as_ref().and_then(assess_member));
     if let Some(why) = status.kept.as_ref().and_then(|kept| kept.records_incomplete.clone()) {

@@ -404,7 +404,8 @@ codes! {
     ChangeRefused "change_refused" 409 "the group was not changed",
         "the group rejected the change", "`pingward cluster members` shows the state of the group";
     RestoreUnconfirmed "restore_unconfirmed" 409 "the restore is not confirmed",
-        "no admin has confirmed the restore from a backup", "an admin must run `pingward cluster confirm-restore`";
+        "no admin has confirmed the restore from a backup, or the cluster has lost history and must be restored first",
+        "an admin must run `pingward cluster confirm-restore`";
     SupersAwaited "supers_awaited" 409 "a kept super has not rejoined",
         "its files may have a payout that the restored cluster lacks",
         "run `pingward cluster rejoin` on each of them. If one is lost for good, give it up with \

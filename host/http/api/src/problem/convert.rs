@@ -1,6 +1,7 @@
 //! Converts rejections by the group, the state and the stream to errors of the API.
 
 use crate::text::format_utc;
+use crate::view::LOST_HISTORY_HINT;
 use kernel::base::format::pluralize;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
@@ -123,6 +124,9 @@ impl From<Rejection> for Problem {
             Rejection::LinePaid { node, round, points } => {
                 let detail = format!("{node} got {points} points for round {round} in an earlier compensation");
                 Self::new(Code::LinePaid, detail).with("node", node.to_string()).with("round", round.0).with("points", points.0)
+            }
+            Rejection::LostHistory => {
+                Self::new(Code::RestoreUnconfirmed, "the cluster has lost history, and must be restored").hint(LOST_HISTORY_HINT)
             }
             Rejection::SupersAwaited(names) => {
                 let detail = format!("these supers have not rejoined, and may know of a later payout: {}", names.join(", "));
@@ -252,8 +256,7 @@ impl From<PayoutError> for Problem {
             }
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),
             PayoutError::UnconfirmedRestore => Self::new(Code::RestoreUnconfirmed, detail),
-            PayoutError::MissingRounds => Self::new(Code::RestoreUnconfirmed, detail)
-                .hint("`pingward cluster confirm-restore --dry-run` says what to check"),
+            PayoutError::MissingRounds => Self::new(Code::RestoreUnconfirmed, detail).hint(LOST_HISTORY_HINT),
             PayoutError::WrongRows => Self::new(Code::Internal, detail).hint("ask another super"),
         }
     }
@@ -312,6 +315,7 @@ impl From<&HelloRejection> for Problem {
 impl From<RecordRejection> for Problem {
     fn from(rejection: RecordRejection) -> Self {
         let code = match rejection.code {
+            RejectionCode::LostHistory => return Self::from(Rejection::LostHistory),
             RejectionCode::Busy => Code::Busy,
             RejectionCode::Stopping => Code::Stopping,
             RejectionCode::OutcomeUnknown => Code::OutcomeUnknown,

@@ -11,6 +11,11 @@ use utoipa::ToSchema;
 
 use super::non_empty;
 
+/// The only cure for lost history. Each message about that names it.
+pub const LOST_HISTORY_HINT: &str = "stop all supers, and run `pingward cluster restore --replace --keep-supers` on the \
+    last leader; if a backup is newer than the old data, add its file and --no-previous. Start that super, and any other \
+    after `pingward cluster rejoin`. Act on the restore's report, then run `pingward cluster confirm-restore`";
+
 /// The report of the last restore from a backup. Both reports are null if the cluster was never restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RestoreStatus {
@@ -24,25 +29,29 @@ pub struct RestoreStatus {
     #[serde(default)]
     #[schema(required = true)]
     pub awaited_supers: Vec<String>,
-    /// The reports of validators that wait for an admin. Payouts wait for them as for a restore.
+    /// The reports of validators that the cluster has lost history. Payouts wait until the cluster is restored.
     #[serde(default)]
     #[schema(required = true)]
     pub missing_rounds: Vec<MissingRoundsView>,
 }
 
-/// Rounds that a validator has checked, and that the cluster lacks.
+/// History that a validator has, and that the cluster lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MissingRoundsView {
     /// Public key of the validator.
     pub node: String,
     /// Its display name; null if it has none.
     pub name: Option<String>,
-    /// The last round that it has checked; 0 if it follows a restore that the cluster does not know.
+    /// The last round that it has checked; 0 if it follows a restore that the cluster does not know, or reports a batch.
     pub checked_round: u64,
     /// The cluster's last round when the validator reported that.
     pub settled_round: u64,
     /// When it did, ms since 1970.
     pub time_ms: u64,
+    /// The sealed batch whose certificate it has sent, which stops records; null if it reports rounds or a restore.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub sealed_batch: Option<u64>,
 }
 
 impl MissingRoundsView {
@@ -54,6 +63,7 @@ impl MissingRoundsView {
             checked_round: missing.checked.0,
             settled_round: missing.settled.0,
             time_ms: missing.time_ms,
+            sealed_batch: missing.sealed_batch,
         };
         state.missing_rounds().map(view).collect()
     }
@@ -62,7 +72,9 @@ impl MissingRoundsView {
     pub fn text(&self) -> String {
         let Self { checked_round, settled_round, .. } = self;
         let name = self.name.as_ref().unwrap_or(&self.node);
-        if *checked_round == 0 {
+        if let Some(batch) = self.sealed_batch {
+            format!("the validator {name} has the certificate of a batch {batch} that the cluster lacks")
+        } else if *checked_round == 0 {
             format!("the validator {name} follows a restore that this cluster does not know")
         } else if checked_round > settled_round {
             format!(

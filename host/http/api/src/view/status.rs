@@ -171,7 +171,7 @@ pub struct GroupStatus {
     pub validators: usize,
     /// Number of signatures that seal a batch of records.
     pub quorum: usize,
-    /// State of the records: `ok`, `tolerates no failure`, `no validators`, `no policy`, `failing policy`, `too few
+    /// State of the records: `ok`, `tolerates no failure`, `no validators`, `lost history`, `no policy`, `failing policy`, `too few
     /// validators connected`, or `stuck(b)` with the first batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.

@@ -33,11 +33,12 @@ pub struct ConfirmQuery {
     pub force: bool,
 }
 
-/// Accepts the losses of a restore, and of rounds that only a validator knows.
+/// Accepts the losses of a restore.
 ///
 /// This ends the alert `restore_unconfirmed`, and payouts can be closed again. `changed` is 0 if they do not wait.
+/// A cluster that has lost history must be restored first.
 #[utoipa::path(post, path = "/v1/cluster/restore/confirm", operation_id = "confirm_restore", tag = "cluster",
-    params(ConfirmQuery), request_body = Reason, responses((status = 200, body = Changed), (status = 409, description = "supers_awaited")))]
+    params(ConfirmQuery), request_body = Reason, responses((status = 200, body = Changed), (status = 409, description = "supers_awaited, restore_unconfirmed")))]
 pub async fn confirm(
     by: ChangeAuthor,
     State(app): State<App>,

@@ -63,7 +63,7 @@ impl Command {
             Self::AddRecordFacts(_) => Feature::KeptRecords,
             Self::RecordsReturned(_) => Feature::ReturnedRecords,
             Self::BannedHello(_) => Feature::LoneBans,
-            Self::ValidatorAhead(_) => Feature::MissingHistory,
+            Self::ValidatorAhead(ahead) => ahead.feature(),
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)

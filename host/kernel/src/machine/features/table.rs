@@ -370,6 +370,8 @@ features! {
     HandshakeClosedReason = 12,
     /// The pool forgets a member's failures one by one. See [`damping`](crate::checks::damping).
     GradualDamping = 12,
+    /// Only a restore ends the [hold](crate::supers::restore::hold) for lost history, and a certificate of it stops records.
+    LostHistory = 12,
 }
 
 #[cfg(test)]

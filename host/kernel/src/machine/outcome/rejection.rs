@@ -288,6 +288,9 @@ pub enum Rejection {
     /// The supers with these display names have not rejoined after a restore. From feature level 11 on.
     #[n(221)]
     SupersAwaited(#[n(0)] Vec<String>),
+    /// The cluster has lost history, and must be restored. From feature level 12 on.
+    #[n(229)]
+    LostHistory,
     /// A payout cannot be closed or returned. From feature level 6 on.
     #[n(200)]
     Payout(#[n(0)] PayoutError),

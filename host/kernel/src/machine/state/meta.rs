@@ -195,7 +195,7 @@ pub struct Meta {
     /// When the last [`backup`](crate::supers::backup) was reported, ms since 1970.
     #[n(60)]
     pub last_backup_ms: Option<u64>,
-    /// At most two for each validator; `None` if none has reported any, as always before `Feature::MissingHistory`.
+    /// At most two for each validator, and one proof; `None` if none has reported any, as always before `Feature::MissingHistory`.
     #[n(61)]
     pub missing_rounds: Option<Vec<MissingRounds>>,
     /// The round of the last compensation with a key before `Feature::PaidLines`, whose lines are not stored.

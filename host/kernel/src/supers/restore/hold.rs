@@ -1,8 +1,13 @@
 //! Payouts wait while there is a sign of history that the cluster lacks, because that history may have paid the same points.
 //!
-//! The signs are a restore, a super that the restore has kept and that has not rejoined, and a validator that has checked
-//! rounds which the cluster lacks. An admin's confirmation ends the hold. Nothing else waits for it.
+//! A restore is such a sign, and so is a super that it has kept and that has not rejoined. An admin's confirmation ends
+//! that hold.
+//!
+//! A validator that is ahead shows *lost history*, as after the return of an old disk. Only a restore ends that hold,
+//! because only a new incarnation has unused numbers for rounds and records. A validator's word holds payouts. Records
+//! stop too if it has the certificate of a batch that the cluster lacks.
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -10,16 +15,17 @@ use minicbor::{Decode, Encode};
 
 use crate::operator::operate::Decision;
 use crate::points::payout::PayoutError;
+use crate::records::certificate::Certificate;
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterId, Effects, Feature, NodeId, Rejection, Reply, RoundId, State, Super,
 };
 
 /// See [`Command::ValidatorAhead`](crate::Command::ValidatorAhead).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ValidatorAhead {
     #[n(0)]
     pub validator: NodeId,
-    /// The last round that it has checked; 0 if it follows an incarnation that the cluster does not know.
+    /// The last round that it has checked; 0 if it follows an incarnation that the cluster does not know, or has a certificate.
     #[n(1)]
     pub checked: RoundId,
     /// Whether the cluster has another settlement of that round.
@@ -28,6 +34,15 @@ pub struct ValidatorAhead {
     /// Time set by the leader, ms since 1970.
     #[n(3)]
     pub now_ms: u64,
+    /// The certificate of a batch that the cluster lacks. From [`Feature::LostHistory`] on.
+    #[n(4)]
+    pub certificate: Option<Box<Certificate>>,
+}
+
+impl ValidatorAhead {
+    pub(crate) const fn feature(&self) -> Feature {
+        if self.certificate.is_some() { Feature::LostHistory } else { Feature::MissingHistory }
+    }
 }
 
 /// Rounds that a validator has checked, and that the cluster lacks.
@@ -44,15 +59,19 @@ pub struct MissingRounds {
     /// When it did, ms since 1970.
     #[n(3)]
     pub time_ms: u64,
-    /// The validator repeats its report, so a confirmed one stays stored.
+    /// Before [`Feature::LostHistory`], an admin could confirm a report. It stays stored, because the validator repeats it.
     #[n(4)]
     pub is_confirmed: bool,
+    /// The batch of [`ValidatorAhead::certificate`].
+    #[n(5)]
+    pub sealed_batch: Option<u64>,
 }
 
 impl MissingRounds {
     /// An unknown incarnation and later rounds are different signs, so the confirmation of one does not cover the other.
     fn is_like(&self, validator: &NodeId, checked: RoundId) -> bool {
-        self.validator == *validator && (self.checked == RoundId(0)) == (checked == RoundId(0))
+        let is_same_kind = self.sealed_batch.is_none() && (self.checked == RoundId(0)) == (checked == RoundId(0));
+        self.validator == *validator && is_same_kind
     }
 }
 
@@ -63,10 +82,24 @@ impl State {
     }
 
     pub(crate) fn check_hold(&self) -> Result<(), PayoutError> {
-        if self.unconfirmed_restore().is_some() {
+        if self.unconfirmed_restore().is_some() && self.check_confirmable().is_ok() {
             return Err(PayoutError::UnconfirmedRestore);
         }
-        if self.missing_rounds().next().is_some() { Err(PayoutError::MissingRounds) } else { Ok(()) }
+        if self.has_lost_history() { Err(PayoutError::MissingRounds) } else { Ok(()) }
+    }
+
+    /// Whether a validator has reported history that the cluster lacks, so that the cluster must be restored.
+    pub fn has_lost_history(&self) -> bool {
+        self.missing_rounds().next().is_some()
+    }
+
+    /// Whether a certificate has proved that the cluster would give sealed numbers to other records.
+    pub fn has_lost_records(&self) -> bool {
+        self.missing_rounds().any(|missing| missing.sealed_batch.is_some())
+    }
+
+    pub(crate) fn check_record_numbers(&self) -> Result<(), Rejection> {
+        if self.has_lost_records() { Err(Rejection::LostHistory) } else { Ok(()) }
     }
 
     /// The reports of validators that no admin has confirmed.
@@ -93,33 +126,64 @@ impl State {
         checked > self.meta.settled && all.any(|known| known.validator == *validator && checked <= known.checked)
     }
 
-    /// The sign in the hello of a validator that names this cluster. A restore of the same data has made that incarnation,
-    /// unless it is a part of this one's past.
+    /// The sign in the hello of a validator that names another incarnation. A validator that has worked for this one leaves
+    /// it only for a restore. One that has never connected comes from an unrelated cluster of the same name.
     pub fn sign_in_hello(&self, validator: NodeId, named: &ClusterId, now_ms: u64) -> Option<ValidatorAhead> {
         let mut known = self.log_ends().map(|end| end.genesis).chain(self.ancestors().iter().copied());
         let is_unknown = named.id == self.meta.cluster.id && !known.any(|genesis| genesis == named.genesis);
+        let has_connected = self.validators.get(&validator).is_some_and(|row| row.has_connected);
 
-        // An unconfirmed restore has said already that it may lack later ones.
         let checked = RoundId(0);
-        let is_sign = is_unknown && self.unconfirmed_restore().is_none() && self.is_new_sign(&validator, checked);
-        is_sign.then_some(ValidatorAhead { validator, checked, is_replaced: true, now_ms })
+        let is_sign = is_unknown && has_connected && self.is_new_sign(&validator, checked);
+        is_sign.then_some(ValidatorAhead { validator, checked, is_replaced: true, now_ms, certificate: None })
     }
 
-    pub(crate) fn note_validator_ahead(&mut self, ahead: ValidatorAhead, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require(Feature::MissingHistory)?;
-        let ValidatorAhead { validator, checked, is_replaced, now_ms } = ahead;
+    /// The sign in the certificate of the newest batch that a validator stores.
+    pub fn sign_in_certificate(
+        &self,
+        validator: NodeId,
+        certificate: &Certificate,
+        now_ms: u64,
+    ) -> Option<ValidatorAhead> {
+        self.is_new_proof(certificate).then(|| {
+            let certificate = Some(Box::new(certificate.clone()));
+            ValidatorAhead { validator, checked: RoundId(0), is_replaced: false, now_ms, certificate }
+        })
+    }
+
+    fn is_new_proof(&self, certificate: &Certificate) -> bool {
+        self.has(Feature::LostHistory) && !self.has_lost_records() && self.lacks_sealed_batch(certificate)
+    }
+
+    pub(crate) fn note_validator_ahead(
+        &mut self,
+        ahead: &ValidatorAhead,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.require(ahead.feature())?;
+        let ValidatorAhead { validator, checked, is_replaced, now_ms, .. } = *ahead;
         let settled = self.meta.settled;
 
-        // After an election or a start, the proposing super may not have applied all rounds. This command follows them.
-        let is_missing = is_replaced || checked > settled;
-        if !is_missing || !self.is_new_sign(&validator, checked) {
+        // The proposing super may not have applied all rounds and batches. This command follows them.
+        let is_new = match &ahead.certificate {
+            Some(certificate) => self.is_new_proof(certificate),
+            None => (is_replaced || checked > settled) && self.is_new_sign(&validator, checked),
+        };
+        if !is_new {
             return Ok(Reply::Changed { count: 0 });
         }
 
+        // A proof stays valid after the removal of the validator that has brought it.
+        let sealed_batch = ahead.certificate.as_ref().map(|certificate| certificate.attestation.batch);
+        let is_outdated = |known: &MissingRounds| {
+            let is_repeated = sealed_batch.is_none() && known.is_like(&validator, checked);
+            is_repeated || known.sealed_batch.is_none() && self.validators.get(&known.validator).is_none()
+        };
+        let mut all: Vec<MissingRounds> =
+            self.meta.missing_rounds.iter().flatten().copied().filter(|known| !is_outdated(known)).collect();
+
         let time_ms = self.advance_time(now_ms);
-        let mut all = self.meta.missing_rounds.take().unwrap_or_default();
-        all.retain(|known| !known.is_like(&validator, checked) && self.validators.get(&known.validator).is_some());
-        all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false });
+        all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false, sealed_batch });
         self.meta.missing_rounds = Some(all);
 
         let change =
@@ -146,7 +210,12 @@ impl State {
         }
     }
 
+    fn check_confirmable(&self) -> Result<(), Rejection> {
+        if self.has(Feature::LostHistory) && self.has_lost_history() { Err(Rejection::LostHistory) } else { Ok(()) }
+    }
+
     pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.check_confirmable()?;
         if !self.awaited_supers().is_empty() {
             let names = self.awaited_supers().iter().map(Super::display_name).collect();
             return Err(Rejection::SupersAwaited(names));
@@ -171,6 +240,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
+        self.check_confirmable()?;
         let awaited: Vec<Super> =
             self.meta.restored.as_mut().and_then(|restored| restored.awaited.take()).unwrap_or_default();
         for holder in awaited {
@@ -185,9 +255,9 @@ impl State {
 mod tests {
     use super::*;
     use crate::points::payout::tests::{close, with_address};
-    use crate::records::validators::Validator;
+    use crate::records::validators::{Validator, ValidatorConnected};
     use crate::scripts::world::{World, node};
-    use crate::{Command, LogIndex, Operation, UpdateSupers};
+    use crate::{Command, FeatureLevel, Genesis, LogIndex, Operation, UpdateSupers};
 
     /// A cluster with the validator V, after some rounds.
     fn cluster() -> World {
@@ -198,8 +268,20 @@ mod tests {
         world
     }
 
+    /// The same at the last feature level at which an admin could confirm a validator's report.
+    fn cluster_that_confirms_reports() -> World {
+        let mut world = cluster();
+        world.state.meta.level = Feature::MissingHistory.level();
+        world
+    }
+
+    fn connect(world: &mut World) {
+        world.apply(Command::ValidatorConnected(ValidatorConnected { validator: node("V") })).reply.unwrap();
+    }
+
     fn report(world: &mut World, name: &str, checked: RoundId, is_replaced: bool) {
-        let ahead = ValidatorAhead { validator: node(name), checked, is_replaced, now_ms: world.now_ms };
+        let ahead =
+            ValidatorAhead { validator: node(name), checked, is_replaced, now_ms: world.now_ms, certificate: None };
         world.apply(Command::ValidatorAhead(ahead)).reply.unwrap();
     }
 
@@ -218,18 +300,28 @@ mod tests {
         let refused = world.operate("", Operation::ClosePayout { name: "march".into(), minimum: 0 }).reply;
         assert_eq!(refused, Err(Rejection::Payout(PayoutError::MissingRounds)));
 
+        for confirmation in [Operation::ConfirmRestore, Operation::GiveUpSupersAndConfirm] {
+            assert_eq!(world.operate("", confirmation).reply, Err(Rejection::LostHistory));
+        }
+
+        world.restore_backup(21, None);
+        world.start_restored();
         world.operate("", Operation::ConfirmRestore).reply.unwrap();
+
+        // A validator that lies has been removed, and cannot force another restore.
+        report(&mut world, "V", checked.plus(100), true);
         close(&mut world, "march");
     }
 
     #[test]
     fn a_validator_of_a_later_incarnation_is_a_sign_and_one_of_an_earlier_one_is_not() {
         let mut old = cluster();
+        connect(&mut old);
         let mut restored = old.clone();
         restored.restore_backup(21, Some(&old));
         restored.start_restored();
         restored.operate("", Operation::ConfirmRestore).reply.unwrap();
-        assert!(restored.state.validators.get(&node("V")).is_some());
+        connect(&mut restored);
         assert_eq!(restored.state.sign_in_hello(node("V"), &old.state.meta.cluster, 0), None);
 
         let later = &restored.state.meta.cluster;
@@ -240,12 +332,20 @@ mod tests {
     }
 
     #[test]
-    fn a_confirmed_report_does_not_hold_payouts_again() {
-        let mut world = cluster();
+    fn a_validator_of_an_unrelated_cluster_with_the_same_name_is_no_sign() {
+        let world = cluster();
+        let unrelated = ClusterId { genesis: Genesis([77; 16]), ..world.state.meta.cluster.clone() };
+        assert_eq!(world.state.sign_in_hello(node("V"), &unrelated, 0), None);
+    }
+
+    #[test]
+    fn a_report_that_was_confirmed_before_an_upgrade_does_not_hold_payouts_again() {
+        let mut world = cluster_that_confirms_reports();
         let checked = world.state.meta.settled;
         report(&mut world, "V", checked, true);
         assert_eq!(world.operate("", Operation::ConfirmRestore).reply, Ok(Reply::Changed { count: 1 }));
 
+        world.state.meta.level = FeatureLevel::NEWEST;
         report(&mut world, "V", checked, true);
         report(&mut world, "V", RoundId(1), true);
         assert!(!world.state.holds_payouts());
@@ -256,7 +356,7 @@ mod tests {
 
     #[test]
     fn confirmed_rounds_do_not_hide_an_unknown_incarnation() {
-        let mut world = cluster();
+        let mut world = cluster_that_confirms_reports();
         let checked = world.state.meta.settled;
         for (round, holds) in [(checked, true), (RoundId(0), true), (checked, false), (RoundId(0), false)] {
             report(&mut world, "V", round, true);

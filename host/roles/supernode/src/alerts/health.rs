@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, AlertCode, LOST_HISTORY_HINT};
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
 use kernel::{FeatureLevel, NodeId};
@@ -49,6 +49,8 @@ pub struct Health {
     pub stuck_batches: Vec<u64>,
     /// The cluster's feature level, which decides what an alert can advise.
     pub level: FeatureLevel,
+    /// Whether the cluster must be restored, which comes before any other advice about validators.
+    pub has_lost_history: bool,
     /// The display name and the last report of each validator that checks rounds for statements.
     pub audit_reports: Vec<(String, AuditReport)>,
     /// Difference between this machine's clock and the cluster's time, ms; negative = the clock is behind. `None` =
@@ -252,12 +254,13 @@ impl Health {
                     "that validator's log has the cure; `pingward statement status` shows all validators",
                 )
             };
+            let hint = if self.has_lost_history { LOST_HISTORY_HINT } else { hint };
             all.push(code.alert(format!("the validator {name} signs no statements: {problem}"), hint).about(name));
         }
 
         if let Some(first) = self.stuck_batches.first() {
             let message = format!("records do not get enough signatures; the oldest are in batch {first}");
-            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, *first)));
+            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, self.has_lost_history, *first)));
         }
     }
 

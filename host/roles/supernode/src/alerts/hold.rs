@@ -1,15 +1,23 @@
-//! The alert about payouts that wait for an admin.
+//! The alert about payouts that wait for a restore, or for its confirmation.
 
-use api::view::{Alert, AlertCode, MissingRoundsView};
+use api::view::{Alert, AlertCode, LOST_HISTORY_HINT, MissingRoundsView};
 use kernel::{State, Super};
 
 pub(super) fn alert(state: &State) -> Option<Alert> {
+    if let Some(missing) = MissingRoundsView::all(state).first() {
+        let stopped =
+            if state.has_lost_records() { "closes no payout and orders no record" } else { "closes no payout" };
+        let summary = format!(
+            "the cluster has lost history, as after the return of an old disk: {}; it {stopped} until it is restored",
+            missing.text()
+        );
+        return Some(AlertCode::RestoreUnconfirmed.alert(summary, LOST_HISTORY_HINT));
+    }
+
+    state.unconfirmed_restore()?;
+    let mut summary =
+        String::from("the cluster was restored from a backup; it closes no payout until an admin confirms that");
     let awaited: Vec<String> = state.awaited_supers().iter().map(Super::display_name).collect();
-    let mut summary = match MissingRoundsView::all(state).first() {
-        Some(missing) => format!("the cluster lacks history, as after the return of an old disk: {}", missing.text()),
-        None => state.unconfirmed_restore().map(|_| "the cluster was restored from a backup".into())?,
-    };
-    summary += "; it closes no payout until an admin confirms that";
     if !awaited.is_empty() {
         summary += &format!("; not rejoined: {}", awaited.join(", "));
     }

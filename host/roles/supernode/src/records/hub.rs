@@ -6,6 +6,7 @@
 //! proposal fails, they are lost here: the next collector gathers signatures again, and validators send their evidence
 //! to the next leader.
 
+mod lost_history;
 mod storage;
 mod stream;
 
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::directory::same_cluster;
+use api::view::LOST_HISTORY_HINT;
 use kernel::policies::decide::Slot;
 use kernel::policies::upload::feature_for_size;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
@@ -189,21 +191,17 @@ impl Hub {
             return refused(RejectionCode::NoLeader, "this super has not joined a group yet".into());
         }
         if !same_cluster(&hello.cluster, &cluster) {
-            group.read(|state| self.other_cluster().note(node, &hello.cluster, state));
-            let sign = hello.cluster.parse().ok().and_then(|named| {
-                let now_ms = group.now_ms();
-                group.read(|state| state.sign_in_hello(node, &named, now_ms))
-            });
-            if let Some(sign) = sign {
-                let _repeated_with_the_next_hello = group.propose(Command::ValidatorAhead(sign)).await;
-            }
-            return refused(RejectionCode::WrongCluster, format!("this super belongs to {cluster}"));
+            return refused(RejectionCode::WrongCluster, self.note_other_incarnation(node, &hello.cluster).await);
         }
         let Some((has_connected, lost)) = validator else {
             let detail =
                 format!("{node} is not in the set; add it on a super: pingward validators add {node}@HOST:PORT");
             return refused(RejectionCode::NotAValidator, detail);
         };
+
+        if !self.compare_newest_seal(node, hello).await {
+            return refused(RejectionCode::NoLeader, "this super cannot confirm the last batch; connect again".into());
+        }
 
         if !has_connected {
             // Write this to the log before the validator signs anything. If the validator later loses its signature
@@ -278,6 +276,8 @@ impl Hub {
                     // Meanwhile the validator set or the attempt has changed, or the batch is gone. The next collector
                     // gathers signatures again if the batch is still unsealed.
                     Ok(Err(Rejection::StaleSet { .. } | Rejection::StaleAttempt { .. } | Rejection::UnknownBatch)) => {}
+                    // An alert reports this.
+                    Ok(Err(Rejection::LostHistory)) => tracing::debug!(batch, "not sealing; history is lost"),
                     Ok(Err(reject)) => tracing::warn!(%node, batch, ?reject, "certificate rejected"),
                     Err(error) => tracing::debug!(%node, batch, %error, "cannot write a certificate to the log"),
                 }
@@ -416,7 +416,8 @@ impl Hub {
                 CollectorStep::Stuck { batch, turns } => {
                     let reason = self.unsealed().remove(&batch).map(|failure| format!(" ({})", failure.reason));
                     let reason = reason.unwrap_or_default();
-                    let hint = stuck_hint(self.inner.group.read(|state| state.meta.level), batch);
+                    let hint =
+                        self.inner.group.read(|state| stuck_hint(state.meta.level, state.has_lost_history(), batch));
                     let detail = format!(
                         "batch {batch} does not get enough signatures{reason}; gathering them has failed {turns} \
                          times per validator. {hint}"
@@ -454,7 +455,11 @@ async fn renew_attempt(group: Group, renewal: RenewAttempt) {
 }
 
 /// The advice for an operator whose cluster has a stuck batch.
-pub(crate) fn stuck_hint(level: FeatureLevel, batch: u64) -> String {
+pub(crate) fn stuck_hint(level: FeatureLevel, has_lost_history: bool, batch: u64) -> String {
+    if has_lost_history {
+        return format!("The cluster has lost history: {LOST_HISTORY_HINT}");
+    }
+
     let batches = if level.has(Feature::RetryAllBatches) { "--all".into() } else { batch.to_string() };
     format!(
         "`pingward validators list` shows why. Correct that, and upgrade any super or validator of an earlier release. \

@@ -12,7 +12,7 @@ use api::header;
 use api::problem::Problem;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
 use kernel::records::record::Forward;
-use kernel::{Command, NodeId, Reply};
+use kernel::{Command, NodeId, Rejection, Reply};
 use net::batching::{BatchLimits, Batcher};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
@@ -20,7 +20,9 @@ use tokio_util::sync::CancellationToken;
 use wire::records::{ForwardedRecords, ForwardedRecordsAnswer};
 use wire::rejection::{RecordRejection, RejectionCode};
 
+use super::hub::Hub;
 use crate::group::{Group, GroupError};
+use crate::statements::AuditReports;
 
 /// Maximum number of [`ForwardChunk`]s that wait for a batch.
 const QUEUE_CAPACITY: usize = 256;
@@ -36,9 +38,11 @@ const SEAL_WAIT_PER_RECORD: Duration = Duration::from_micros(500);
 const MAX_CHECKS: usize = 2;
 
 /// Accepts and orders records. Clones share the queue.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct RecordOrderer {
     group: Group,
+    hub: Hub,
+    reports: AuditReports,
     queue: mpsc::Sender<ForwardChunk>,
     checks: Arc<Semaphore>,
 }
@@ -54,10 +58,15 @@ struct ForwardChunk {
 
 impl RecordOrderer {
     /// Creates the orderer, and a future that orders its records until `stop`. The caller must spawn the future.
-    pub fn new(group: Group, stop: CancellationToken) -> (Self, impl Future<Output = ()> + Send + 'static) {
+    pub fn new(
+        group: Group,
+        hub: Hub,
+        reports: AuditReports,
+        stop: CancellationToken,
+    ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (queue, chunks) = mpsc::channel(QUEUE_CAPACITY);
         let work = order_all(group.clone(), chunks, stop);
-        (Self { group, queue, checks: Arc::new(Semaphore::new(MAX_CHECKS)) }, work)
+        (Self { group, hub, reports, queue, checks: Arc::new(Semaphore::new(MAX_CHECKS)) }, work)
     }
 
     /// Orders the records that the node `by` forwards. Returns when their order is durable.
@@ -72,6 +81,7 @@ impl RecordOrderer {
         forwarded_records: ForwardedRecords,
     ) -> Result<Vec<OrderResult>, RecordRejection> {
         self.check_forwarder(&by)?;
+        self.check_validators_heard()?;
         let (batch_records, batch_bytes) = self.group.read(|state| {
             (state.meta.settings.batch_records.max(1) as usize, state.meta.settings.batch_bytes as usize)
         });
@@ -126,6 +136,17 @@ impl RecordOrderer {
             let why = "only validators and followers in the queue may forward records; this node is neither";
             Err(RecordRejection::new(RejectionCode::NotANode, why))
         })
+    }
+
+    /// This super may have started on an old disk, and only the validators' hellos can show that. The wait is limited,
+    /// because missing validators must not stop the ordering.
+    fn check_validators_heard(&self) -> Result<(), RecordRejection> {
+        let are_missing = || self.group.read(|state| self.hub.last_messages(state).len() < state.validators_to_hear());
+        if self.reports.is_shortly_after_start() && are_missing() {
+            let why = "this super has just started, and waits for the validators; try again";
+            return Err(RecordRejection::new(RejectionCode::NoLeader, why));
+        }
+        Ok(())
     }
 
     /// Checks the signatures and headers of all records.
@@ -225,6 +246,9 @@ async fn order_batch(group: &Group, chunks: Vec<ForwardChunk>) -> Option<u64> {
             Ok(results.into_iter())
         }
         Ok(Ok(_)) => Err(RecordRejection::new(RejectionCode::Internal, "unexpected reply to an order of records")),
+        Ok(Err(Rejection::LostHistory)) => {
+            Err(RecordRejection::new(RejectionCode::LostHistory, Problem::from(Rejection::LostHistory).summary()))
+        }
         // The whole batch is rejected, for example if a setting has just lowered its maximum size.
         Ok(Err(reject)) => Err(RecordRejection::new(RejectionCode::Refused, Problem::from(reject).summary())),
         Err(GroupError::Unknown) => Err(RecordRejection::new(

@@ -51,7 +51,8 @@ pub(super) fn serve(
     let (followers_tx, followers) = mpsc::channel(MAILBOX_CAPACITY);
     let (supers_tx, supers) = mpsc::channel(SUPER_MESSAGE_CAPACITY);
 
-    let (orderer, ordering) = RecordOrderer::new(group.clone(), draining.clone());
+    let (orderer, ordering) =
+        RecordOrderer::new(group.clone(), part.hub.clone(), part.audit_reports.clone(), draining.clone());
     base.tasks.spawn("ordering records", infallible(ordering));
 
     let records =

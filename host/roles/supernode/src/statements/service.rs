@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::view::LOST_HISTORY_HINT;
 use kernel::supers::restore::hold::ValidatorAhead;
 use kernel::{Command, LogIndex, NodeId, Reply, RoundId, State};
 use net::grpc::Peer;
@@ -36,7 +37,7 @@ pub struct StatementsService {
     /// One proposal at a time, so that each statement is proposed once.
     sealing: Mutex<()>,
     /// The validators that have made payouts wait since this super started. Old data returns only with a start, so once is
-    /// enough, and a validator that lies cannot undo an admin's confirmation.
+    /// enough, and a validator that lies cannot fill the log.
     holders: Mutex<BTreeSet<NodeId>>,
 }
 
@@ -114,10 +115,10 @@ impl StatementsService {
             return Ok(());
         }
 
-        let ahead = ValidatorAhead { validator, checked, is_replaced, now_ms: self.group.now_ms() };
+        let ahead = ValidatorAhead { validator, checked, is_replaced, now_ms: self.group.now_ms(), certificate: None };
         let reply = self.group.propose(Command::ValidatorAhead(ahead)).await;
         if reply.map_err(|error| Status::unavailable(error.to_string()))? == Ok(Reply::Changed { count: 1 }) {
-            tracing::error!(%validator, checked = checked.0, "a validator has checked rounds that the cluster lacks; payouts wait");
+            tracing::error!(%validator, checked = checked.0, hint = LOST_HISTORY_HINT, "a validator has checked rounds that the cluster lacks; payouts wait");
             self.holders.lock().await.insert(validator);
         }
         Ok(())

@@ -25,6 +25,10 @@ pub enum Abstention {
     UnknownCode,
     #[error("the batch is already sealed")]
     AlreadySealed,
+    #[error(
+        "other records have these numbers; the supers have lost history, and need `pingward cluster restore --replace`"
+    )]
+    NumbersTaken,
     #[error("this validator signed the root {0} for this batch before")]
     SignedOtherRoot(Digest),
     /// All batches of one transaction share the error.

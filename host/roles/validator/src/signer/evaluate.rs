@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::header;
+use api::view::LOST_HISTORY_HINT;
 use compiler::policy_log::log;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::records::certificate::leaves;
@@ -91,8 +92,10 @@ impl Signer {
             let (answer_tx, answer) = oneshot::channel();
             let number = batch.number;
             let attempt = batch.attempt;
+            let first_sequence = batch.first_sequence;
             let contents = Arc::clone(&contents);
-            let write = PendingWrite::Persist { batch: number, attempt, root, contents, answer: answer_tx };
+            let write =
+                PendingWrite::Persist { batch: number, attempt, first_sequence, root, contents, answer: answer_tx };
             if self.inner.writes.send(write).await.is_err() {
                 return EvaluationResult::Abstains(Abstention::Stopping);
             }
@@ -110,6 +113,14 @@ impl Signer {
         match result {
             Ok(Ok(SignPermission::Sign)) => EvaluationResult::Persisted { codes: Arc::new(codes), root },
             Ok(Ok(SignPermission::AlreadySealed)) => EvaluationResult::Abstains(Abstention::AlreadySealed),
+            Ok(Ok(SignPermission::NumbersTaken)) => {
+                tracing::error!(
+                    batch = batch.number,
+                    hint = LOST_HISTORY_HINT,
+                    "refusing to sign: other records have the numbers of this batch, so the supers have lost history"
+                );
+                EvaluationResult::Abstains(Abstention::NumbersTaken)
+            }
             Ok(Ok(SignPermission::ConflictingRoot(signed))) => {
                 tracing::error!(
                     batch = batch.number, attempt = batch.attempt, %signed, %root,

@@ -26,6 +26,7 @@ pub(super) enum PendingWrite {
     Persist {
         batch: u64,
         attempt: u32,
+        first_sequence: u64,
         root: Digest,
         contents: Arc<BatchContents>,
         answer: oneshot::Sender<Result<SignPermission, Arc<StoreError>>>,
@@ -125,8 +126,12 @@ fn write(store: &Records, feed: &SealedFeed, all: Vec<PendingWrite>) {
     let mut sealed = Vec::new();
     for write in all {
         match write {
-            PendingWrite::Persist { batch, attempt, root, contents, answer } => {
-                unsigned.push((batch, attempt, root, contents, answer));
+            PendingWrite::Persist { batch, attempt, first_sequence, root, contents, answer } => {
+                match store.can_store(batch, first_sequence, &contents) {
+                    Ok(true) => unsigned.push((batch, attempt, root, contents, answer)),
+                    Ok(false) => drop(answer.send(Ok(SignPermission::NumbersTaken))),
+                    Err(error) => drop(answer.send(Err(Arc::new(error)))),
+                }
             }
             PendingWrite::Seal { seal, done } => sealed.extend(seal.check(store).map(|batch| (batch, done))),
         }

@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
-use api::view::AlertCode;
+use api::view::{AlertCode, LOST_HISTORY_HINT};
 use compiler::replay::ReplayPolicies;
 use kernel::base::envelope::STATEMENT_TYPE;
 use kernel::base::plain;
@@ -252,11 +252,11 @@ impl Work {
         self.running = None;
     }
 
-    /// This is no refusal yet, because the right disk or a newer backup can still bring the rounds back.
+    /// This is no refusal yet, because a restore ends the checkpoint.
     pub(super) fn show_lost_rounds(&mut self) {
         if self.report.problem.is_none() {
             let problem = format!("it has checked round {}, which the supers no longer have", self.report.checked);
-            self.show_problem(problem, false, "tell the supers' operator; they may run on an old copy of their data");
+            self.show_problem(problem, false, &format!("the supers' operator must {LOST_HISTORY_HINT}"));
         }
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::records::attempts::LostAttempts;
+use kernel::records::certificate::Certificate;
 use kernel::records::copies::Holdings;
 use kernel::records::order::Batch;
 use kernel::{FeatureLevel, LogIndex, NodeId};
@@ -151,7 +152,16 @@ impl Stream<'_> {
             software: env!("CARGO_PKG_VERSION").to_owned(),
             level: FeatureLevel::NEWEST,
             holdings: Some(holdings),
+            newest_seal: self.newest_seal(),
         }));
+    }
+
+    /// Proves to a super on an old disk that it has lost batches. One unreadable batch must not keep this validator from
+    /// signing others, so the hello then has no certificate.
+    fn newest_seal(&self) -> Option<Box<Certificate>> {
+        let newest = self.streams.sync.stores().current().newest_within(1..=u64::MAX, 0, 1);
+        let newest = newest.inspect_err(|error| tracing::warn!(%error, "cannot read the newest sealed batch"));
+        newest.ok()?.pop().map(|batch| Box::new(batch.certificate))
     }
 
     /// A super needs this index only when it becomes the leader, to send the later seals. So it is not sent with each

@@ -2,6 +2,7 @@
 
 use kernel::Digest;
 use kernel::records::order::BatchContents;
+use kernel::records::sealed_batch::SealedRecord;
 
 use super::Records;
 use super::change::RecordsTransaction;
@@ -36,6 +37,8 @@ pub enum SignPermission {
     ConflictingRoot(Digest),
     /// Do not sign: the batch is sealed, and no signed root of this attempt is stored. Nothing was written.
     AlreadySealed,
+    /// Do not sign: [`Records::can_store`] has found other records under its numbers. Nothing was written.
+    NumbersTaken,
 }
 
 impl Records {
@@ -61,6 +64,26 @@ impl Records {
     /// [`StoreError::Damaged`] or [`StoreError::MustReopen`]: nothing may be signed.
     pub fn persist_pending_many(&self, batches: &[PendingBatch<'_>]) -> Result<Vec<SignPermission>, StoreError> {
         self.persist_and_seal(batches, &[], 0).map(|(permissions, _)| permissions)
+    }
+
+    /// Whether the numbers of a batch are free, or belong to the same records. Otherwise the supers have lost history, and
+    /// the store would refuse the batch after its seal.
+    pub fn can_store(&self, batch: u64, first_sequence: u64, contents: &BatchContents) -> Result<bool, StoreError> {
+        let digests = || contents.records.iter().map(|submitted| submitted.record.digest());
+        if let Some(sealed) = self.by_batch(batch)? {
+            let has_same_records = sealed.records.iter().map(SealedRecord::digest).eq(digests());
+            return Ok(has_same_records && sealed.first_sequence() == first_sequence);
+        }
+
+        // A quorum may have sealed the pending records in the lost history, so they are not replaced.
+        let pending = self.contents(batch)?.filter(|pending| !pending.records.is_empty());
+        if pending.is_some_and(|pending| pending.records.iter().map(|it| it.record.digest()).ne(digests())) {
+            return Ok(false);
+        }
+
+        // The batch itself may arrive from another validator during these reads.
+        let is_taken = self.read(|view| view.has_any_sequence(first_sequence, contents.records.len()))?;
+        Ok(!is_taken || self.has_batch(batch)?)
     }
 
     /// The contents of a stored batch that is not sealed.

@@ -5,7 +5,7 @@ use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
 use super::change::RecordsTransaction;
 use super::index::IndexKind;
 use super::rows::{self, Head, Location, SealedLocation};
-use super::view::{ALL, Key, Table};
+use super::view::{ALL, Key, Table, View};
 use super::{PendingBatch, Records, SignPermission};
 use crate::Direction;
 use crate::error::StoreError;
@@ -180,13 +180,7 @@ impl RecordsTransaction<'_> {
             return Ok(true);
         }
 
-        let first = batch.first_sequence();
-        let last = first.saturating_add(batch.records.len() as u64).saturating_sub(1);
-        let Some((before, row)) = self.view.last_up_to(Table::Sequences, last)? else {
-            return Ok(false);
-        };
-        let (_, count) = rows::decode_sequence(before.number, &row)?;
-        Ok(before.number.saturating_add(u64::from(count)) > first)
+        self.view.has_any_sequence(batch.first_sequence(), batch.records.len())
     }
 
     /// Deletes the signed roots of sealed batches below the number `below`, for at most `at_most` batches.
@@ -205,6 +199,18 @@ impl RecordsTransaction<'_> {
 
         expired.into_iter().for_each(|key| self.remove(key));
         Ok(())
+    }
+}
+
+impl View {
+    /// Whether a stored batch has one of the `count` sequence numbers from `first` on.
+    pub(super) fn has_any_sequence(&self, first: u64, count: usize) -> Result<bool, StoreError> {
+        let last = first.saturating_add(count as u64).saturating_sub(1);
+        let Some((before, row)) = self.last_up_to(Table::Sequences, last)? else {
+            return Ok(false);
+        };
+        let (_, stored) = rows::decode_sequence(before.number, &row)?;
+        Ok(before.number.saturating_add(u64::from(stored)) > first)
     }
 }
 

@@ -277,6 +277,28 @@ fn only_one_root_is_signed_for_a_batch_and_attempt() {
 }
 
 #[test]
+fn a_batch_cannot_be_stored_under_the_numbers_of_other_records() {
+    let records = open(&Disk::memory());
+    let numbers = BatchNumbers { at: 2, previous: 0, number: 1, first_sequence: 1, ordered_ms: 1 };
+    let sealed = sealed_batch(&numbers, 5, &mut Draw::new(1));
+    let own = contents(&sealed);
+    let other = contents(&sealed_batch(&numbers, 1, &mut Draw::new(2)));
+    assert_eq!(records.seal(&[sealed], 5).unwrap(), [SealResult::New]);
+    records.persist_pending(3, 0, root(1), &own).unwrap();
+
+    for (case, batch, first_sequence, contents, expected) in [
+        ("the sealed batch again", 1, 1, &own, true),
+        ("the number of a sealed batch", 1, 6, &other, false),
+        ("a sealed sequence number", 2, 5, &other, false),
+        ("the next numbers", 2, 6, &other, true),
+        ("the pending batch again", 3, 7, &own, true),
+        ("the number of a pending batch", 3, 7, &other, false),
+    ] {
+        assert_eq!(records.can_store(batch, first_sequence, contents).unwrap(), expected, "{case}");
+    }
+}
+
+#[test]
 fn signed_roots_are_deleted_some_batches_after_the_seal() {
     let records = open(&Disk::memory());
     let sealed = |number: u64| {

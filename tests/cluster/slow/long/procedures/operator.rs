@@ -9,6 +9,7 @@ use cluster::supers::FAKETIME;
 use kernel::base::random::Random;
 use serde_json::Value;
 
+use super::lost_history::Loss;
 use super::mistakes::Mistake;
 use super::payouts::Payouts;
 use crate::hints::wait_for_voters;
@@ -38,8 +39,8 @@ pub enum Step {
         times: usize,
     },
     Payout,
-    /// Starts all supers from copies of their disks from before a payout.
-    OldDisks,
+    /// Starts all supers from copies of their disks from before this loss.
+    OldDisks(Loss),
     /// Restores on one super, which cannot reach the others. Those have closed a payout.
     RestoreDuringPartition,
     Mistake(Mistake),
@@ -103,7 +104,7 @@ impl Operator {
                 self.pay(!keeps_files);
             }
             Step::Payout => self.pay(false),
-            Step::OldDisks => self.start_from_old_disks(),
+            Step::OldDisks(loss) => self.start_from_old_disks(loss),
             Step::RestoreDuringPartition => self.restore_during_partition(),
             Step::Mistake(mistake) => mistake.make(self),
         }
@@ -148,7 +149,7 @@ impl Operator {
     }
 
     /// Waits for what the manual tells the operator to wait for.
-    fn wait_for_copies(&self) {
+    pub fn wait_for_copies(&self) {
         until("every validator to miss no records", || {
             let list = try_get(&self.supers[0].api, "/v1/validators")?;
             let is_complete = |row: &Value| row["connected"] == true && row["records_missing"] == 0;
@@ -156,7 +157,7 @@ impl Operator {
         });
     }
 
-    fn add_to_set(&self, validator: &Site) {
+    pub fn add_to_set(&self, validator: &Site) {
         let key = validator.run_ok(&["key", "show", "node.key"]);
         self.operate(&format!("validators add {}@{} --name {}", key.trim(), validator.grpc, validator.name));
     }
@@ -267,7 +268,7 @@ impl Operator {
     }
 }
 
-fn is_narrow(validator: &Site) -> bool {
+pub fn is_narrow(validator: &Site) -> bool {
     validator.config().contains(NARROW_LIMIT)
 }
 

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Command;
 
-use cluster::kit::{Process, Site, get, last_round, run, run_err, try_get, until, wait_until_paid};
+use cluster::kit::{Process, Site, get, run, run_err, until, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -54,7 +53,7 @@ impl Operator {
         self.grant();
     }
 
-    fn close_and_export(&mut self, at: usize) {
+    pub fn close_and_export(&mut self, at: usize) {
         self.payouts.closed += 1;
         let name = format!("payout-{}", self.payouts.closed);
         let site = &self.supers[at];
@@ -71,47 +70,6 @@ impl Operator {
         let Payouts { granted, exports, .. } = &mut self.payouts;
         exports.insert(name, points / UNIT);
         assert!(exports.values().sum::<u64>() <= *granted, "{granted} units were granted: {exports:?}");
-    }
-
-    fn restart_supers(&mut self, meanwhile: &str) {
-        self.running.drain(..).for_each(Process::kill);
-        for site in &self.supers {
-            assert!(Command::new("sh").args(["-ec", meanwhile]).current_dir(&site.folder).status().unwrap().success());
-        }
-        self.running = self.supers.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
-        until("a leader", || try_get(&self.supers[0].api, "/v1/payouts"));
-    }
-
-    pub fn start_from_old_disks(&mut self) {
-        self.restart_supers("cp -a data copy");
-        self.close_and_export(0);
-        self.operate("cluster backup ../newest.backup --force");
-
-        let paid = last_round(&self.supers[0].api);
-        for (site, _) in &self.validators {
-            until("a check", || (try_get(&site.api, "/v1/status")?["checked_round"].as_u64()? > paid).then_some(()));
-        }
-
-        self.restart_supers("rm -r data; mv copy data");
-        let (_, error) = run_err(&self.supers[0].folder, &["payout", "close", "again", "--yes"]);
-        assert!(error.contains("may be paid already"), "{error}");
-
-        self.restore("../newest.backup", false, 1);
-        self.finish_restore(false);
-        self.end_refusals();
-        self.pay(false);
-    }
-
-    /// A validator that has seen the old disks' rounds refuses until its operator accepts the restored cluster.
-    fn end_refusals(&mut self) {
-        let round = last_round(&self.supers[0].api);
-        for (site, running) in &mut self.validators {
-            if site.folder.join("data/statements.refusal").exists() {
-                running.end();
-                site.add_config(&format!("[statements]\naccept_until_round = {round}\n"));
-                *running = site.start();
-            }
-        }
     }
 
     /// The others are paused, which the first super cannot tell from a broken link.

@@ -109,8 +109,11 @@ fn reservations(result: &AuditResult) -> Vec<String> {
         all.push(format!("what {restores} lost, and what returned from a super's files without signatures"));
     }
 
-    let missing =
-        |ms: &u64| format!("lost rounds, which a validator reported at {}, and any payouts in them", time(*ms));
+    let missing = |ms: &u64| {
+        let is_restored = result.summary.restores.iter().any(|restore| restore.restored_ms >= *ms);
+        let cure = if is_restored { "" } else { " (the cure is `pingward cluster restore --replace`)" };
+        format!("lost rounds, which a validator reported at {}, and any payouts in them{cure}", time(*ms))
+    };
     all.extend(result.summary.missing_rounds_ms.iter().map(missing));
 
     let mut partial = result.payouts.iter().filter(|payout| result.summary.derived_points(payout) < payout.paid.points);

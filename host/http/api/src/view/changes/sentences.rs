@@ -92,7 +92,7 @@ impl Sentence {
             S::Page(name) => cluster("page", format!("set the {name} of the first page to: {to}")),
             S::RestoreConfirmed => cluster("restore", "confirmed the restore from a backup".into()),
             S::MissingRounds(node) => {
-                cluster("restore", format!("held payouts in round {from}: {node} knows rounds that the cluster lacks"))
+                cluster("restore", format!("held payouts in round {from}: {node} knows history that the cluster lacks"))
             }
             S::SuperGivenUp(name) => cluster("restore", format!("gave up the super {name}, which had not rejoined")),
             S::Restore => cluster("restore", format!("restored the cluster {from} from a backup, as {to}")),

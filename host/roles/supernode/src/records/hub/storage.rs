@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api::directory::{Directory, same_cluster_id};
 use kernel::base::limits::ANCESTORS;
+use kernel::records::certificate::Certificate;
 use kernel::records::copies::{Copies, StorageReport};
 use kernel::records::deletion_log::DeletionLog;
 use kernel::records::past::RecordFacts;
@@ -20,6 +21,8 @@ const FACTS_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct ValidatorStorage {
     report: StorageReport,
     is_disk_low: bool,
+    /// The certificate in the hello.
+    newest_seal: Option<Box<Certificate>>,
     /// The facts of each directory of an earlier incarnation, with its signer.
     directories: Vec<(NodeId, RecordFacts)>,
 }
@@ -35,7 +38,8 @@ impl Hub {
 
         let mut storage = self.inner.storage.lock();
         storage.retain(|known, _| set.contains(known));
-        storage.insert(node, ValidatorStorage { report, is_disk_low: false, directories: Vec::new() });
+        let newest_seal = hello.newest_seal.clone();
+        storage.insert(node, ValidatorStorage { report, is_disk_low: false, newest_seal, directories: Vec::new() });
     }
 
     pub(super) fn update_report(&self, node: NodeId, update: impl FnOnce(&mut StorageReport)) {
@@ -126,7 +130,8 @@ impl Hub {
                 continue;
             }
 
-            for command in self.new_record_facts(&mut deletions, start.elapsed().as_millis() as u64) {
+            let facts = self.new_record_facts(&mut deletions, start.elapsed().as_millis() as u64);
+            for command in self.late_proof().into_iter().chain(facts) {
                 // After any other failure, the next check proposes the facts again.
                 if let Ok(Err(rejection)) = group.propose(command).await
                     && last_rejection.replace(rejection.clone()).as_ref() != Some(&rejection)
@@ -137,6 +142,18 @@ impl Hub {
                 self.inner.changed.notify_one();
             }
         }
+    }
+
+    /// A proof of lost history that did not count at its hello, because the feature level or the set was another one.
+    fn late_proof(&self) -> Option<Command> {
+        let seal_of = |(node, storage): (&NodeId, &ValidatorStorage)| Some((*node, storage.newest_seal.clone()?));
+        let seals: Vec<_> = self.inner.storage.lock().iter().filter_map(seal_of).collect();
+
+        let group = &self.inner.group;
+        let now_ms = group.now_ms();
+        let sign =
+            group.read(|state| seals.iter().find_map(|(node, seal)| state.sign_in_certificate(*node, seal, now_ms)));
+        sign.map(Command::ValidatorAhead)
     }
 
     fn new_record_facts(&self, deletions: &mut DeletionLog, now_ms: u64) -> Vec<Command> {

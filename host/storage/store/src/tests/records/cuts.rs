@@ -156,7 +156,7 @@ impl ExpectedRecords {
                         SignPermission::AlreadySealed if known.is_some() => {
                             return Ok(Err("a signed root is missing".into()));
                         }
-                        SignPermission::AlreadySealed => {}
+                        SignPermission::AlreadySealed | SignPermission::NumbersTaken => {}
                     }
                 }
             }

@@ -1,0 +1,53 @@
+//! The signs of [lost history](kernel::supers::restore::hold) in a validator's hello.
+
+use api::view::LOST_HISTORY_HINT;
+use kernel::{ClusterId, Command, NodeId, Reply};
+use wire::records::ValidatorHello;
+
+use super::Hub;
+
+const JOIN_HINT: &str = "a validator follows a restore automatically if it knows this super. If the cluster was created \
+    again, or the refusal lasts, stop the validator, and run `pingward join TOKEN --no-run` in its folder with a new token";
+
+impl Hub {
+    /// Handles a validator that names another cluster or incarnation. Returns the reason for its refusal, with the cure.
+    pub(super) async fn note_other_incarnation(&self, node: NodeId, named: &str) -> String {
+        let group = &self.inner.group;
+        let now_ms = group.now_ms();
+        let sign = group.read(|state| {
+            self.other_cluster().note(node, named, state);
+            state.sign_in_hello(node, &named.parse::<ClusterId>().ok()?, now_ms)
+        });
+
+        let is_sign = sign.is_some();
+        if let Some(sign) = sign {
+            let _repeated_with_the_next_hello = group.propose(Command::ValidatorAhead(sign)).await;
+        }
+
+        group.read(|state| {
+            let cluster = &state.meta.cluster;
+            if is_sign || state.missing_rounds().any(|missing| missing.validator == node) {
+                format!(
+                    "this super belongs to {cluster}, which has lost history; its operator must {LOST_HISTORY_HINT}"
+                )
+            } else {
+                format!("this super belongs to {cluster}; {JOIN_HINT}")
+            }
+        })
+    }
+
+    /// Stops records if the cluster lacks the validator's newest batch. Returns false if the group has not decided that.
+    pub(super) async fn compare_newest_seal(&self, node: NodeId, hello: &ValidatorHello) -> bool {
+        let group = &self.inner.group;
+        let now_ms = group.now_ms();
+        let sign = group.read(|state| state.sign_in_certificate(node, hello.newest_seal.as_deref()?, now_ms));
+        let Some(sign) = sign else { return true };
+
+        let Ok(Ok(reply)) = group.propose(Command::ValidatorAhead(sign)).await else { return false };
+        if reply == (Reply::Changed { count: 1 }) {
+            let hint = LOST_HISTORY_HINT;
+            tracing::error!(validator = %node, hint, "the cluster lacks a sealed batch; records and payouts wait");
+        }
+        true
+    }
+}
