@@ -257,22 +257,23 @@ mod tests {
     use crate::points::payout::tests::{close, with_address};
     use crate::records::validators::{Validator, ValidatorConnected};
     use crate::scripts::world::{World, node};
-    use crate::{Command, FeatureLevel, Genesis, LogIndex, Operation, UpdateSupers};
+    use crate::{Command, FeatureLevel, Genesis, LogIndex, Operation, RaiseLevel, Settings, UpdateSupers};
 
     /// A cluster with the validator V, after some rounds.
     fn cluster() -> World {
-        let mut world = with_address();
+        with_validator(with_address())
+    }
+
+    fn with_validator(mut world: World) -> World {
         let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
         world.operate("", Operation::AddValidator(validator)).reply.unwrap();
         world.settle_rounds(3);
         world
     }
 
-    /// The same at the last feature level at which an admin could confirm a validator's report.
+    /// A cluster at the last feature level at which an admin could confirm a validator's report.
     fn cluster_that_confirms_reports() -> World {
-        let mut world = cluster();
-        world.state.meta.level = Feature::MissingHistory.level();
-        world
+        with_validator(World::at_level(Feature::MissingHistory.level(), Settings::default(), &[]))
     }
 
     fn connect(world: &mut World) {
@@ -345,7 +346,7 @@ mod tests {
         report(&mut world, "V", checked, true);
         assert_eq!(world.operate("", Operation::ConfirmRestore).reply, Ok(Reply::Changed { count: 1 }));
 
-        world.state.meta.level = FeatureLevel::NEWEST;
+        world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })).reply.unwrap();
         report(&mut world, "V", checked, true);
         report(&mut world, "V", RoundId(1), true);
         assert!(!world.state.holds_payouts());
