@@ -193,6 +193,7 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             observers: welcome.observers,
             set_version: welcome.validator_set_version,
             had_validators: welcome.had_validators,
+            ancestors: welcome.ancestors.map(|all| pb::Ancestors { genesis: write_ancestors(&all) }),
             policies: welcome.policies.map(policies::write),
             time_ms: welcome.time_ms.unwrap_or(0),
             public_url: welcome.public_url.unwrap_or_default(),
@@ -231,12 +232,26 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
         observers: welcome.observers,
         validator_set_version: welcome.set_version,
         had_validators: welcome.had_validators,
+        ancestors: welcome.ancestors.map(|all| read_ancestors(all.genesis)).transpose()?,
         policies: welcome.policies.map(policies::read).transpose()?,
         time_ms: Some(welcome.time_ms).filter(|ms| *ms > 0),
         // A follower must not lose its super over a link, so an invalid one is dropped.
         public_url: Some(welcome.public_url).filter(|url| !url.is_empty() && is_printable(url, TEXT_BYTES)),
         answers_goodbye: welcome.answers_goodbye,
     })
+}
+
+fn read_ancestors(ancestors: Vec<Vec<u8>>) -> Result<Vec<Genesis>, Malformed> {
+    if ancestors.len() > ANCESTORS {
+        return Err(Malformed("more ancestors than a cluster stores"));
+    }
+
+    let genesis = |bytes: Vec<u8>| bytes.try_into().map(Genesis).map_err(|_| Malformed("an invalid genesis of an ancestor"));
+    ancestors.into_iter().map(genesis).collect()
+}
+
+fn write_ancestors(ancestors: &[Genesis]) -> Vec<Vec<u8>> {
+    ancestors.iter().map(|genesis| genesis.0.to_vec()).collect()
 }
 
 fn read_super_address(at: pb::SuperAt) -> Result<SuperAddress, Malformed> {
@@ -256,14 +271,7 @@ fn read_key(bytes: &[u8], what: &'static str) -> Result<NodeId, Malformed> {
 fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
     Ok(match refusal.why.ok_or(Malformed("an unknown refusal"))? {
         Why::WrongCluster(why) => {
-            let genesis = |bytes: Vec<u8>| {
-                bytes.try_into().map(Genesis).map_err(|_| Malformed("an invalid genesis of an ancestor"))
-            };
-            if why.ancestors.len() > ANCESTORS {
-                return Err(Malformed("more ancestors than a cluster stores"));
-            }
-
-            let ancestors = why.ancestors.into_iter().map(genesis).collect::<Result<_, _>>()?;
+            let ancestors = read_ancestors(why.ancestors)?;
             HelloRejection::WrongCluster { ours: read_cluster(&why.ours)?.to_string(), ancestors }
         }
         Why::Outdated(why) => HelloRejection::Outdated { accept: check_super_text(why.accept)? },
@@ -322,8 +330,7 @@ fn write_refusal(refusal: HelloRejection) -> Why {
 
     match refusal {
         HelloRejection::WrongCluster { ours, ancestors } => {
-            let ancestors = ancestors.into_iter().map(|genesis| genesis.0.to_vec()).collect();
-            Why::WrongCluster(to::WrongCluster { ours, ancestors })
+            Why::WrongCluster(to::WrongCluster { ours, ancestors: write_ancestors(&ancestors) })
         }
         HelloRejection::Outdated { accept } => Why::Outdated(to::Outdated { accept }),
         HelloRejection::Banned { until, until_ms, reason } => {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::policies::ScheduledActivation;
 use crate::policies::decide::Slot;
 use crate::round::grace::grace_rounds;
-use crate::{ClusterId, Digest, LogIndex, NodeId, RoundId, State};
+use crate::{ClusterId, Digest, Genesis, LogIndex, NodeId, RoundId, State};
 
 /// The answer to an accepted hello.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct Welcome {
     pub validator_set_version: u64,
     /// Whether an earlier incarnation had validators. Records can then exist without a set.
     pub had_validators: bool,
+    /// See [`State::ancestors`]; `None` = not reported.
+    pub ancestors: Option<Vec<Genesis>>,
     /// The active and the scheduled policies; `None` = not reported.
     pub policies: Option<Policies>,
     /// The super's clock, ms since 1970; `None` = not reported.
@@ -153,6 +155,7 @@ impl State {
             observers: u32::try_from(settings.observers).unwrap_or(u32::MAX),
             validator_set_version: self.validators.version,
             had_validators: self.validators.earlier.is_some(),
+            ancestors: Some(self.ancestors().to_vec()),
             policies: Some(policies(self)),
             time_ms: Some(now_ms),
             public_url,

@@ -176,6 +176,16 @@ pub struct Welcome {
     /// Whether an earlier incarnation had validators. Records can then exist although `set_version` is 0.
     #[prost(bool, tag = "15")]
     pub had_validators: bool,
+    /// Absent = not reported. A node stores them, so that it follows no restore of an unrelated cluster with the same id.
+    #[prost(message, optional, tag = "16")]
+    pub ancestors: ::core::option::Option<Ancestors>,
+}
+/// The incarnations that a cluster was restored from.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ancestors {
+    /// The genesis of each, 16 bytes, the latest last; empty = the cluster was never restored.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub genesis: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// The super resends the welcome when its content changes, so a follower learns of a new policy before it becomes
 /// active.

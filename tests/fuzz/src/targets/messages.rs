@@ -88,6 +88,7 @@ fn fuzz_frames_of_supers() {
         observers: 2,
         validator_set_version: 1,
         had_validators: false,
+        ancestors: None,
         policies: None,
         time_ms: Some(1_767_225_600_000),
         public_url: None,

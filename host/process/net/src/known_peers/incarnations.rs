@@ -53,7 +53,7 @@ impl KnownPeers {
         }
 
         let data = self.lock();
-        // A node that joined after a restore may not know its ancestors. It then relies on the super, which it trusts.
+        // The welcome of an earlier release names no ancestors. The node then relies on the super, which it trusts.
         !data.knows_ancestors
             || ancestors.contains(&own.genesis)
             || ancestor_names(restored, ancestors).any(|name| data.earlier.contains(&name))
@@ -78,7 +78,7 @@ impl KnownPeers {
         Ok(true)
     }
 
-    /// Stores the ancestors that a directory names, if `cluster` is this node's incarnation.
+    /// Stores the ancestors that a welcome or a directory names, if `cluster` is this node's incarnation.
     pub fn learn_ancestors(&self, cluster: &ClusterId, ancestors: &[Genesis]) {
         self.remember(|data| {
             let is_new = !data.knows_ancestors && data.cluster == Some(cluster.to_string());

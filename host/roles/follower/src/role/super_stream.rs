@@ -198,6 +198,10 @@ impl SuperStream<'_> {
         let shared = self.shared;
         let known = &shared.settings.known;
         known.pin_cluster(&welcome.cluster)?;
+        if let Some(ancestors) = &welcome.ancestors {
+            known.learn_ancestors(&welcome.cluster, ancestors);
+        }
+
         shared.goodbye.require();
         self.answers_goodbye = welcome.answers_goodbye;
         known.learn_supers(&super_list(&welcome));

@@ -152,6 +152,7 @@ pub(crate) fn welcome() -> Welcome {
         observers: 0,
         validator_set_version: 0,
         had_validators: false,
+        ancestors: None,
         policies: None,
         time_ms: None,
         public_url: None,

@@ -1,5 +1,5 @@
 //! Nodes that trust this super's key, but belong to another cluster of the same name. They show that the super has created a
-//! new cluster on an empty disk, where no file could prevent that.
+//! new cluster on an empty disk, where no file could prevent that, or that a backup of such a cluster was restored.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,11 +25,16 @@ impl OtherCluster {
     pub(crate) fn note(&self, node: NodeId, named: &str, state: &State) {
         let Ok(named) = named.parse::<ClusterId>() else { return };
         let mut nodes = self.0.lock();
-        // The nodes of a restored cluster follow it after one refusal.
-        let is_sign = named.id == state.meta.cluster.id && state.ancestors().is_empty();
+        // The nodes of an ancestor follow this cluster after one refusal.
+        let is_sign = named.id == state.meta.cluster.id && !state.ancestors().contains(&named.genesis);
         if is_sign && (nodes.len() < MAX_NODES || nodes.contains_key(&node)) {
             nodes.insert(node, (named, Instant::now()));
         }
+    }
+
+    /// Forgets a node that names this super's cluster. It has followed a restore, even if it may not join yet.
+    pub(crate) fn forget(&self, node: &NodeId) {
+        self.0.lock().remove(node);
     }
 
     /// Once the cluster has more followers of its own, strangers cannot raise this alert.
@@ -45,7 +50,35 @@ impl OtherCluster {
         Some(AlertCode::OtherCluster.alert(
             format!("{count} the cluster {cluster} here, but this super runs the new cluster {}", state.meta.cluster),
             "if its disk was empty or not mounted, stop it, and mount the disk or run `pingward cluster restore FILE \
-             --replace`. If the new cluster is wanted, each node must join it with a new token",
+             --replace` with a backup of the expected cluster; the latest backup may be of the new one. If the new cluster \
+             is wanted, each node must join it with a new token",
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::Genesis;
+    use kernel::supers::restore::RestoreHistory;
+
+    use super::*;
+
+    #[test]
+    fn a_restore_ends_the_alert_only_for_the_nodes_that_follow_it() {
+        let lab = |genesis| ClusterId { id: "lab".into(), genesis: Genesis([genesis; 16]) };
+        let mut state = State::default();
+        state.meta.cluster = lab(3);
+        state.meta.restored = Some(RestoreHistory { ancestors: vec![lab(2).genesis], ..RestoreHistory::default() });
+        let refused = OtherCluster::default();
+        let node = NodeId([1; 32]);
+
+        refused.note(node, &lab(2).to_string(), &state);
+        assert_eq!(refused.alert(&state), None, "the node of an ancestor follows");
+
+        refused.note(node, &lab(1).to_string(), &state);
+        assert!(refused.alert(&state).unwrap().summary.contains(&lab(1).to_string()));
+
+        refused.forget(&node);
+        assert_eq!(refused.alert(&state), None);
     }
 }

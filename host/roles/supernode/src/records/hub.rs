@@ -194,6 +194,7 @@ impl Hub {
             return refused(RejectionCode::WrongCluster, self.note_other_incarnation(node, &hello.cluster).await);
         }
         let Some((has_connected, lost)) = validator else {
+            self.other_cluster().forget(&node);
             let detail =
                 format!("{node} is not in the set; add it on a super: pingward validators add {node}@HOST:PORT");
             return refused(RejectionCode::NotAValidator, detail);

@@ -210,6 +210,8 @@ impl Supernode {
     fn note_refused(&self, attach: &AttachRequest, rejection: &HelloRejection) {
         if matches!(rejection, HelloRejection::WrongCluster { .. }) {
             self.group.read(|state| self.hub.other_cluster().note(attach.node, &attach.hello.cluster, state));
+        } else {
+            self.hub.other_cluster().forget(&attach.node);
         }
 
         // A node that asks for a further stream has one.

@@ -43,6 +43,7 @@ fn welcome(observers: u32) -> Welcome {
         observers,
         validator_set_version: 0,
         had_validators: false,
+        ancestors: None,
         policies: None,
         time_ms: None,
         public_url: None,
