@@ -263,6 +263,7 @@ fn nodes_follow_repeated_restores_and_a_token_leads_them_to_a_new_super() {
         process.stop();
         std::fs::remove_dir_all(site.folder.join("data")).unwrap();
         let restored = json(&site, &["cluster", "restore", "lab.backup"]);
+        assert_eq!(restored["dropped_validators"][0]["address"], validator.grpc.as_str());
         let cluster = restored["cluster"].as_str().unwrap();
         process = site.start();
         node.wait_for_line("that it is attached", |line| line.contains("attached;") && line.contains(cluster));

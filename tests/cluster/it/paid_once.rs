@@ -311,3 +311,41 @@ fn a_new_cluster_on_an_empty_disk_raises_an_alert_and_deletes_no_backup() {
     fs::write(site.folder.join("data.old/super.redb"), "damaged").unwrap();
     assert!(restore("second").contains("cannot list the undone payouts"));
 }
+
+#[test]
+fn a_backup_of_the_empty_cluster_ends_no_alert_and_the_right_one_names_its_payout() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _payee = start_payee(&site);
+    site.run_ok(&words("payout close january --yes"));
+    site.run_ok(&words("cluster backup real"));
+    let real = get(&site.api, "/v1/status")["cluster"].take();
+
+    running.kill();
+    fs::remove_file(site.folder.join("node.key.cluster")).unwrap();
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    let running = site.start();
+    until("the alert", || alerts(&site).find("other_cluster"));
+    site.run_ok(&words("cluster backup empty"));
+    running.stop();
+
+    let output = run(&site.folder, &words("cluster restore empty --replace"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("0 members, 0 issued points and 0 payouts"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("warning: the restored cluster has no members"));
+
+    // A follower that has followed the restore would be a member, and raise no alert.
+    let running = site.start();
+    until("the alert after the restore", || alerts(&site).find("other_cluster"));
+    wait_for_rounds(&site.api, 3);
+    assert!(alerts(&site).contains("other_cluster"));
+    running.stop();
+
+    let restored: Value = serde_json::from_str(&site.run_ok(&words("cluster restore real --replace --json"))).unwrap();
+    let backup = &restored["backup"];
+    assert_eq!((&restored["from"], &backup["members"], &backup["payouts"]), (&real, &1.into(), &1.into()));
+    assert!(backup["points"].as_i64().unwrap() > 0, "{restored}");
+
+    let _running = site.start();
+    wait_until_paid_again(&site.api, "f-1");
+    assert!(!alerts(&site).contains("other_cluster"));
+}

@@ -28,6 +28,7 @@ use crate::{
 
 mod balances;
 pub mod branches;
+pub mod contents;
 pub mod hold;
 pub mod lineage;
 mod losses;

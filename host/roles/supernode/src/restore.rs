@@ -13,6 +13,8 @@ use api::problem::Problem;
 use api::view::{RestoreStatus, RestoreView};
 use config::{Config, Role, Storage};
 use kernel::points::payout::Payout;
+use kernel::records::validators::Validator;
+use kernel::supers::restore::contents::Contents;
 use kernel::{
     AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Restore, RoundId, State,
     Super,
@@ -63,6 +65,12 @@ pub struct Restored {
     pub cluster: ClusterId,
     /// The cluster of the backup.
     pub from: ClusterId,
+    /// What the backup has.
+    pub backup: Contents,
+    /// What the new cluster has, with the changes that were applied again.
+    pub contents: Contents,
+    /// The validators of the backup, if no previous data folder showed whether they were removed since.
+    pub dropped_validators: Vec<Validator>,
     /// The last settled round; rounds continue after it.
     pub round: RoundId,
     /// The only super of the new group.
@@ -208,7 +216,13 @@ fn write_cluster(
     let node = founder.node;
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
 
+    let backup_contents = Contents::of(&cluster);
+    let mut dropped_validators = Vec::new();
     let written = read_previous(&cluster, options.previous, &config.data_dir, &mut warnings).and_then(|surviving| {
+        if surviving.is_none() {
+            dropped_validators.clone_from(&cluster.validators.set);
+        }
+
         let mut entries = Vec::new();
         let mut writes = Vec::new();
         let mut apply = |cluster: &mut State, command: Command| {
@@ -287,9 +301,13 @@ fn write_cluster(
 
     let round = cluster.meta.settled;
     let report = RestoreStatus::of(&cluster).unconfirmed;
+    let contents = Contents::of(&cluster);
     Ok(Restored {
         cluster: cluster.meta.cluster,
         from: backup.cluster().clone(),
+        backup: backup_contents,
+        contents,
+        dropped_validators,
         round,
         node,
         report,

@@ -1,14 +1,17 @@
 //! Restores a cluster from a backup.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use api::text::shell_word;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::setup::start_command;
-use commands::text::{field, note, write_note};
+use commands::text::{field, note, pluralize, write_note};
+use kernel::records::validators::Validator;
+use kernel::supers::restore::contents::Contents;
 use net::cluster_time::system_time_ms;
-use serde_json::json;
+use serde_json::{Value, json};
 use supernode::restore;
 use supernode::restore::{Previous, RestoreError, RestoreOptions};
 
@@ -87,6 +90,12 @@ impl Restore {
             note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
         }
 
+        let additions: Vec<String> = restored.dropped_validators.iter().map(|it| add_command(it, &self.config)).collect();
+        if !additions.is_empty() {
+            note("the validators of the backup were dropped; after the start, add those that you still trust:");
+            additions.iter().for_each(|command| note(&format!("  {command}")));
+        }
+
         let others: Vec<String> = restored.other_supers.iter().map(|other| field(&other.display_name())).collect();
         if !self.no_previous && !others.is_empty() {
             note(&format!(
@@ -104,23 +113,58 @@ impl Restore {
                 silent.join(", ")
             ));
         }
+        if restored.contents.is_empty() {
+            note(
+                "warning: the restored cluster has no members, points or payouts. A super creates such a cluster on an \
+                 empty disk; if you expected more, do not start this super, and restore an older backup",
+            );
+        }
         note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
 
+        let validator = |it: &Validator| json!({ "node": it.node.to_string(), "name": it.name, "address": it.address });
+        let dropped: Vec<Value> = restored.dropped_validators.iter().map(validator).collect();
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
-            "other_supers": others, "silent_supers": silent,
+            "other_supers": others, "silent_supers": silent, "dropped_validators": dropped,
+            "backup": contents_json(restored.backup), "contents": contents_json(restored.contents),
         });
         self.output.print(&summary, |_| {
             format!(
-                "restored {}, as it was after round {}, as the new cluster {}; start this super: {}\n",
+                "restored {}, as it was after round {}, as the new cluster {}; start this super: {}\n{}",
                 restored.from,
                 restored.round.0,
                 restored.cluster,
-                start_command(&self.config)
+                start_command(&self.config),
+                contents_text(restored.backup, restored.contents)
             )
         })
     }
+}
+
+fn contents_json(Contents { members, points, payouts }: Contents) -> Value {
+    json!({ "members": members, "points": points.0, "payouts": payouts })
+}
+
+fn contents_text(backup: Contents, restored: Contents) -> String {
+    let totals = |Contents { members, points, payouts }: Contents| {
+        let members = pluralize(&members, "member", "members");
+        let points = pluralize(&points.0, "issued point", "issued points");
+        format!("{members}, {points} and {}", pluralize(&payouts, "payout", "payouts"))
+    };
+
+    let mut text = format!("that state has {}\n", totals(backup));
+    if restored != backup {
+        text += &format!("with the changes that were applied again, the cluster has {}\n", totals(restored));
+    }
+    text
+}
+
+/// The command that adds a validator again.
+fn add_command(Validator { node, name, address, .. }: &Validator, config: &Path) -> String {
+    let name = if name.is_empty() { String::new() } else { format!(" --name {name}") };
+    let config = shell_word(&config.display().to_string());
+    format!("pingward validators add {node}@{}{name} --config {config}", shell_word(address))
 }
 
 pub fn restore_failure(error: RestoreError) -> Failure {

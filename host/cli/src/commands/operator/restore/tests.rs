@@ -1,8 +1,10 @@
 use std::path::Path;
 
 use commands::options::output::Format;
+use kernel::{NodeId, Points};
 
 use super::*;
+use crate::testing::check;
 
 async fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
     let output = OutputOptions { output: Format::Json };
@@ -47,4 +49,27 @@ async fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
         );
     }
     assert!(!dir.path().join("data").join("super.redb").exists());
+}
+
+#[test]
+fn a_restore_says_what_it_brings_back() {
+    let backup = Contents { members: 1, points: Points(30), payouts: 0 };
+    check(&contents_text(backup, backup), "that state has 1 member, 30 issued points and 0 payouts\n");
+    check(
+        &contents_text(backup, Contents { members: 2, points: Points(45), payouts: 1 }),
+        "
+that state has 1 member, 30 issued points and 0 payouts
+with the changes that were applied again, the cluster has 2 members, 45 issued points and 1 payout
+",
+    );
+}
+
+#[test]
+fn a_dropped_validator_comes_with_the_command_that_adds_it() {
+    let node = NodeId([1; 32]);
+    let validator = Validator { node, name: "v-1".into(), address: "[::1]:7201".into(), has_connected: true };
+    assert_eq!(
+        add_command(&validator, Path::new("node.toml")),
+        format!("pingward validators add {node}@'[::1]:7201' --name v-1 --config node.toml")
+    );
 }
