@@ -17,11 +17,28 @@ pub(super) fn alert(state: &State) -> Option<Alert> {
     state.unconfirmed_restore()?;
     let mut summary =
         String::from("the cluster was restored from a backup; it closes no payout until an admin confirms that");
-    let awaited: Vec<String> = state.awaited_supers().iter().map(Super::display_name).collect();
+    let awaited: Vec<String> = state.awaited_supers().iter().map(name_with_key).collect();
     if !awaited.is_empty() {
         summary += &format!("; not rejoined: {}", awaited.join(", "));
     }
 
     let hint = "`pingward cluster confirm-restore --dry-run` lists the losses; without `--dry-run`, it accepts them";
     Some(AlertCode::RestoreUnconfirmed.alert(summary, hint))
+}
+
+/// A replacement may have the name of the awaited super, so only the key tells them apart.
+fn name_with_key(awaited: &Super) -> String {
+    let key = awaited.node.to_string();
+    if awaited.name.is_empty() { key } else { format!("{} (key {key:.8})", awaited.name) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_awaited_super_is_named_with_its_key() {
+        let awaited = Super { node: kernel::NodeId([0xab; 32]), name: "super-3".into(), address: "a:1".into() };
+        assert_eq!(name_with_key(&awaited), "super-3 (key abababab)");
+    }
 }
