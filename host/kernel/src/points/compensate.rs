@@ -124,7 +124,7 @@ impl State {
                 return Ok(());
             }
             let Compensation { node, round, .. } = line;
-            let what = format!("the line of {node} for round {round} occurs twice; delete one, or add `--again`");
+            let what = format!("the line of {node} for round {round} occurs twice; delete one, or pay it from a file of its own with `--again`");
             Err(Rejection::Malformed { what })
         })
     }

@@ -23,6 +23,9 @@ use kernel::{Compensation, Feature, Points, RoundId};
 use serde_json::{Value, json};
 
 const ROUTE: &str = "/v1/compensations";
+const PAID_BEFORE: &str = "paid before";
+/// `--again` pays all lines of a file, also those that an earlier run of the same file has paid.
+const AGAIN_ADVICE: &str = "`--dry-run` marks such lines. To pay one again, put it into a file of its own, and add `--again`";
 
 /// Pay nodes from the treasury, to compensate for wrong decisions
 ///
@@ -51,7 +54,7 @@ pub struct Compensate {
     /// Reason for the change log; each line also has its own reason
     #[arg(long, value_parser = reason, default_value = "compensation")]
     reason: String,
-    /// Also pay the lines that were paid before
+    /// Pay all lines, also those that were paid before; use a file that has only the lines to repeat
     #[arg(long)]
     again: bool,
     /// Pay nothing: show what would be paid, and which lines would be refused
@@ -82,11 +85,17 @@ impl Compensate {
             payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
 
-        let payments = self.without_paid_lines(&api, payments).await?;
+        let repeated = if self.again {
+            self.show_repeated_lines(&api, &lines, &payments).await?
+        } else {
+            payments = self.without_paid_lines(&api, payments).await?;
+            String::new()
+        };
+
         let points: i128 = payments.iter().map(|payment| i128::from(payment.points.0)).sum();
         let points = pluralize(&points, "point", "points");
         let count = pluralize(&payments.len(), "line", "lines");
-        self.confirm.ask(&format!("Pay {points} in {count}? This cannot be undone."))?;
+        self.confirm.ask(&format!("Pay {points} in {count}{repeated}? This cannot be undone."))?;
 
         let message = |answer: &Compensated| {
             let points = pluralize(&answer.points, "point", "points");
@@ -98,23 +107,18 @@ impl Compensate {
 
     /// A compensation that the cluster refuses as a whole stays as it is, because fewer lines would have another key.
     async fn without_paid_lines(&self, api: &ApiClient, all: Vec<Compensation>) -> Result<Vec<Compensation>, Failure> {
-        if self.again {
-            return Ok(all);
-        }
-
-        let preview = api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(all.clone()) }).await;
-        let preview: CompensationDryRun = decode(&preview.map_err(Self::with_payment_hint)?)?;
+        let preview = self.preview(api, &all, Some(content_key(&all))).await?;
         let paid = preview.lines.iter().filter(|line| line.paid_before).count();
         if paid == 0 || preview.refused.is_some() {
             return Ok(all);
         }
         if paid == all.len() {
-            let hint = "nothing was paid; to pay the same lines again, add `--again`";
+            let hint = format!("nothing was paid; {AGAIN_ADVICE}");
             return Err(Failure::new("all lines were paid before", hint).at(self.file.display().to_string()));
         }
 
         let text = format!(
-            "leaving out {} paid before; --dry-run marks them\n",
+            "leaving out {} paid before; {AGAIN_ADVICE}\n",
             pluralize(&paid, "line that was", "lines that were")
         );
         self.confirm.preview(self.connection.output, &text)?;
@@ -126,19 +130,50 @@ impl Compensate {
             .collect())
     }
 
+    /// Lists the lines that only `--again` pays. Returns the part of the question about them.
+    async fn show_repeated_lines(&self, api: &ApiClient, lines: &[Line], all: &[Compensation]) -> Result<String, Failure> {
+        let unguarded = self.preview(api, all, None).await?;
+        let warnings = self.repeat_warnings(api, all, &unguarded).await?;
+
+        let describe = |(line, warning): (&Line, Option<String>)| {
+            Some(format!("{}: {}: {}\n", self.location(line), field(&line.node), field(&warning?)))
+        };
+        let repeated: Vec<String> = lines.iter().zip(warnings).filter_map(describe).collect();
+        if repeated.is_empty() {
+            return Ok(String::new());
+        }
+
+        self.confirm.preview(self.connection.output, &format!("--again also pays these lines:\n{}", repeated.concat()))?;
+        Ok(format!(", of which {} may be paid twice", repeated.len()))
+    }
+
+    /// For each line, why only `--again` pays it. The cluster looks for paid lines only in a request with their key.
+    async fn repeat_warnings(
+        &self,
+        api: &ApiClient,
+        all: &[Compensation],
+        unguarded: &CompensationDryRun,
+    ) -> Result<Vec<Option<String>>, Failure> {
+        let guarded = self.preview(api, all, Some(content_key(all))).await?;
+        Ok(overridden_refusals(guarded, unguarded))
+    }
+
+    async fn preview(&self, api: &ApiClient, all: &[Compensation], key: Option<String>) -> Result<CompensationDryRun, Failure> {
+        let body = CompensateBody { key, dry_run: true, ..self.body(all.to_vec()) };
+        decode(&api.send(Method::POST, ROUTE, &body).await.map_err(Self::with_payment_hint)?)
+    }
+
     /// Adds advice to the refusals that the operator can do something about.
     fn with_payment_hint(failure: Failure) -> Failure {
         let hint = if failure.has_code(Code::UnknownNode) {
             "only members can be compensated. To credit another key, compensate a node of your own, and \
-             run `pingward claim --amount POINTS --to KEY` with that node's config"
-        } else if failure.has_code(Code::PaidBefore) {
-            "nothing was paid; to pay the same lines again, add `--again`"
-        } else if failure.has_code(Code::LinePaid) {
-            "nothing was paid; `--dry-run` marks such lines. To pay one again, put it into a file of its own, and add `--again`"
+             run `pingward claim --amount POINTS --to KEY` with that node's config".into()
+        } else if failure.has_code(Code::PaidBefore) || failure.has_code(Code::LinePaid) {
+            format!("nothing was paid; {AGAIN_ADVICE}")
         } else {
             return failure;
         };
-        Failure { hint: Some(hint.into()), ..failure }
+        Failure { hint: Some(hint), ..failure }
     }
 
     /// Shows what would be paid, and all lines that would be refused.
@@ -163,7 +198,14 @@ impl Compensate {
         } else {
             api.send(Method::POST, ROUTE, &CompensateBody { dry_run: true, ..self.body(payments.clone()) }).await?
         };
-        let CompensationDryRun { refused: all_refused, lines: checked, .. } = decode(&answer)?;
+        let preview: CompensationDryRun = decode(&answer)?;
+        let warnings = if self.again && !payments.is_empty() {
+            self.repeat_warnings(api, &payments, &preview).await?
+        } else {
+            vec![None; payments.len()]
+        };
+
+        let CompensationDryRun { refused: all_refused, lines: checked, .. } = preview;
         let unpaid = payments.into_iter().zip(&checked).filter(|(_, checked)| !checked.paid_before);
         let unpaid: Vec<Compensation> = unpaid.map(|(payment, _)| payment).collect();
         let points = unpaid.iter().fold(Points::ZERO, |sum, payment| sum.plus(payment.points)).0;
@@ -177,7 +219,8 @@ impl Compensate {
             .into_iter()
             .zip(checked)
             .zip(sent)
-            .map(|((line, checked), json)| Row { line, checked, json })
+            .zip(warnings)
+            .map(|(((line, checked), json), repeat_warning)| Row { line, checked, json, repeat_warning })
             .collect();
         rows.extend(refused.into_iter().map(|(line, why)| Row::unknown_node(line, why)));
         rows.sort_by_key(|row| row.line.number);
@@ -185,7 +228,7 @@ impl Compensate {
         let accepted = all_refused.is_none() && !unpaid.is_empty() && !rows.iter().any(Row::is_refused);
         let text = digest + &dry_run_text(&rows, points, all_refused.as_deref());
         if let Some(answer) = answer.as_object_mut() {
-            let lines = rows.into_iter().map(|row| with_place(row.json, row.line, &self.location(row.line)));
+            let lines = rows.iter().map(|row| row.to_json(&self.location(row.line)));
             answer.insert("accepted".into(), accepted.into());
             if accepted {
                 answer.insert("points".into(), points.into());
@@ -218,6 +261,8 @@ struct Row<'a> {
     checked: DryRunLine,
     /// The result as the super sent it.
     json: Value,
+    /// Why only `--again` pays the line.
+    repeat_warning: Option<String>,
 }
 
 impl<'a> Row<'a> {
@@ -238,7 +283,21 @@ impl<'a> Row<'a> {
             refused: Some(why),
             paid_before: false,
         };
-        Self { line, checked, json }
+        Self { line, checked, json, repeat_warning: None }
+    }
+
+    /// The super's result, with the line's place in the file and its warning.
+    fn to_json(&self, location: &str) -> Value {
+        let mut json = self.json.clone();
+        if let Some(fields) = json.as_object_mut() {
+            fields.insert("line".into(), self.line.number.into());
+            fields.insert("where".into(), location.into());
+            fields.insert("repeat_warning".into(), json!(self.repeat_warning));
+            if self.repeat_warning.as_deref() == Some(PAID_BEFORE) {
+                fields.insert("paid_before".into(), true.into());
+            }
+        }
+        json
     }
 }
 
@@ -248,20 +307,26 @@ async fn payment(api: &ApiClient, line: &Line) -> Result<Compensation, Failure> 
     Ok(Compensation { node, points: Points(line.points), round: RoundId(line.round), reason: line.reason.clone() })
 }
 
-/// Adds a line's place in the file to a row of the answer.
-fn with_place(mut row: Value, line: &Line, location: &str) -> Value {
-    if let Some(row) = row.as_object_mut() {
-        row.insert("line".into(), line.number.into());
-        row.insert("where".into(), location.into());
-    }
-    row
+/// For each line, the refusal that only the preview with a key has.
+fn overridden_refusals(guarded: CompensationDryRun, unguarded: &CompensationDryRun) -> Vec<Option<String>> {
+    // A cluster that does not know the paid lines can still recognise the whole file.
+    let of_file = guarded.refused.filter(|_| unguarded.refused.is_none());
+    let refusal = |(line, unguarded): (DryRunLine, &DryRunLine)| {
+        let why = if line.paid_before { Some(PAID_BEFORE.into()) } else { line.refused.or_else(|| of_file.clone()) };
+        why.filter(|_| unguarded.refused.is_none())
+    };
+    guarded.lines.into_iter().zip(&unguarded.lines).map(refusal).collect()
 }
 
 /// What a compensation would pay, as text.
 fn dry_run_text(rows: &[Row], points: i64, all_refused: Option<&str>) -> String {
     let mut columns = Columns::new(&["line", "name", "key", "points", "round", "refused"]);
-    for Row { line, checked: DryRunLine { node, name, points, round, refused, paid_before }, .. } in rows {
-        let refused = if *paid_before { "paid before".into() } else { field(refused) };
+    for Row { line, checked: DryRunLine { node, name, points, round, refused, paid_before }, repeat_warning, .. } in rows {
+        let refused = match repeat_warning {
+            Some(why) => format!("only without --again: {}", field(why)),
+            None if *paid_before => PAID_BEFORE.into(),
+            None => field(refused),
+        };
         columns.row([field(&line.number), field(name), short(node), field(points), field(round), refused]);
     }
 
@@ -292,5 +357,26 @@ mod tests {
         assert_eq!(text(&[fine(), fine()], None), "would pay 10 points in 2 lines");
         assert_eq!(text(&[fine(), bad()], None), "would pay nothing: 1 line would be refused");
         assert_eq!(text(&[fine()], Some("paid before")), "would pay nothing: paid before");
+    }
+
+    #[test]
+    fn again_warns_of_each_refusal_that_it_overrides() {
+        let preview = |refused: Option<&str>, lines: &[(Option<&str>, bool)]| {
+            let line = |&(refused, paid_before): &(Option<&str>, bool)| {
+                let refused = refused.map(String::from);
+                DryRunLine { node: "a".into(), name: None, points: 5, round: 1, refused, paid_before }
+            };
+            let lines = lines.iter().map(line).collect();
+            CompensationDryRun { refused: refused.map(String::from), lines, ..CompensationDryRun::default() }
+        };
+        let valid = (None, false);
+        let invalid = (Some("no such round"), false);
+
+        let guarded = preview(None, &[(Some("got 5"), true), (Some("got 7"), false), valid, invalid]);
+        let warnings = overridden_refusals(guarded, &preview(None, &[valid, valid, valid, invalid]));
+        assert_eq!(warnings, [Some(PAID_BEFORE.to_owned()), Some("got 7".into()), None, None]);
+
+        let warnings = overridden_refusals(preview(Some("same file"), &[valid]), &preview(None, &[valid]));
+        assert_eq!(warnings, [Some("same file".to_owned())]);
     }
 }

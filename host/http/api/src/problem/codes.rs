@@ -150,10 +150,10 @@ codes! {
          only if this is still to be done, sign it again with a free sequence";
     PaidBefore "paid_before" 409 "this compensation was paid already",
         "a compensation with the same key was paid before: this request paid nothing",
-        "to pay the same lines again on purpose, send another `key`, or none";
+        "to pay a line again on purpose, send it alone, with another `key` or none";
     LinePaid "line_paid" 409 "a line of this compensation was paid already",
         "a member was compensated for the same round before: this request paid nothing",
-        "leave out that line; to pay it on purpose, use `--again`, or send no `key`";
+        "leave out that line; to pay it again, put it into a file of its own and add `--again`, or send it alone without a `key`";
     Unsupported "unsupported" 503 "the cluster does not support this request yet",
         "a super runs an older release, or the cluster was just created: nothing was done",
         "update all supers, then retry after the next round";

@@ -137,7 +137,8 @@ impl From<Rejection> for Problem {
                 let detail = format!(
                     "a line may have been paid before: the cluster does not know all compensations up to round {through}"
                 );
-                let hint = "nothing was paid; check `pingward earnings`, then pay with `--again`, or without a `key`";
+                let hint = "nothing was paid; check `pingward earnings`, then put the unpaid lines into a file of their own and \
+                            add `--again`, or send them without a `key`";
                 Self::new(Code::OutOfBounds, detail).with("field", "round").with("min", through.next().0).hint(hint)
             }
             Rejection::Payout(error) => error.into(),
