@@ -40,6 +40,18 @@ async fn an_operator_is_added_named_in_the_change_log_and_revoked() {
 }
 
 #[tokio::test]
+async fn an_admin_renews_their_own_token() {
+    let rig = Rig::new().await;
+    let old = rig.add_operator("ada", OperatorRole::Admin, None).await;
+    let renewal = json!({ "name": "ada", "role": "admin", "digest": Digest::of(b"renewed").to_string() });
+    assert_eq!(rig.with_token(&old, "POST", "/v1/operators", &renewal).await.status, StatusCode::CREATED);
+
+    assert_eq!(rig.with_token("renewed", "GET", "/v1/whoami", &Value::Null).await.ok()["name"], "ada");
+    assert_eq!(rig.with_token(&old, "GET", "/v1/operators", &Value::Null).await.code(), "bad_token");
+    assert!(rig.read("/v1/changes?limit=1").await.to_string().contains("renewed the token of ada"));
+}
+
+#[tokio::test]
 async fn an_operator_invites_followers_but_adds_no_super_and_approves_no_endpoint() {
     let rig = Rig::new().await;
     let token = rig.add_operator("ada", OperatorRole::Operator, None).await;

@@ -7,6 +7,9 @@
 //!
 //! From feature level 6 on, no token outlives the named token that created it. That covers operators, and the join tokens of
 //! supers and validators. An invitation grants no right over the cluster, and stays.
+//!
+//! An admin who adds their own name and role renews their token. Two commands could not do that: the revocation would lock the
+//! admin out, and would end any token that the admin had created to bridge the gap.
 
 use alloc::format;
 use alloc::string::String;
@@ -47,7 +50,7 @@ pub struct NamedOperator {
     /// SHA-256 of the token.
     #[n(2)]
     pub digest: Digest,
-    /// When it was added, ms since 1970.
+    /// When it was added or last renewed, ms since 1970.
     #[n(3)]
     pub added_ms: u64,
     /// The end of the token's validity, ms since 1970; `None` = never.
@@ -119,7 +122,7 @@ impl State {
         self.operators().find(|operator| operator.name == *name)
     }
 
-    /// Adds an operator, or replaces one whose token has expired. Repeating it changes nothing.
+    /// Adds an operator, replaces one whose token has expired, or renews the author's token. Repeating it changes nothing.
     pub(crate) fn add_operator(
         &mut self,
         (name, role, digest, valid_ms): (&str, OperatorRole, Digest, Option<u64>),
@@ -131,6 +134,12 @@ impl State {
         }
         if valid_ms == Some(0) {
             return Err(Rejection::OutOfBounds { what: "the validity".into(), min: 1, max: u64::MAX });
+        }
+
+        let is_new_token = self.operators().all(|other| other.digest != digest);
+        let own = self.creator(fx).filter(|author| author.name == name && author.role == role);
+        if let Some(own) = own.filter(|_| is_new_token && self.has(Feature::TokenRenewal)).cloned() {
+            return self.renew_operator(own, (digest, valid_ms), decision, fx);
         }
 
         let now_ms = decision.now_ms;
@@ -154,6 +163,33 @@ impl State {
         all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms, creator });
         all.sort_by(|a, b| a.name.cmp(&b.name));
         decision.log_change(ChangeSubject::OperatorAdded(name.into()), String::new(), role.name().into(), fx);
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Replaces a token with one that is valid for at most as long a time. The tokens that it has created stay.
+    fn renew_operator(
+        &mut self,
+        old: NamedOperator,
+        (digest, valid_ms): (Digest, Option<u64>),
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let now_ms = decision.now_ms;
+        let old_valid_ms = old.expires_ms.map(|expires_ms| expires_ms.saturating_sub(old.added_ms));
+        let asked_ms = valid_ms.into_iter().chain(old_valid_ms).min().map(|valid_ms| now_ms.saturating_add(valid_ms));
+        let creator = self.operators().find(|other| Some(&other.name) == old.creator.as_ref());
+        let expires_ms = asked_ms.into_iter().chain(creator.and_then(|creator| creator.expires_ms)).min();
+
+        // The tokens that the old one has created would outlive the new one.
+        if expires_ms.unwrap_or(u64::MAX) < old.expires_ms.unwrap_or(u64::MAX) {
+            return Err(Rejection::Malformed { what: "the validity: a renewed token cannot end before the old one".into() });
+        }
+
+        let role = old.role.name();
+        decision.log_change(ChangeSubject::OperatorAdded(old.name.clone()), role.into(), role.into(), fx);
+        if let Some(row) = self.meta.operators.iter_mut().flatten().find(|row| row.name == old.name) {
+            *row = NamedOperator { digest, added_ms: now_ms, expires_ms, ..old };
+        }
         Ok(Reply::Changed { count: 1 })
     }
 

@@ -1,10 +1,11 @@
 //! `operators`: adds, lists and revokes named operators.
 
+use api::problem::Code;
 use api::request::{AddOperator, Reason};
 use api::view::{self, Changed, OperatorView, WhoAmI};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use commands::client::decode;
+use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
@@ -16,6 +17,7 @@ use kernel::base::text::trim_copied;
 use kernel::operator::names::OperatorRole;
 use kernel::{Digest, is_name};
 use rest::access::generate_token;
+use serde_json::json;
 
 const OPERATORS: &str = "/v1/operators";
 
@@ -52,6 +54,9 @@ impl Operators {
 ///
 /// An auditor reads everything, including backups and addresses. An operator also handles bans, objections, classes
 /// and invitations. An admin does the rest.
+///
+/// An admin who gives their own name and role renews their token. The old one ends at once, and the new one is valid for
+/// at most as long a time.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   (umask 077; pingward operators add alice --role admin > alice.new && mv alice.new alice.token)
@@ -78,17 +83,47 @@ impl Add {
         let Self { name, role, valid, reason, connection } = self;
         let api = connection.operator_api()?;
 
+        let is_renewal = is_own_name(&api, &name).await?;
+
         let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
         let digest = Digest::of(token.as_bytes()).to_string();
         let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
-        let mut answer = api.send(Method::POST, OPERATORS, &body).await?;
+        let mut answer = match api.send(Method::POST, OPERATORS, &body).await {
+            Ok(answer) => answer,
+            Err(failure) if is_renewal => return Err(renewal_failure(failure, token.as_str(), &connection)?),
+            Err(failure) => return Err(failure),
+        };
 
         note(&added_text(&decode(&answer)?));
+        if is_renewal {
+            note("your old token is no longer valid");
+        }
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("token".into(), token.as_str().into());
         }
         connection.output.print(&answer, |_| format!("{token}\n"))
     }
+}
+
+async fn is_own_name(api: &ApiClient, name: &str) -> Result<bool, Failure> {
+    let client: WhoAmI = api.read("/v1/whoami").await?;
+    Ok(client.name.as_deref() == Some(name))
+}
+
+/// Adds advice that locks nobody out. If the renewal may have been applied, this prints the new token.
+fn renewal_failure(failure: Failure, token: &str, connection: &ConnectionOptions) -> Result<Failure, Failure> {
+    // After a lost answer, the repeated request still has the old token.
+    let may_be_applied = !failure.is_refusal() || failure.has_code(Code::BadToken);
+    let hint = if may_be_applied {
+        connection.output.print(&json!({ "token": token }), |_| format!("{token}\n"))?;
+        "the renewal may have been applied, so the new token was printed; `pingward operators whoami` shows which one works"
+    } else if failure.has_code(Code::OperatorExists) {
+        "a renewal keeps the role, and needs all supers upgraded. Otherwise, revoke and add the name on a super's machine, \
+         with --config"
+    } else {
+        return Ok(failure);
+    };
+    Ok(Failure { hint: Some(hint.into()), ..failure })
 }
 
 /// Make an operator's token invalid on all supers
@@ -116,7 +151,12 @@ impl Revoke {
         let Self { name, reason, confirm, connection } = self;
         let api = connection.operator_api()?;
         let operators: view::Operators = api.read(OPERATORS).await?;
-        confirm.ask(&revocation_question(&name, &operators.operators))?;
+        let warning = if is_own_name(&api, &name).await? {
+            "This is your own token, so you will be locked out; `pingward operators add` renews it without a revocation. "
+        } else {
+            ""
+        };
+        confirm.ask(&format!("{warning}{}", revocation_question(&name, &operators.operators)))?;
 
         let message = |answer: &Changed| match answer.changed.saturating_sub(1) {
             0 => format!("revoked the token of {name}"),

@@ -103,7 +103,7 @@ codes! {
         "no operator has this name", "`pingward operators list` shows the names";
     OperatorExists "operator_exists" 409 "the operator exists already",
         "an operator with this name or this token exists",
-        "choose another name; for a new token or role, run `pingward operators revoke NAME` first";
+        "choose another name; to give somebody else a new token or role, run `pingward operators revoke NAME` first";
     UnknownPayout "unknown_payout" 404 "there is no such payout",
         "no payout has this name", "`pingward payout list` shows the names";
     BadCutOff "bad_cut_off" 409 "a payout cannot have this cut-off",

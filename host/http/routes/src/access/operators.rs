@@ -42,6 +42,8 @@ pub async fn operators(
 ///
 /// `pingward operators add` creates the token and calls this route. The name of an expired token is free again.
 /// The new token expires no later than the named token that adds it.
+///
+/// An admin who sends their own name and role renews their token, for at most as long a time as the old one had.
 #[utoipa::path(post, path = "/v1/operators", tag = "operator", request_body = AddOperator,
     responses((status = 201, body = OperatorView), (status = 409, description = "operator_exists")))]
 pub async fn add_operator(

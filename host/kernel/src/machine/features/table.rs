@@ -372,6 +372,8 @@ features! {
     GradualDamping = 12,
     /// Only a restore ends the [hold](crate::supers::restore::hold) for lost history, and a certificate of it stops records.
     LostHistory = 12,
+    /// A named admin can [renew](crate::operator::names) their own token.
+    TokenRenewal = 12,
 }
 
 #[cfg(test)]

@@ -94,3 +94,55 @@ fn no_token_outlives_the_token_that_created_it() {
     assert_eq!(world.operate("", Operation::RevokeOperator("admin".into())).reply, Ok(Reply::Changed { count: 3 }));
     assert_eq!((world.state.operators().count(), world.state.permits(0).count()), (2, 0));
 }
+
+fn add_admin(name: &str, token: &str, valid_ms: Option<u64>) -> Operation {
+    Operation::AddOperator { name: name.into(), role: OperatorRole::Admin, digest: Digest::of(token.as_bytes()), valid_ms }
+}
+
+fn named(world: &World, name: &str) -> NamedOperator {
+    world.state.operators().find(|operator| operator.name == name).unwrap().clone()
+}
+
+#[test]
+fn an_admin_renews_their_own_token_and_keeps_those_that_it_has_created() {
+    let mut world = with_operators();
+    decide(&mut world, "admin", add_admin("child", "child", None)).reply.unwrap();
+    let old = named(&world, "admin");
+    let child = named(&world, "child");
+    world.now_ms += 30_000;
+
+    let exists = Err(Rejection::Operator(OperatorError::Exists));
+    assert_eq!(decide(&mut world, "admin", add("admin", OperatorRole::Auditor, "new")).reply, exists);
+    assert_eq!(decide(&mut world, "admin", add_admin("admin", "child", None)).reply, exists);
+    assert_eq!(decide(&mut world, "child", add_admin("admin", "new", None)).reply, exists);
+    let shorter = decide(&mut world, "admin", add_admin("admin", "new", Some(1_000))).reply;
+    assert!(matches!(shorter, Err(Rejection::Malformed { .. })), "{shorter:?}");
+
+    decide(&mut world, "admin", add_admin("admin", "new", None)).reply.unwrap();
+    let renewed = named(&world, "admin");
+    assert_eq!((renewed.digest, renewed.expires_ms), (Digest::of(b"new"), Some(renewed.added_ms + 60_000)));
+    assert!(renewed.expires_ms > old.expires_ms && renewed.creator.is_none());
+    assert_eq!(named(&world, "child"), child);
+
+    let invalid = Err(Rejection::Operator(OperatorError::InvalidToken));
+    assert_eq!(decide(&mut world, "admin", Operation::AcceptRound).reply, invalid);
+}
+
+#[test]
+fn a_renewed_token_still_ends_with_its_creator() {
+    let mut world = with_operators();
+    decide(&mut world, "admin", add_admin("child", "child", None)).reply.unwrap();
+    world.now_ms += 30_000;
+
+    decide(&mut world, "child", add_admin("child", "new", None)).reply.unwrap();
+    assert_eq!(named(&world, "child").expires_ms, named(&world, "admin").expires_ms);
+    assert_eq!(world.operate("", Operation::RevokeOperator("admin".into())).reply, Ok(Reply::Changed { count: 2 }));
+}
+
+#[test]
+fn an_earlier_level_renews_no_token() {
+    let mut world = World::at_level(FeatureLevel(11), crate::Settings::default(), &[]);
+    world.operate("", add_admin("admin", "admin", None)).reply.unwrap();
+    let reply = decide(&mut world, "admin", add_admin("admin", "new", None)).reply;
+    assert_eq!(reply, Err(Rejection::Operator(OperatorError::Exists)));
+}

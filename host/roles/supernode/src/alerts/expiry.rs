@@ -16,8 +16,8 @@ pub(super) fn token_alert(operator: &NamedOperator, now_ms: u64) -> Option<Alert
     validity.needs_renewal(now_ms).then(|| {
         let verb = if validity.has_ended(now_ms) { "expired" } else { "expires" };
         let summary = format!("the token of a named operator {verb} at {}", format_utc(validity.until_ms));
-        let hint =
-            "`pingward operators list` shows whose it is; revoke the name, and add it again if it is still needed";
+        let hint = "`pingward operators list` shows whose it is. An admin renews their own token with `pingward operators \
+                    add NAME --role admin`; for another operator, revoke the name, and add it again if it is still needed";
         AlertCode::TokenExpiring.alert(summary, hint).about(validity.until_ms)
     })
 }

@@ -57,6 +57,7 @@ impl Sentence {
             S::PayoutReturn(name) => points("payout", format!("returned rows of the payout {name}: {to}")),
             S::Payout(name) => points("payout", format!("closed the payout {name}: {to}")),
 
+            S::OperatorAdded(name) if !from.is_empty() => access("operator", format!("renewed the token of {name}")),
             S::OperatorAdded(name) => access("operator", format!("added the {to} {name}")),
             S::OperatorRevoked(name) => access("operator", format!("revoked the {from} {name}")),
             S::Permit(digest) => access("token", format!("join token {digest} was {to}")),
