@@ -246,7 +246,8 @@ fn read_ancestors(ancestors: Vec<Vec<u8>>) -> Result<Vec<Genesis>, Malformed> {
         return Err(Malformed("more ancestors than a cluster stores"));
     }
 
-    let genesis = |bytes: Vec<u8>| bytes.try_into().map(Genesis).map_err(|_| Malformed("an invalid genesis of an ancestor"));
+    let genesis =
+        |bytes: Vec<u8>| bytes.try_into().map(Genesis).map_err(|_| Malformed("an invalid genesis of an ancestor"));
     ancestors.into_iter().map(genesis).collect()
 }
 

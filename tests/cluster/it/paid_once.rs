@@ -222,9 +222,16 @@ fn an_edited_compensation_pays_only_its_new_line_and_the_audit_names_the_receive
     write("f-1,30,0,forgotten\nf-1,4,2,new\n");
     wait_for_round(&site.api, 2);
     let preview = site.run_ok(&words("compensate lost.csv --dry-run --again"));
-    assert!(preview.matches("paid before").count() == 1 && preview.contains("would pay 34 points in 2 lines"), "{preview}");
-    let preview: Value = serde_json::from_str(&site.run_ok(&words("compensate lost.csv --dry-run --again --json"))).unwrap();
-    assert_eq!([&preview["accepted"], &preview["lines"][0]["paid_before"], &preview["lines"][1]["paid_before"]], [true, true, false]);
+    assert!(
+        preview.matches("paid before").count() == 1 && preview.contains("would pay 34 points in 2 lines"),
+        "{preview}"
+    );
+    let preview: Value =
+        serde_json::from_str(&site.run_ok(&words("compensate lost.csv --dry-run --again --json"))).unwrap();
+    assert_eq!(
+        [&preview["accepted"], &preview["lines"][0]["paid_before"], &preview["lines"][1]["paid_before"]],
+        [true, true, false]
+    );
 
     write("f-1,7,1,other points\n");
     assert!(run_err(&site.folder, &pay).1.contains("got 100000 points for round 1"));

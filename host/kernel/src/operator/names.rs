@@ -182,7 +182,9 @@ impl State {
 
         // The tokens that the old one has created would outlive the new one.
         if expires_ms.unwrap_or(u64::MAX) < old.expires_ms.unwrap_or(u64::MAX) {
-            return Err(Rejection::Malformed { what: "the validity: a renewed token cannot end before the old one".into() });
+            return Err(Rejection::Malformed {
+                what: "the validity: a renewed token cannot end before the old one".into(),
+            });
         }
 
         let role = old.role.name();

@@ -25,7 +25,8 @@ use serde_json::{Value, json};
 const ROUTE: &str = "/v1/compensations";
 const PAID_BEFORE: &str = "paid before";
 /// `--again` pays all lines of a file, also those that an earlier run of the same file has paid.
-const AGAIN_ADVICE: &str = "`--dry-run` marks such lines. To pay one again, put it into a file of its own, and add `--again`";
+const AGAIN_ADVICE: &str =
+    "`--dry-run` marks such lines. To pay one again, put it into a file of its own, and add `--again`";
 
 /// Pay nodes from the treasury, to compensate for wrong decisions
 ///
@@ -131,7 +132,12 @@ impl Compensate {
     }
 
     /// Lists the lines that only `--again` pays. Returns the part of the question about them.
-    async fn show_repeated_lines(&self, api: &ApiClient, lines: &[Line], all: &[Compensation]) -> Result<String, Failure> {
+    async fn show_repeated_lines(
+        &self,
+        api: &ApiClient,
+        lines: &[Line],
+        all: &[Compensation],
+    ) -> Result<String, Failure> {
         let unguarded = self.preview(api, all, None).await?;
         let warnings = self.repeat_warnings(api, all, &unguarded).await?;
 
@@ -143,7 +149,8 @@ impl Compensate {
             return Ok(String::new());
         }
 
-        self.confirm.preview(self.connection.output, &format!("--again also pays these lines:\n{}", repeated.concat()))?;
+        self.confirm
+            .preview(self.connection.output, &format!("--again also pays these lines:\n{}", repeated.concat()))?;
         Ok(format!(", of which {} may be paid twice", repeated.len()))
     }
 
@@ -158,7 +165,12 @@ impl Compensate {
         Ok(overridden_refusals(guarded, unguarded))
     }
 
-    async fn preview(&self, api: &ApiClient, all: &[Compensation], key: Option<String>) -> Result<CompensationDryRun, Failure> {
+    async fn preview(
+        &self,
+        api: &ApiClient,
+        all: &[Compensation],
+        key: Option<String>,
+    ) -> Result<CompensationDryRun, Failure> {
         let body = CompensateBody { key, dry_run: true, ..self.body(all.to_vec()) };
         decode(&api.send(Method::POST, ROUTE, &body).await.map_err(Self::with_payment_hint)?)
     }
@@ -167,7 +179,8 @@ impl Compensate {
     fn with_payment_hint(failure: Failure) -> Failure {
         let hint = if failure.has_code(Code::UnknownNode) {
             "only members can be compensated. To credit another key, compensate a node of your own, and \
-             run `pingward claim --amount POINTS --to KEY` with that node's config".into()
+             run `pingward claim --amount POINTS --to KEY` with that node's config"
+                .into()
         } else if failure.has_code(Code::PaidBefore) || failure.has_code(Code::LinePaid) {
             format!("nothing was paid; {AGAIN_ADVICE}")
         } else {
@@ -321,7 +334,9 @@ fn overridden_refusals(guarded: CompensationDryRun, unguarded: &CompensationDryR
 /// What a compensation would pay, as text.
 fn dry_run_text(rows: &[Row], points: i64, all_refused: Option<&str>) -> String {
     let mut columns = Columns::new(&["line", "name", "key", "points", "round", "refused"]);
-    for Row { line, checked: DryRunLine { node, name, points, round, refused, paid_before }, repeat_warning, .. } in rows {
+    for Row { line, checked: DryRunLine { node, name, points, round, refused, paid_before }, repeat_warning, .. } in
+        rows
+    {
         let refused = match repeat_warning {
             Some(why) => format!("only without --again: {}", field(why)),
             None if *paid_before => PAID_BEFORE.into(),

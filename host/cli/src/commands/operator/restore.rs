@@ -90,7 +90,8 @@ impl Restore {
             note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
         }
 
-        let additions: Vec<String> = restored.dropped_validators.iter().map(|it| add_command(it, &self.config)).collect();
+        let additions: Vec<String> =
+            restored.dropped_validators.iter().map(|it| add_command(it, &self.config)).collect();
         if !additions.is_empty() {
             note("the validators of the backup were dropped; after the start, add those that you still trust:");
             additions.iter().for_each(|command| note(&format!("  {command}")));

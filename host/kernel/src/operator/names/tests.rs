@@ -96,7 +96,12 @@ fn no_token_outlives_the_token_that_created_it() {
 }
 
 fn add_admin(name: &str, token: &str, valid_ms: Option<u64>) -> Operation {
-    Operation::AddOperator { name: name.into(), role: OperatorRole::Admin, digest: Digest::of(token.as_bytes()), valid_ms }
+    Operation::AddOperator {
+        name: name.into(),
+        role: OperatorRole::Admin,
+        digest: Digest::of(token.as_bytes()),
+        valid_ms,
+    }
 }
 
 fn named(world: &World, name: &str) -> NamedOperator {

@@ -114,7 +114,7 @@ mod tests {
             observers: 0,
             validator_set_version: 0,
             had_validators: false,
-        ancestors: None,
+            ancestors: None,
             policies: None,
             time_ms: None,
             public_url: None,
