@@ -135,6 +135,11 @@ export const addOperator = {
     <${LengthField} label="Valid for; leave it empty for a token that does not expire" unit="days" isOptional />`,
   preview(values) {
     const [{ name, role }, validMs] = [values, readLength(values)];
+    // A renewal ends this session, which could close the dialog before the new token is saved.
+    if (name === session.get().name) {
+      throw new Problem({ detail: "This is your own name", hint: "Renew your token with `pingward operators add`." });
+    }
+
     const { token, digest } = createOperatorToken();
     const facts = {
       Name: name,
