@@ -40,7 +40,7 @@ use wire::records::SigningSetup;
 use super::rig::{Rig, ask, key, no_records, node};
 
 /// The metrics of all roles.
-const ALL_ROLES: [&str; 11] = [
+const ALL_ROLES: [&str; 12] = [
     "process_cpu_seconds_total",
     "process_max_fds",
     "process_open_fds",
@@ -50,6 +50,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_certificate_expiring",
     "pingward_connections_refused_total",
     "pingward_events_lagged_total",
+    "pingward_identity",
     "pingward_request_seconds",
     "pingward_requests_total",
 ];

@@ -3,18 +3,19 @@
 //! Counters and histograms are updated where the event happens. Gauges are computed on each request for `/metrics`, so
 //! that they match the API. A value that the node does not know has no series, because a 0 would cause or hide alerts.
 //!
-//! Labels have few values. No label is a node's key, except for supers.
+//! Labels have few values. No label is a node's key, except for supers and for the node itself.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use config::Role;
+use kernel::NodeId;
 use net::listen::certificate::ServedCertificate;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry, Unit};
 
@@ -154,6 +155,13 @@ impl Series {
         if let Some(value) = value {
             self.add(name, help, ConstGauge::new(value));
         }
+    }
+
+    /// Adds this node's key and name. Prometheus knows only its address, which no command accepts.
+    fn add_identity(&mut self, node: NodeId, name: &str) {
+        let identity = Family::<[(&'static str, String); 2], Gauge>::default();
+        identity.get_or_create(&[("node", node.to_string()), ("name", name.to_owned())]).set(1);
+        self.add("identity", "1, with the key and the name of this node", identity);
     }
 
     /// All series as text.

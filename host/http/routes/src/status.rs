@@ -170,6 +170,7 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     let store = Arc::clone(&part.store);
     let (health, history_bytes) = blocking(move || (alerts.health(), store.history_bytes().ok())).await?;
     health.add_to(series);
+    part.alerts.add_to(series);
     add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
 
     let now_ms = part.group.now_ms();

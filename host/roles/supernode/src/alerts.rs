@@ -13,6 +13,7 @@ mod forgeries;
 mod health;
 mod history;
 mod hold;
+mod knowledge;
 mod link;
 mod load;
 mod other_cluster;
@@ -23,7 +24,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::{Alert, AlertCode};
+use api::view::Alert;
 use clock::TimeHealth;
 use copies::CopiesHealth;
 pub(crate) use decisions::suspect_hint;
@@ -33,6 +34,7 @@ use history::HistoryWatch;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId, State};
+pub(crate) use knowledge::Leader;
 pub use link::LinkWatch;
 pub use load::LoadWatch;
 use net::json_file::JsonFile;
@@ -41,10 +43,13 @@ pub(crate) use other_cluster::OtherCluster;
 use outages::OutageWatch;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
+use rest::metrics::Series;
 use store::Store;
 use tokio_util::sync::CancellationToken;
-pub(crate) use tracker::ALERT_DELAY;
-use tracker::AlertTracker;
+use tracker::ALERT_DELAY;
+pub(crate) use tracker::AlertTracker;
+#[cfg(test)]
+pub(crate) use tracker::tests::TestSuper;
 
 use crate::checks::Checker;
 use crate::checks::health::CheckWatch;
@@ -189,6 +194,16 @@ impl Alerts {
         self.lock().firing.alerts()
     }
 
+    /// The alerts after the last check, with what this super knew then.
+    pub(crate) fn tracker(&self) -> AlertTracker {
+        self.lock().firing.clone()
+    }
+
+    /// Adds the series of the open alerts.
+    pub fn add_to(&self, series: &mut Series) {
+        self.lock().firing.add_to(series);
+    }
+
     /// The cluster's current condition, as this super knows it.
     pub fn health(&self) -> Health {
         // A super that waits to be added to a group knows no members.
@@ -208,9 +223,14 @@ impl Alerts {
             let large_outages = self.large_outages(state);
             let set = state.validators.set.iter();
             let checking = set.clone().filter(|_| state.statement_rounds().is_some());
-            let reports = checking.filter_map(|row| Some((row.display_name(), self.audit_reports.get(&row.node)?)));
+            // Validators report only to the leader, so the reports on another super are outdated.
+            let report = |node: &NodeId| self.audit_reports.get(node).filter(|_| leader == Some(self.node));
+            let reports = checking.clone().filter_map(|row| Some((row.display_name(), report(&row.node)?)));
+            let unreported = checking.filter(|row| report(&row.node).is_none());
+            let unsealed = &state.record_index.pending;
 
             Health {
+                settled_round: state.meta.settled,
                 settled_ago,
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
                 low_disks: set
@@ -227,6 +247,8 @@ impl Alerts {
                 level: state.meta.level,
                 has_lost_history: state.has_lost_history(),
                 audit_reports: reports.collect(),
+                unreported_validators: unreported.map(|row| row.display_name()).collect(),
+                unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
                 large_outages,
                 suspect_rounds: decisions::suspect_rounds(state, causes),
@@ -288,18 +310,6 @@ impl Alerts {
         self.state.lock()
     }
 
-    /// The present problems, and a reported loss of records whose end is not known yet.
-    fn problems(&self) -> Vec<Alert> {
-        let health = self.health();
-        let mut problems = health.alerts();
-
-        let is_about_copies = |alert: &Alert| alert.code == AlertCode::RecordsFewCopies.name();
-        if health.leads && health.copies.may_be_lost && !problems.iter().any(is_about_copies) {
-            problems.extend(self.firing().into_iter().find(is_about_copies));
-        }
-        problems
-    }
-
     /// Checks the cluster each second until `stop`, and logs each alert when it begins and when it ends.
     pub async fn run(self, mut outages_file: JsonFile, stop: CancellationToken) {
         let watching = async {
@@ -310,12 +320,13 @@ impl Alerts {
                 }
 
                 let alerts = self.clone();
-                let current = tokio::task::spawn_blocking(move || alerts.problems()).await;
-                let Ok(problems) = current else { continue };
+                let current = tokio::task::spawn_blocking(move || alerts.health()).await;
+                let Ok(health) = current else { continue };
                 let outages = self.lock().outages.open().to_vec();
                 outages_file.store(&outages).await;
 
-                let (begun, resolved) = self.lock().firing.update(Instant::now(), problems);
+                let problems = health.alerts();
+                let (begun, resolved) = self.lock().firing.update(Instant::now(), &health, problems);
 
                 for Alert { code, summary, hint, .. } in begun {
                     tracing::warn!(alert = code.as_ref(), hint, "{summary}");

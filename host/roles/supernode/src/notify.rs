@@ -9,7 +9,7 @@ mod open_alerts;
 mod tests;
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::events::EventKind;
 use api::view::{Alert, AlertCode, Cause, MemberChecks};
@@ -19,13 +19,14 @@ use net::json_file::JsonFile;
 use net::tasks::Tasks;
 use notify::senders::supers::ReportedMembers;
 use notify::{Notification, Sink};
-use open_alerts::{Change, Leader, OpenAlert, OpenAlerts};
+use open_alerts::{Change, OpenAlert, OpenAlerts};
 use raft::Group;
 use rest::Context;
 use rest::bus::{Event, Start, Update};
 use tokio::time::MissedTickBehavior;
 
 use crate::SuperPart;
+use crate::alerts::{AlertTracker, Leader};
 use crate::checks::Checker;
 
 const EVENT_KINDS: &[EventKind] = &[EventKind::Standing, EventKind::Warning, EventKind::Owner, EventKind::Round];
@@ -61,20 +62,20 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
 
         loop {
             tokio::select! {
-                tick = ticks.tick() => {
+                _ = ticks.tick() => {
                     if alerts.is_watching() {
                         // A new leader does not announce an outage that is over.
-                        let mut firing = alerts.firing();
+                        let tracker = alerts.tracker();
+                        let mut firing = tracker.announced();
                         firing.retain(|alert| reporter.alerts.is_open(alert) || !alerts.is_ending(alert));
 
-                        // By the clock, six ticks often take just under six seconds, and an end would wait for a seventh.
-                        reporter.report_alerts(firing, leader(), tick.into_std());
+                        reporter.report_alerts(firing, &tracker);
                         reporter.sink.store().await;
                         alerts_file.store(&reporter.alerts.open()).await;
                     }
                 }
                 update = events.next() => match update {
-                    Some(Update::Event(event)) if event.kind == EventKind::Round => reporter.alerts.note_round(),
+                    Some(Update::Event(event)) if event.kind == EventKind::Round => {}
                     Some(Update::Event(event)) => {
                         reporter.send(about_event(&mut members, &event, &group, &checker), leader());
                         continue;
@@ -135,13 +136,13 @@ impl Reporter {
         Self { name, sink, url: None, alerts, has_lost_events: false }
     }
 
-    fn report_alerts(&mut self, mut firing: Vec<Alert>, leader: Leader, now: Instant) {
-        if std::mem::take(&mut self.has_lost_events) {
+    fn report_alerts(&mut self, mut firing: Vec<Alert>, tracker: &AlertTracker) {
+        if std::mem::take(&mut self.has_lost_events) && tracker.is_sender(AlertCode::ChangesLost.name()) {
             let summary = "too many changes at once, so some were not reported";
             firing.push(AlertCode::ChangesLost.alert(summary, "`pingward nodes` shows all standings"));
         }
 
-        for Change { kind, key, text } in self.alerts.update(&firing, leader, now) {
+        for Change { kind, key, text } in self.alerts.update(&firing, tracker) {
             let text = format!("{} on {}: {text}", kind.name(), self.name);
             self.sink
                 .send(Notification::new(kind, system_time_ms(), &text).of_alert(key).linked_to(self.url.as_deref()));

@@ -1,11 +1,11 @@
 //! The table of the alerts that supers raise.
 //!
-//! `deploy/monitoring/generate.py` reads it for `docs/alerts.md`, and takes the meaning and the cure of each code from
-//! `monitoring.toml`.
+//! `deploy/monitoring/generate.py` reads it for `docs/alerts.md` and the rules, and takes the meaning and the cure of each
+//! code from `monitoring.toml`.
 
 use super::Alert;
 
-/// Which supers send a notification about an alert.
+/// Which supers send a notification about an alert, and export it in `pingward_alerts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlertScope {
     /// Only the leader, so that the group reports the problem once.

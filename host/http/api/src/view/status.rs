@@ -453,12 +453,15 @@ pub struct Alert {
     /// What the alert is about, to distinguish alerts of the same kind.
     #[serde(skip)]
     pub about: String,
+    /// The labels of its series in `pingward_alerts`, beside `code`.
+    #[serde(skip)]
+    pub labels: Vec<(&'static str, String)>,
 }
 
 impl Alert {
     /// An alert that is the only one of its kind.
     pub fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { code: code.into(), summary: summary.into(), hint: hint.into(), about: String::new() }
+        Self { code: code.into(), summary: summary.into(), hint: hint.into(), about: String::new(), labels: Vec::new() }
     }
 
     /// Whether both alerts report the same problem. The summary of a problem can change while it lasts.
@@ -470,5 +473,12 @@ impl Alert {
     #[must_use]
     pub fn about(self, about: impl ToString) -> Self {
         Self { about: about.to_string(), ..self }
+    }
+
+    /// Adds a label to the alert's series, for a rule that selects by it or names it. It must have few values.
+    #[must_use]
+    pub fn label(mut self, name: &'static str, value: impl ToString) -> Self {
+        self.labels.push((name, value.to_string()));
+        self
     }
 }

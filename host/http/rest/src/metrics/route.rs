@@ -21,6 +21,7 @@ use crate::metrics::{DiskFigures, Format};
 pub async fn metrics(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
     let context = app.context();
     let mut series = context.metrics.common_series(context.role);
+    series.add_identity(context.node, &context.name);
     if let Some(folder) = context.metrics.data_dir.clone() {
         blocking(move || DiskFigures::of(&folder)).await?.add_to(&mut series);
     }

@@ -46,9 +46,8 @@ impl CopiesHealth {
                 "add a validator that has them, or give one an export with `pingward record import FILE`; a follower may \
                  still have them. If no copy is left, `pingward record accept-loss --reason TEXT` ends this alert"
             };
-            return Some(
-                AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint),
-            );
+            let alert = AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint);
+            return Some(alert.label("copies", "none"));
         }
         if self.scarce == 0 {
             return None;
@@ -56,7 +55,7 @@ impl CopiesHealth {
 
         let lacking = self.validators.iter().filter(|(_, counts)| counts.is_some_and(|counts| counts.missing > 0));
         let lacking: Vec<String> = lacking.map(|(validator, _)| validator.display_name()).collect();
-        Some(AlertCode::RecordsFewCopies.alert(
+        let alert = AlertCode::RecordsFewCopies.alert(
             format!(
                 "fewer than {} validators store {}; incomplete: {}",
                 self.wanted,
@@ -65,7 +64,8 @@ impl CopiesHealth {
             ),
             "running validators copy them, so remove and stop none meanwhile; `pingward validators list` shows the \
              progress. If there is none, read the logs of the incomplete validators",
-        ))
+        );
+        Some(alert.label("copies", "few"))
     }
 
     pub(crate) fn add_to(&self, series: &mut Series) {

@@ -126,7 +126,7 @@ impl FailingPolicy {
             }
         };
 
-        AlertCode::PolicyFailing.alert(summary, hint).about(slot)
+        AlertCode::PolicyFailing.alert(summary, hint).about(slot).label("slot", slot)
     }
 }
 
@@ -171,7 +171,8 @@ impl Health {
         let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
             let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");
             let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
-            AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"))
+            let alert = AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"));
+            alert.label("slot", slot).label("name", node_name)
         });
 
         let failing = self.failing_policies.iter().map(FailingPolicy::alert);

@@ -47,6 +47,8 @@ impl SuperForgeries {
         });
         // Names need not be unique, and this super may have chosen that of another.
         let hint = format!("treat its machine and key as stolen: `pingward cluster remove {}`{doubt}", self.node);
-        Some(AlertCode::ForgedCommand.alert(summary, hint).about(self.node))
+        Some(
+            AlertCode::ForgedCommand.alert(summary, hint).about(self.node).label("node", self.node).label("name", name),
+        )
     }
 }

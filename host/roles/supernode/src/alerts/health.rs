@@ -1,11 +1,12 @@
 //! The cluster's condition at one moment, and the problems that it shows.
 
+use std::cmp::Ordering;
 use std::time::Duration;
 
 use api::view::{Alert, AlertCode, LOST_HISTORY_HINT};
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
-use kernel::{FeatureLevel, NodeId};
+use kernel::{FeatureLevel, NodeId, RoundId};
 use raft::{DistantMember, Member};
 use wire::statements::AuditReport;
 
@@ -13,14 +14,14 @@ use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
-use super::{ALERT_DELAY, history};
+use super::{ALERT_DELAY, Leader, history};
 use crate::checks::health::CheckHealth;
 use crate::policy_manager::FileAlerts;
 use crate::records::hub::stuck_hint;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
-/// Number of log entries that a voter may lack before this is a problem. The rule `PingwardSuperBehind` has the same limit.
+/// Number of log entries that a voter may lack before this is a problem.
 const MAX_LAG: u64 = 1_000;
 
 /// The cluster's condition at one moment, as one super knows it.
@@ -34,6 +35,8 @@ pub struct Health {
     pub leader: Option<NodeId>,
     /// Whether this super leads.
     pub leads: bool,
+    /// The last settled round.
+    pub settled_round: RoundId,
     /// Time since this super first saw the last settled round.
     pub settled_ago: Duration,
     /// Length of a round.
@@ -47,12 +50,17 @@ pub struct Health {
     pub low_disks: Vec<String>,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
+    /// The oldest and the newest batch that is ordered but not sealed.
+    pub unsealed_batches: Option<(u64, u64)>,
     /// The cluster's feature level, which decides what an alert can advise.
     pub level: FeatureLevel,
     /// Whether the cluster must be restored, which comes before any other advice about validators.
     pub has_lost_history: bool,
-    /// The display name and the last report of each validator that checks rounds for statements.
+    /// The display name and the last report of each validator that checks rounds for statements; only the leader has
+    /// them.
     pub audit_reports: Vec<(String, AuditReport)>,
+    /// The display names of the other validators that check rounds.
+    pub unreported_validators: Vec<String>,
     /// Difference between this machine's clock and the cluster's time, ms; negative = the clock is behind. `None` =
     /// within the tolerance.
     pub clock_off_ms: Option<i64>,
@@ -110,6 +118,17 @@ impl Health {
         Some(format!("{answer} of {all} supers answer, {} are needed", all / 2 + 1))
     }
 
+    /// A leader that is cut off does not count: it sees every other node as lost, while the rest may work.
+    pub(crate) fn leadership(&self) -> Leader {
+        if self.leader.is_none() || self.lost_majority().is_some() {
+            Leader::Unknown
+        } else if self.leads {
+            Leader::This
+        } else {
+            Leader::Other
+        }
+    }
+
     /// All problems that exist now.
     pub fn alerts(&self) -> Vec<Alert> {
         let mut all = Vec::new();
@@ -151,7 +170,7 @@ impl Health {
             );
             let alert =
                 AlertCode::SuperSilent.alert(format!("the super {name} at {} does not answer", member.address), hint);
-            all.push(alert.about(member.replica));
+            all.push(about_super(alert, member));
         }
 
         for member in self.members.iter().filter(|member| member.voter && member.reachable == Some(true)) {
@@ -165,7 +184,7 @@ impl Health {
                     ),
                     "check its log, its disk and its network; `pingward cluster members` shows whether it catches up",
                 );
-                all.push(alert.about(member.replica));
+                all.push(about_super(alert, member));
             }
         }
 
@@ -219,15 +238,20 @@ impl Health {
             self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
         if self.leads && !missing.is_empty() {
             let connected = self.validators.len() - missing.len();
-            let effect = if connected < self.quorum { "no record is signed" } else { "records are still signed" };
-            all.push(AlertCode::ValidatorsMissing.alert(
+            let (quorum, effect) = match connected.cmp(&self.quorum) {
+                Ordering::Less => ("lost", "no record is signed"),
+                Ordering::Equal => ("at_risk", "records are still signed"),
+                Ordering::Greater => ("safe", "records are still signed"),
+            };
+            let alert = AlertCode::ValidatorsMissing.alert(
                 format!(
                     "validators without a connection: {}; {connected} are connected, {} are needed: {effect}",
                     missing.join(", "),
                     self.quorum
                 ),
                 "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
-            ));
+            );
+            all.push(alert.label("quorum", quorum));
         }
 
         if self.leads && !self.low_disks.is_empty() {
@@ -239,8 +263,7 @@ impl Health {
         }
         all.extend(self.copies.alert().filter(|_| self.leads));
 
-        // Validators report only to the leader, so the reports on another super are outdated.
-        for (name, report) in self.audit_reports.iter().filter(|_| self.leads) {
+        for (name, report) in &self.audit_reports {
             let Some(problem) = &report.problem else { continue };
             let (code, hint) = if report.is_difference {
                 (
@@ -274,9 +297,13 @@ impl Health {
             );
             let alert = AlertCode::MovesHeld
                 .alert(format!("changes of standing by the {slot} policy wait for an operator's approval"), hint);
-            all.push(alert.about(slot));
+            all.push(alert.about(slot).label("slot", slot));
         }
     }
+}
+
+fn about_super(alert: Alert, member: &Member) -> Alert {
+    alert.about(member.replica).label("node", member.key).label("name", member.display_name())
 }
 
 /// Every new super copies a snapshot, so only a voter causes an alert: the group lacks its vote meanwhile.
@@ -288,16 +315,16 @@ fn copying_alert(member: &Member) -> Option<Alert> {
     let name = member.display_name();
     let summary = format!("the super {name} at {} is copying the leader's state and history", member.address);
     let hint = "leave it running, because a restart begins the copy again";
-    Some(AlertCode::SuperBehind.alert(summary, hint).about(member.replica))
+    Some(about_super(AlertCode::SuperBehind.alert(summary, hint), member))
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::borrow::Cow;
 
     use super::*;
 
-    fn member(number: u8, reachable: Option<bool>) -> Member {
+    pub fn member(number: u8, reachable: Option<bool>) -> Member {
         Member {
             replica: number.into(),
             key: NodeId([number; 32]),
@@ -371,7 +398,9 @@ mod tests {
         let mut health = healthy();
         health.validators[0].1 = false;
         assert!(health.alerts()[0].summary.ends_with("3 are connected, 3 are needed: records are still signed"));
+        assert_eq!(health.alerts()[0].labels, [("quorum", "at_risk".to_owned())]);
         health.validators[1].1 = false;
+        assert_eq!(health.alerts()[0].labels, [("quorum", "lost".to_owned())]);
         assert!(
             health.alerts()[0].summary.contains("a, b") && health.alerts()[0].summary.ends_with("no record is signed")
         );

@@ -1,34 +1,65 @@
-//! Tracks when problems begin and end.
+//! Tracks when problems begin and end. The log, the status, the hooks and the metrics all follow this tracker.
+//!
+//! Invariant: an alert ends only when its problem is absent, and this super [would notice it](super::knowledge).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, AlertCode, AlertScope};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use rest::metrics::Series;
+
+use super::Health;
+use super::knowledge::{Knowledge, Leader};
 
 /// Problems that last for less than this time cause no alert, such as a change of leader or a restart.
-pub(crate) const ALERT_DELAY: Duration = Duration::from_secs(4);
+pub(super) const ALERT_DELAY: Duration = Duration::from_secs(4);
 
-#[derive(Debug, Default)]
-pub(super) struct AlertTracker {
-    /// The current problems, by their code and what they are about.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AlertTracker {
+    /// The problems that have not ended, by their code and what they are about.
     active: BTreeMap<(Cow<'static, str>, String), Tracked>,
+    knowledge: Knowledge,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Tracked {
     since: Instant,
     is_reported: bool,
+    /// Whether the last check found the problem. Otherwise it is unknown whether the problem lasts.
+    is_present: bool,
     alert: Alert,
 }
 
 impl AlertTracker {
+    /// The open alerts, including those whose end is unknown.
     pub fn alerts(&self) -> Vec<Alert> {
         self.active.values().filter(|problem| problem.is_reported).map(|problem| problem.alert.clone()).collect()
     }
 
+    /// The open alerts that this super announces to hooks and to Prometheus: it sees their problems, and it is their
+    /// sender.
+    pub fn announced(&self) -> Vec<Alert> {
+        let present = self.active.values().filter(|problem| problem.is_reported && problem.is_present);
+        present.map(|problem| &problem.alert).filter(|alert| self.is_sender(&alert.code)).cloned().collect()
+    }
+
+    /// Whether it is this super's job to announce alerts with this code.
+    pub fn is_sender(&self, code: &str) -> bool {
+        self.knowledge.leader == Leader::This || is_of_each_super(code)
+    }
+
+    /// Whether this super knows that there is no such problem.
+    pub fn has_ended(&self, code: &str, about: &str) -> bool {
+        self.knowledge.covers(code, about) && !self.active.keys().any(|key| key.0 == code && key.1 == about)
+    }
+
     /// Updates the tracker with the current problems. Returns the alerts that begin and those that end.
-    pub fn update(&mut self, now: Instant, problems: Vec<Alert>) -> (Vec<Alert>, Vec<Alert>) {
+    pub fn update(&mut self, now: Instant, health: &Health, problems: Vec<Alert>) -> (Vec<Alert>, Vec<Alert>) {
+        self.knowledge.update(now, health);
+
         let mut before = std::mem::take(&mut self.active);
         let mut begun = Vec::new();
         for alert in problems {
@@ -39,53 +70,46 @@ impl AlertTracker {
             if is_due && !reported {
                 begun.push(alert.clone());
             }
-            self.active.insert(key, Tracked { since, is_reported: is_due || reported, alert });
+            self.active.insert(key, Tracked { since, is_reported: is_due || reported, is_present: true, alert });
         }
 
-        // `no_majority` hides `no_rounds`. The rounds have not resumed, so an alert about them must not be resolved.
-        let key = |code: AlertCode| (Cow::from(code.name()), String::new());
-        if self.active.contains_key(&key(AlertCode::NoMajority)) {
-            self.active.extend(before.remove_entry(&key(AlertCode::NoRounds)));
+        let mut resolved = Vec::new();
+        for (key, problem) in before.into_iter().filter(|(_, problem)| problem.is_reported) {
+            // A former leader may never learn of the end, so it leaves the alert to its successor.
+            let is_handed_over = self.knowledge.has_other_leader() && !is_of_each_super(&key.0);
+            if self.knowledge.covers(&key.0, &key.1) {
+                resolved.push(problem.alert);
+            } else if !is_handed_over {
+                self.active.insert(key, Tracked { is_present: false, ..problem });
+            }
         }
-
-        let resolved =
-            before.into_values().filter(|problem| problem.is_reported).map(|problem| problem.alert).collect();
         (begun, resolved)
     }
+
+    /// Adds the announced alerts, and a 0 for each code of which this super knows that it has none.
+    pub fn add_to(&self, series: &mut Series) {
+        let open = Family::<Vec<(&'static str, String)>, Gauge>::default();
+        for alert in self.announced() {
+            let labels = [vec![("code", alert.code.into_owned())], alert.labels].concat();
+            open.get_or_create(&labels).inc();
+        }
+
+        // Only hooks get `changes_lost`.
+        for code in AlertCode::ALL.iter().copied().filter(|code| *code != AlertCode::ChangesLost) {
+            let is_absent = self.knowledge.covers_all(code) && self.active.keys().all(|key| key.0 != code.name());
+            if is_absent && self.is_sender(code.name()) {
+                open.get_or_create(&vec![("code", code.name().to_owned())]).set(0);
+            }
+        }
+
+        let help = "Open alerts by code; missing if this super cannot tell, or if only the leader reports the code";
+        series.add("alerts", help, open);
+    }
+}
+
+fn is_of_each_super(code: &str) -> bool {
+    AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::EachSuper)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_alert_is_reported_when_it_lasts_and_when_it_ends() {
-        let mut firing = AlertTracker::default();
-        let start = Instant::now();
-        let alert = |batch: u64| AlertCode::BatchStuck.alert("stuck", "retry").about(batch);
-        let nothing = (vec![], vec![]);
-
-        assert_eq!(firing.update(start, vec![alert(1)]), nothing, "the problem may be temporary");
-        assert_eq!(firing.update(start + ALERT_DELAY / 2, vec![]), nothing);
-        assert_eq!(firing.update(start + ALERT_DELAY, vec![alert(1)]), nothing, "the delay starts again");
-        assert!(firing.alerts().is_empty());
-
-        assert_eq!(firing.update(start + ALERT_DELAY * 2, vec![alert(1), alert(2)]), (vec![alert(1)], vec![]));
-        assert_eq!(firing.update(start + ALERT_DELAY * 3, vec![alert(1), alert(2)]), (vec![alert(2)], vec![]));
-        assert_eq!(firing.alerts(), [alert(1), alert(2)]);
-
-        assert_eq!(firing.update(start + ALERT_DELAY * 4, vec![alert(2)]), (vec![], vec![alert(1)]));
-        assert_eq!(firing.alerts(), [alert(2)]);
-    }
-
-    #[test]
-    fn a_lost_majority_does_not_resolve_late_rounds() {
-        let mut tracker = AlertTracker::default();
-        let start = Instant::now();
-        let only = |code| vec![Alert::new(code, "", "")];
-        tracker.update(start, only("no_rounds"));
-        tracker.update(start + ALERT_DELAY, only("no_rounds"));
-        assert!(tracker.update(start + ALERT_DELAY, only("no_majority")).1.is_empty());
-        assert_eq!(tracker.update(start + ALERT_DELAY, Vec::new()).1, only("no_rounds"));
-    }
-}
+pub(crate) mod tests;

@@ -7,7 +7,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use rest::metrics::{Label, Series};
 
 use super::gauge_value;
-use crate::alerts::Health;
+use crate::alerts::{Health, Leader};
 
 /// Two labels, `node` and `name`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -47,7 +47,7 @@ impl Health {
         series.add_gauge("group_voters", "Supers that vote", Some(voters));
         series.add_gauge("group_voters_answering", "Voting supers that answer", answering);
 
-        let has_leader = self.leader.is_some() && self.lost_majority().is_none();
+        let has_leader = self.leadership() != Leader::Unknown;
         let help = "1 if this super knows a leader that answers and has a majority";
         series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
 

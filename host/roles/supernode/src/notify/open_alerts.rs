@@ -1,27 +1,14 @@
 //! The alerts that a super has sent and not yet resolved.
 //!
-//! Invariant: the super that sent an alert sends one `resolved` for it, also after a restart or a change of leader.
+//! Invariant: the super that sent an alert sends one `resolved` for it, once it has seen the problem end. A restart or a
+//! change of leader is no such end.
 
-use std::time::{Duration, Instant};
-
-use api::view::{Alert, AlertCode, AlertScope};
+use api::view::{Alert, AlertCode};
 use notify::Kind;
 use notify::delivery::AlertStatus;
 use serde::{Deserialize, Serialize};
 
-use crate::alerts::ALERT_DELAY;
-use crate::checks::health::{LASTING_ROUNDS, ROUND_ALERTS};
-
-/// After a start or a change of leader, a problem that still exists is an alert again within this time.
-const DETECTION_TIME: Duration = ALERT_DELAY.saturating_add(Duration::from_secs(2));
-
-/// Which super leads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Leader {
-    This,
-    Other,
-    Unknown,
-}
+use crate::alerts::AlertTracker;
 
 /// An alert that was sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,17 +44,12 @@ impl OpenAlert {
 #[derive(Debug)]
 pub(super) struct OpenAlerts {
     open: Vec<OpenAlert>,
-    /// The leader at the last update, and since when it has been the same.
-    leader: Option<(Leader, Instant)>,
-    first_update: Option<Instant>,
-    /// Rounds that were settled since this process started.
-    rounds_seen: u32,
 }
 
 impl OpenAlerts {
     /// Continues with the alerts of the previous process run.
     pub const fn new(open: Vec<OpenAlert>) -> Self {
-        Self { open, leader: None, first_update: None, rounds_seen: 0 }
+        Self { open }
     }
 
     pub fn open(&self) -> &[OpenAlert] {
@@ -95,54 +77,21 @@ impl OpenAlerts {
         }
     }
 
-    pub const fn note_round(&mut self) {
-        self.rounds_seen = self.rounds_seen.saturating_add(1);
-    }
-
-    /// Compares the open alerts with those that are firing. Returns what must be sent.
-    pub fn update(&mut self, firing: &[Alert], leader: Leader, now: Instant) -> Vec<Change> {
-        // A leader that is cut off sees every other super and validator as lost, while the rest may work.
-        let has_majority = firing.iter().all(|alert| alert.code != AlertCode::NoMajority.name());
-        let leader = if has_majority { leader } else { Leader::Unknown };
-
-        let since = match self.leader {
-            Some((before, since)) if before == leader => since,
-            _ => now,
-        };
-        self.leader = Some((leader, since));
-        let started = *self.first_update.get_or_insert(now);
-
+    /// Resolves the alerts that have ended, and opens those of `firing` that are new. Returns what must be sent.
+    pub fn update(&mut self, firing: &[Alert], tracker: &AlertTracker) -> Vec<Change> {
         let mut changes = Vec::new();
         self.open.retain(|open| {
-            // A super that has just started needs several rounds to notice that they are late, or that checks have
-            // a problem.
-            let code = AlertCode::parse(&open.code);
-            let measures_since = if leader == Leader::This && !is_of_each_super(&open.code) { since } else { started };
-            let is_unknown = now.duration_since(measures_since) < DETECTION_TIME
-                || code == Some(AlertCode::NoRounds) && self.rounds_seen == 0
-                || code.is_some_and(|code| ROUND_ALERTS.contains(&code) || code == AlertCode::LinkDoubted)
-                    && self.rounds_seen <= LASTING_ROUNDS;
-            if is_unknown || firing.iter().any(|alert| open.is(alert)) {
+            if firing.iter().any(|alert| open.is(alert)) || !tracker.has_ended(&open.code, &open.about) {
                 return true;
             }
 
-            let summary = &open.summary;
-            let text = match leader {
-                _ if is_of_each_super(&open.code) => summary.clone(),
-                // Its summary has numbers, which would read like those of now.
-                Leader::This if code == Some(AlertCode::LargeOutage) => format!("over; it began as a {summary}"),
-                Leader::This => summary.clone(),
-                // Only the leader measures some problems, so a former leader cannot tell whether they have ended.
-                Leader::Other => {
-                    format!("{summary}; another super leads now, and sends its own alert if the problem lasts")
-                }
-                Leader::Unknown => return true,
-            };
-            changes.push(open.change(Kind::Resolved, text));
+            // The summary of an outage has numbers, which would read like those of now.
+            let prefix = if open.code == AlertCode::LargeOutage.name() { "over; it began as a " } else { "" };
+            changes.push(open.change(Kind::Resolved, format!("{prefix}{}", open.summary)));
             false
         });
 
-        for alert in firing.iter().filter(|alert| leader == Leader::This || is_of_each_super(&alert.code)) {
+        for alert in firing {
             if !self.is_open(alert) {
                 let code = alert.code.to_string();
                 let about = alert.about.clone();
@@ -157,93 +106,84 @@ impl OpenAlerts {
     }
 }
 
-fn is_of_each_super(code: &str) -> bool {
-    AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::EachSuper)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::alerts::{Leader, TestSuper};
 
     /// Updates the alerts once a second for ten seconds. Returns the notifications.
-    fn run(alerts: &mut OpenAlerts, now: &mut Instant, codes: &[&'static str], leader: Leader) -> Vec<String> {
-        let firing: Vec<Alert> = codes.iter().map(|code| Alert::new(code, *code, "hint")).collect();
+    fn run(alerts: &mut OpenAlerts, node: &mut TestSuper, codes: &[&'static str], leader: Leader) -> Vec<String> {
+        let problems: Vec<Alert> = codes.iter().map(|code| Alert::new(code, *code, "hint")).collect();
+        node.set_leader(leader);
         let second = |_| {
-            *now += Duration::from_secs(1);
-            alerts.update(&firing, leader, *now)
+            node.check(&problems);
+            alerts.update(&node.tracker.announced(), &node.tracker)
         };
         (0..10).flat_map(second).map(|Change { kind, text, .. }| format!("{} {text}", kind.name())).collect()
     }
 
-    fn restarted(alerts: &OpenAlerts) -> OpenAlerts {
-        OpenAlerts::new(serde_json::from_str(&serde_json::to_string(alerts.open()).unwrap()).unwrap())
+    fn start(open: &[OpenAlert]) -> (OpenAlerts, TestSuper) {
+        let stored = serde_json::to_string(open).unwrap();
+        (OpenAlerts::new(serde_json::from_str(&stored).unwrap()), TestSuper::new(Leader::Unknown))
+    }
+
+    #[test]
+    fn losing_the_leader_resolves_no_alert_and_neither_does_a_restart() {
+        for code in AlertCode::ALL.iter().map(|code| code.name()) {
+            let (alerts, node) = &mut start(&[]);
+            assert_eq!(run(alerts, node, &[code], Leader::This), [format!("alert {code}; hint")]);
+            assert_eq!(run(alerts, node, &[], Leader::Unknown), [""; 0]);
+
+            let (alerts, node) = &mut start(alerts.open());
+            assert_eq!(run(alerts, node, &[], Leader::Unknown), [""; 0]);
+            assert_eq!(run(alerts, node, &[code], Leader::Other), [""; 0]);
+            assert_eq!(run(alerts, node, &[code], Leader::This), [""; 0]);
+
+            let ends = run(alerts, node, &[], Leader::This);
+            assert!(matches!(&ends[..], [end] if end.starts_with("resolved ")), "{code}: {ends:?}");
+        }
     }
 
     #[test]
     fn a_lost_majority_is_reported_without_a_leader() {
-        let alerts = &mut OpenAlerts::new(Vec::new());
-        let now = &mut Instant::now();
-        assert!(run(alerts, now, &["super_silent"], Leader::Other).is_empty());
-        assert_eq!(run(alerts, now, &["super_silent", "no_majority"], Leader::Unknown), ["alert no_majority; hint"]);
+        let (alerts, node) = &mut start(&[]);
+        assert!(run(alerts, node, &["super_silent"], Leader::Other).is_empty());
+        assert_eq!(run(alerts, node, &["super_silent", "no_majority"], Leader::Unknown), ["alert no_majority; hint"]);
         assert_eq!(
-            run(alerts, now, &["super_silent"], Leader::This),
+            run(alerts, node, &["super_silent"], Leader::This),
             ["resolved no_majority", "alert super_silent; hint"]
         );
-        assert_eq!(run(alerts, now, &[], Leader::This), ["resolved super_silent"]);
+        assert_eq!(run(alerts, node, &[], Leader::This), ["resolved super_silent"]);
     }
 
     #[test]
     fn a_leader_that_is_cut_off_reports_only_that() {
-        let alerts = &mut OpenAlerts::new(Vec::new());
-        let now = &mut Instant::now();
-        let firing = ["super_silent", "validators_missing", "no_majority"];
-        assert_eq!(run(alerts, now, &firing, Leader::This), ["alert no_majority; hint"]);
+        let (alerts, node) = &mut start(&[]);
+        node.health.members[1..].iter_mut().for_each(|member| member.reachable = Some(false));
+        let problems = ["super_silent", "validators_missing", "no_majority"];
+        assert_eq!(run(alerts, node, &problems, Leader::This), ["alert no_majority; hint"]);
 
-        let returned = alerts.update(&[], Leader::Other, *now);
-        assert_eq!(returned.iter().map(|change| change.kind).collect::<Vec<_>>(), [Kind::Resolved]);
+        node.health.members.iter_mut().for_each(|member| member.reachable = Some(true));
+        assert_eq!(run(alerts, node, &[], Leader::This), ["resolved no_majority"]);
     }
 
     #[test]
-    fn a_forgery_is_reported_without_the_leader() {
-        let alerts = &mut OpenAlerts::new(Vec::new());
-        let now = &mut Instant::now();
-        assert_eq!(run(alerts, now, &["forged_command"], Leader::Other), ["alert forged_command; hint"]);
-    }
-
-    #[test]
-    fn each_super_reports_its_own_short_history() {
-        let alerts = &mut OpenAlerts::new(Vec::new());
-        let now = &mut Instant::now();
-        assert_eq!(run(alerts, now, &["history_short"], Leader::Other), ["alert history_short; hint"]);
-    }
-
-    #[test]
-    fn a_restart_neither_repeats_an_alert_nor_loses_its_end() {
-        let mut alerts = OpenAlerts::new(Vec::new());
-        let now = &mut Instant::now();
-        assert_eq!(run(&mut alerts, now, &["batch_stuck", "moves_held", "no_rounds"], Leader::This).len(), 3);
-
-        let alerts = &mut restarted(&alerts);
-        // No alert fires during the first seconds of a process.
-        for _ in 0..=ALERT_DELAY.as_secs() {
-            *now += Duration::from_secs(1);
-            assert!(alerts.update(&[], Leader::This, *now).is_empty());
+    fn each_super_reports_a_forgery_and_its_own_short_history() {
+        for code in ["forged_command", "history_short"] {
+            let (alerts, node) = &mut start(&[]);
+            assert_eq!(run(alerts, node, &[code], Leader::Other), [format!("alert {code}; hint")]);
         }
-        assert_eq!(run(alerts, now, &["moves_held"], Leader::This), ["resolved batch_stuck"]);
-
-        alerts.note_round();
-        assert_eq!(run(alerts, now, &[], Leader::This), ["resolved moves_held", "resolved no_rounds"]);
     }
 
     #[test]
-    fn a_former_leader_resolves_its_alerts_once_another_super_leads() {
-        let alerts = &mut OpenAlerts::new(Vec::new());
-        let now = &mut Instant::now();
-        run(alerts, now, &["validators_missing"], Leader::This);
-        assert!(run(alerts, now, &[], Leader::Unknown).is_empty());
+    fn a_former_leader_resolves_its_alert_when_it_sees_the_validator_return() {
+        let (alerts, node) = &mut start(&[]);
+        node.health.validators = vec![("validator".into(), false)];
+        run(alerts, node, &["validators_missing"], Leader::This);
+        assert_eq!(run(alerts, node, &[], Leader::Other), [""; 0]);
+        assert_eq!(node.tracker.alerts(), [], "the status leaves the alert to the new leader");
 
-        let expected =
-            "resolved validators_missing; another super leads now, and sends its own alert if the problem lasts";
-        assert_eq!(run(alerts, now, &[], Leader::Other), [expected]);
+        node.health.validators = vec![("validator".into(), true)];
+        assert_eq!(run(alerts, node, &[], Leader::Other), ["resolved validators_missing"]);
     }
 }

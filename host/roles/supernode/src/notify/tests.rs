@@ -13,6 +13,7 @@ use notify::{Kind, Subject};
 use rest::bus::Events;
 
 use super::*;
+use crate::alerts::TestSuper;
 use crate::test_cluster::TestCluster;
 
 fn reporter() -> (Reporter, impl Fn() -> Vec<Kind>) {
@@ -151,12 +152,13 @@ fn an_objection_its_answer_and_a_retirement_are_reported() {
 fn a_super_reports_lost_events() {
     let (mut reporter, sent) = reporter();
     reporter.has_lost_events = true;
-    let start = Instant::now();
-    (0..10).for_each(|second| reporter.report_alerts(Vec::new(), Leader::This, start + Duration::from_secs(second)));
+    let mut leader = TestSuper::new(Leader::This);
+    leader.run(&[]);
+    (0..10).for_each(|_| reporter.report_alerts(Vec::new(), &leader.tracker));
     assert_eq!(sent(), [Kind::Alert, Kind::Resolved]);
 }
 
-/// Runs a super with two hooks for a minute. Returns the kinds that each hook has accepted.
+/// Runs a super with two hooks for ten seconds. Returns the kinds that each hook has accepted.
 async fn run_with_hooks(
     folder: &Path,
     open: &mut Vec<OpenAlert>,
@@ -177,10 +179,11 @@ async fn run_with_hooks(
     }
 
     let mut reporter = Reporter::new("super".into(), open.clone(), notifier.sink().unwrap());
-    let start = Instant::now();
+    let mut leader = TestSuper::new(Leader::This);
     // No alert fires at the start of a process.
-    reporter.report_alerts(Vec::new(), Leader::This, start);
-    reporter.report_alerts(firing.to_vec(), Leader::This, start + Duration::from_secs(60));
+    reporter.report_alerts(Vec::new(), &leader.tracker);
+    leader.run(firing);
+    reporter.report_alerts(leader.tracker.announced(), &leader.tracker);
 
     *open = reporter.alerts.open().to_vec();
     notifier.finish().await;

@@ -80,5 +80,6 @@ impl Waiting {
         AlertCode::PolicyUnapproved
             .alert(summary, format!("{remedy}; a super with that file then activates it"))
             .about(slot)
+            .label("slot", slot)
     }
 }
