@@ -4,40 +4,89 @@ groups:
     rules:
       - alert: PingwardRoundsStalled
         expr: |-
-          min by (cluster) (pingward_settled_age_seconds - 3 * pingward_round_interval_seconds) > 0
-          and on (cluster) pingward_has_leader == 1
+          min by (cluster) (pingward_alerts{code="no_rounds"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRoundsStalled", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="no_rounds"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "The cluster has a leader, but its last round is older than three times the length of a round."
-          description: "Look for errors in the leader's log, and at its disk."
+          summary: "A majority of the supers answers, but the last round is older than three times the length of a round."
+          description: "`pingward cluster members` shows who leads. Look for errors in the leader's log, and at its disk."
       - alert: PingwardSuspectRounds
         expr: |-
-          max by (cluster) ((pingward_consecutive_suspect_rounds and on (cluster, instance) pingward_leading == 1)) >= 3
+          max by (cluster, node, name, slot) (pingward_alerts{code="rounds_suspect"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuspectRounds", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="rounds_suspect"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "Three or more rounds in a row are suspect, so nobody is judged."
+          summary: "Too many rounds in a row are suspect, so nobody is judged."
           description: "The log of a super names the cause. If the missing nodes are really gone: `pingward rounds accept --reason TEXT`."
       - alert: PingwardLargeOutage
         expr: |-
-          max by (cluster) ((pingward_large_outages and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="large_outage"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLargeOutage", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="large_outage"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
           summary: "Over a tenth of the network is down, or over a quarter of a group, and at least ten nodes."
-          description: "`pingward status` names the groups. See Large networks (monitoring.md#large-networks)."
+          description: "`pingward status` names the groups. See Large networks (in the manual: page \"monitoring\")."
+      - alert: PingwardNetworkDegraded
+        expr: |-
+          max by (cluster) ((pingward_network_health{state="degraded"} and on (cluster, instance) pingward_leading == 1)) == 1
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNetworkDegraded", alertstate="firing"})
+            unless on (cluster) ((pingward_network_health{state=~"healthy|empty"} and on (cluster, instance) pingward_leading == 1) == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The network is degraded: over a tenth of the nodes do not serve, the pool is old, or pay or records have stopped."
+          description: "`pingward status` says why, and `pingward nodes --state not_up` lists the nodes."
+      - alert: PingwardNetworkDown
+        expr: |-
+          max by (cluster) ((pingward_network_health{state="down"} and on (cluster, instance) pingward_leading == 1)) == 1
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNetworkDown", alertstate="firing"})
+            unless on (cluster) ((pingward_network_health{state=~"healthy|degraded|empty"} and on (cluster, instance) pingward_leading == 1) == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The network is down: less than half of the nodes serve."
+          description: "`pingward nodes --state not_up` lists the nodes, and `pingward outages` the causes."
       - alert: PingwardManyBans
         expr: |-
           max by (cluster) (increase(pingward_standing_changes_total{to="banned"}[1h]) and on (cluster, instance) pingward_leading == 1) >= 5
           # The average covers only the time with data, so a new Prometheus does not take missing hours for quiet ones.
           > 3 * 3600 * max by (cluster) (avg_over_time(rate(pingward_standing_changes_total{to="banned"}[5m])[1d:5m] offset 1h))
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardManyBans", alertstate="firing"})
+            unless on (cluster) (pingward_leading == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -60,38 +109,57 @@ groups:
           description: "Start the supers again. If they run, check the network between them and Prometheus. For a cluster that you removed, silence this for a day."
       - alert: PingwardNoLeader
         expr: |-
-          max by (cluster) (pingward_has_leader) == 0
+          min by (cluster) (pingward_alerts{code="no_majority"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNoLeader", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="no_majority"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
           summary: "No super has a leader with a majority, so nothing is settled or changed."
-          description: "Start a majority again, and check the network between them. If they are lost for good, restore the group (production.md#restore-the-group)."
+          description: "Start a majority again, and check the network between them. If they are lost for good, restore the group (in the manual: page \"production\")."
       - alert: PingwardSuperSilent
         expr: |-
-          max by (cluster, node, name) ((pingward_group_answers and on (cluster, instance) pingward_leading == 1)) == 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="super_silent"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperSilent", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="super_silent"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "The super {{ $labels.name }} does not answer the leader."
-          description: "Start it again. If it is lost, replace it (operations.md#replace-a-super)."
+          description: "Start it again. If it is lost, replace it (in the manual: page \"operations\", section \"replace a super\")."
       - alert: PingwardSuperBehind
         expr: |-
-          max by (cluster, node, name) ((pingward_group_lag_entries and on (cluster, instance) pingward_leading == 1)) > 1000
-          and on (cluster, node) (pingward_group_answers and on (cluster, instance) pingward_leading == 1) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="super_behind"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperBehind", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="super_behind"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries."
+          summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries, or is copying the leader's state."
           description: "Check its disk and its network. `pingward cluster members` shows whether it catches up."
       - alert: PingwardSuperDistant
         expr: |-
-          pingward_group_too_distant == 1
+          max without (code) (pingward_alerts{code="super_distant"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperDistant", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="super_distant"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -101,7 +169,12 @@ groups:
           description: "`pingward status` on that super names a value for `cluster.heartbeat_ms`. Set it on all supers, and restart them."
       - alert: PingwardSuperOverloaded
         expr: |-
-          pingward_overloaded == 1
+          max without (code) (pingward_alerts{code="super_overloaded"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperOverloaded", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="super_overloaded"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -113,17 +186,43 @@ groups:
         expr: |-
           pingward_open == 0
           and on (cluster) pingward_has_leader == 1
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperClosed", alertstate="firing"})
+            unless on (cluster, instance) (pingward_open == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 15m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "The super {{ $labels.instance }} takes no part in rounds, although the cluster has a leader."
-          description: "See its `/readyz` and its log. A new super must be added and promoted (operations.md#a-group-of-supers)."
+          description: "See its `/readyz` and its log. A new super must be added and promoted (in the manual: page \"operations\", section \"a group of supers\")."
+      - alert: PingwardAlertsNotExported
+        expr: |-
+          pingward_has_leader == 1
+          unless on (cluster, instance) pingward_alerts
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardAlertsNotExported", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The super {{ $labels.instance }} does not export its alerts, so many rules cannot fire. Its release is older than these rules."
+          description: "Finish the upgrade (in the manual: page \"upgrade\"), or load the rules of its release."
       - alert: PingwardLeaderFlapping
         expr: |-
           # A rolling restart can cause one change per voter.
           max by (cluster) (changes(pingward_leader_term[15m]) - pingward_group_voters) > 1
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLeaderFlapping", alertstate="firing"})
+            unless on (cluster) (pingward_leading == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
@@ -133,18 +232,27 @@ groups:
           description: "Check the load and the disks of the supers. Also check the network between them."
       - alert: PingwardStateDiverged
         expr: |-
-          max by (cluster) (pingward_diverged_supers) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="state_diverged"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStateDiverged", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="state_diverged"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
           summary: "A super has computed another state than the others."
-          description: "The leader's log names the super. Replace it (operations.md#replace-a-super)."
+          description: "The leader's log names the super. Replace it (in the manual: page \"operations\", section \"replace a super\")."
       - alert: PingwardForgedCommand
         expr: |-
-          # Every super counts, because the leader may be the forger.
-          max by (cluster, node, name) (pingward_forged_commands) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="forged_command"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardForgedCommand", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="forged_command"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
@@ -154,17 +262,27 @@ groups:
           description: "Treat its machine and key as stolen: `pingward cluster remove {{ $labels.node }}`."
       - alert: PingwardLinkDoubted
         expr: |-
-          pingward_link_doubted_paths > 0
+          max without (code) (pingward_alerts{code="link_doubted"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLinkDoubted", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="link_doubted"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "A super doubts its own link: nodes on IPv4 or IPv6 fall silent together, many packets are lost, or names do not resolve. These failures give no strike."
+          summary: "The super {{ $labels.instance }} doubts its own link: nodes on IPv4 or IPv6 fall silent together, many packets are lost, or names do not resolve. These failures give no strike."
           description: "`pingward status` on that super names the path. If the nodes are really down, run `pingward rounds accept`."
       - alert: PingwardMembersRefused
         expr: |-
-          max by (cluster) (pingward_members_refused) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="members_refused"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMembersRefused", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="members_refused"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
@@ -174,7 +292,12 @@ groups:
           description: "`pingward status` names them, the reason and the cure."
       - alert: PingwardRestoreUnconfirmed
         expr: |-
-          max by (cluster) ((pingward_restore_unconfirmed and on (cluster, instance) pingward_leading == 1)) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="restore_unconfirmed"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestoreUnconfirmed", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="restore_unconfirmed"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
@@ -184,17 +307,27 @@ groups:
           description: "`pingward cluster confirm-restore` lists what may be lost."
       - alert: PingwardOtherCluster
         expr: |-
-          pingward_other_cluster == 1
+          max without (code) (pingward_alerts{code="other_cluster"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardOtherCluster", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="other_cluster"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has created a new cluster, and the nodes expect the old one."
-          description: "Stop it, and mount its disk or restore a backup (operations.md#back-up-and-restore)."
+          description: "Stop it, and mount its disk or restore a backup (in the manual: page \"operations\", section \"back up and restore\")."
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSlowCommits", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -204,19 +337,29 @@ groups:
           description: "Move its data folder to a faster disk, or other programs away from this disk."
       - alert: PingwardClockOff
         expr: |-
-          pingward_clock_offset_seconds != 0
+          max without (code) (pingward_alerts{code="clock_off"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardClockOff", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="clock_off"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the cluster's time."
-          description: "`pingward status` shows which time is wrong; correct it (operations.md#correct-a-clock)."
+          description: "`pingward status` shows which time is wrong; correct it (in the manual: page \"operations\", section \"correct a clock\")."
   - name: pingward-policies
     rules:
       - alert: PingwardPolicyFaults
         expr: |-
-          max by (cluster, slot) ((pingward_policy_failing and on (cluster, instance) pingward_leading == 1)) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="policy_failing"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyFaults", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="policy_failing"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         keep_firing_for: 1m
         labels:
           severity: warning
@@ -225,27 +368,42 @@ groups:
           description: "`pingward policy list` shows which policy failed, and why. Raise the limit that it exceeds, activate a corrected policy, or run `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPayStopped
         expr: |-
-          max by (cluster) ((pingward_pay_stopped and on (cluster, instance) pingward_leading == 1)) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="pay_stopped"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPayStopped", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="pay_stopped"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "Nodes are up, but the pay that used to flow has stopped for six rounds, and for twice its usual pause."
-          description: "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
+          description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
-          min by (cluster, instance, slot) (pingward_policy_prepared{place!="shadow"}) == 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyNotPrepared", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="policy_cannot_run"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The active or scheduled {{ $labels.slot }} policy cannot run on {{ $labels.instance }}."
-          description: "Its log has the reason. Upgrade that super, or activate another policy."
+          summary: "The active or scheduled {{ $labels.slot }} policy cannot run on {{ $labels.name }}."
+          description: "Its log has the reason. Upgrade that node, or activate another policy."
       - alert: PingwardMovesHeld
         expr: |-
-          max by (cluster, slot) ((pingward_moves_held and on (cluster, instance) pingward_leading == 1)) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="moves_held"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMovesHeld", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="moves_held"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
@@ -255,7 +413,12 @@ groups:
           description: "`pingward policy accept {{ $labels.slot }}` if the policy is right, otherwise `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPolicyUnapproved
         expr: |-
-          max by (cluster, slot) (pingward_policy_unapproved) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="policy_unapproved"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyUnapproved", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="policy_unapproved"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1h
         keep_firing_for: 1m
         labels:
@@ -265,17 +428,27 @@ groups:
           description: "`pingward status` on that super says what is missing. Approvers run `pingward policy approve`; nodes that are down must start."
       - alert: PingwardConfigNotApplied
         expr: |-
-          max by (cluster) (pingward_config_not_applied) == 1
+          max by (cluster, node, name, slot) (pingward_alerts{code="config_not_applied"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotApplied", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="config_not_applied"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 15m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "An edit of a policy or a cluster setting in a super's config file has not applied, or all supers have joined with a value that the cluster never had."
-          description: "`pingward status` says why, and what applies it; see Change a setting (operations.md#change-a-setting)."
+          description: "`pingward status` says why, and what applies it; see Change a setting (in the manual: page \"operations\")."
       - alert: PingwardConfigNotLoaded
         expr: |-
-          pingward_config_not_loaded == 1
+          max without (code) (pingward_alerts{code="config_not_loaded"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotLoaded", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="config_not_loaded"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 15m
         keep_firing_for: 1m
         labels:
@@ -287,17 +460,27 @@ groups:
     rules:
       - alert: PingwardCheckMissing
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="check_missing"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="check_missing"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckMissing", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="check_missing"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "Checks are on, but the slot `check` has no component. Or checks are off, although the cluster has nodes from a list."
-          description: "Activate a check (pool.md#turn-checks-on), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
+          description: "Activate a check (in the manual: page \"pool\", section \"turn checks on\"), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
       - alert: PingwardChecksVoid
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="checks_void"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="checks_void"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksVoid", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="checks_void"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -307,7 +490,12 @@ groups:
           description: "`pingward status` names the super or the nodes, the reason and the cure."
       - alert: PingwardChecksDisagree
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="checks_disagree"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="checks_disagree"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksDisagree", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="checks_disagree"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -317,7 +505,12 @@ groups:
           description: "`pingward status` names it. The cause is its clock or firewall, or services that lack IPv4 or IPv6."
       - alert: PingwardChecksExcused
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="checks_excused"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="checks_excused"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksExcused", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="checks_excused"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -327,7 +520,12 @@ groups:
           description: "Check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
       - alert: PingwardCheckFaults
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="check_faults"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="check_faults"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckFaults", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="check_faults"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -337,17 +535,27 @@ groups:
           description: "The logs of the supers have the fault. Correct the component."
       - alert: PingwardPoolEmpty
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="pool_empty"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="pool_empty"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolEmpty", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="pool_empty"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
           summary: "The cluster has members and checks them, but the pool is empty."
-          description: "`pingward explain NODE` shows why a member is not in the pool."
+          description: "`pingward nodes` lists the members, and `pingward explain` with one of their names shows why it is not in the pool."
       - alert: PingwardPoolOld
         expr: |-
-          max by (cluster) ((pingward_check_problems{kind="pool_old"} and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="pool_old"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolOld", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="pool_old"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
@@ -359,17 +567,27 @@ groups:
     rules:
       - alert: PingwardValidatorsMissing
         expr: |-
-          max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators > pingward_validators_quorum)
+          max by (cluster, node, name, slot) (pingward_alerts{code="validators_missing", quorum="safe"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorsMissing", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="validators_missing"} == 0)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 15m
         keep_firing_for: 1m
         labels:
           severity: info
         annotations:
           summary: "Validators of the set have no connection, but more than a quorum remains."
-          description: "Start them again, or `pingward validators remove NODE`."
+          description: "`pingward validators list` names them. Start them again, or `pingward validators remove NODE`."
       - alert: PingwardQuorumAtRisk
         expr: |-
-          max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators == pingward_validators_quorum)
+          max by (cluster, node, name, slot) (pingward_alerts{code="validators_missing", quorum="at_risk"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardQuorumAtRisk", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="validators_missing", quorum!="lost"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -379,7 +597,12 @@ groups:
           description: "`pingward validators list` names them. Start them again, and restart no other validator until then."
       - alert: PingwardQuorumLost
         expr: |-
-          max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators_quorum)
+          max by (cluster, node, name, slot) (pingward_alerts{code="validators_missing", quorum="lost"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardQuorumLost", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="validators_missing"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
@@ -389,8 +612,13 @@ groups:
           description: "`pingward validators list` names the missing ones. Start them again, or `pingward validators remove NODE`."
       - alert: PingwardBatchStuck
         expr: |-
-          max by (cluster) (pingward_records_stuck_batches) > 0
-          unless max by (cluster) ((pingward_validators_connected and on (cluster, instance) pingward_leading == 1) < pingward_validators_quorum)
+          max by (cluster, node, name, slot) (pingward_alerts{code="batch_stuck"}) > 0
+          unless on (cluster) pingward_alerts{code="validators_missing", quorum="lost"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBatchStuck", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="batch_stuck"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
@@ -400,7 +628,12 @@ groups:
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
       - alert: PingwardRecordsFewCopies
         expr: |-
-          max by (cluster) ((pingward_records_scarce and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="records_few_copies", copies="few"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsFewCopies", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="records_few_copies", copies!="none"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -410,7 +643,12 @@ groups:
           description: "`pingward validators list` shows which validators lack records. Remove and stop none until they have copied them."
       - alert: PingwardRecordsLost
         expr: |-
-          max by (cluster) ((pingward_records_lost and on (cluster, instance) pingward_leading == 1)) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="records_few_copies", copies="none"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsLost", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="records_few_copies"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
@@ -420,17 +658,27 @@ groups:
           description: "Add a validator that has them, or run `pingward record import FILE` on a validator, with a backup or the export of a follower."
       - alert: PingwardStatementRefused
         expr: |-
-          max by (cluster) (pingward_statement_problems{kind="refused"}) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="statement_refused"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementRefused", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="statement_refused"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
           summary: "A validator derives other results than the leader."
-          description: "Run `pingward audit`; see When validators do not sign (payouts.md#when-validators-do-not-sign)."
+          description: "Run `pingward audit`; see When validators do not sign (in the manual: page \"payouts\")."
       - alert: PingwardStatementUnchecked
         expr: |-
-          max by (cluster) (pingward_statement_problems{kind="unchecked"}) > 0
+          max by (cluster, node, name, slot) (pingward_alerts{code="statement_unchecked"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementUnchecked", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="statement_unchecked"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -441,6 +689,11 @@ groups:
       - alert: PingwardStatementOverdue
         expr: |-
           max by (cluster) ((pingward_statement_age_rounds and on (cluster, instance) pingward_leading == 1) - 2 * pingward_statement_interval_rounds) > 10
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementOverdue", alertstate="firing"})
+            unless on (cluster) (pingward_leading == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -452,106 +705,230 @@ groups:
     rules:
       - alert: PingwardHistoryShort
         expr: |-
-          pingward_history_short == 1
+          max without (code) (pingward_alerts{code="history_short"}) > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardHistoryShort", alertstate="firing"})
+            unless on (cluster, instance) (pingward_alerts{code="history_short"})
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "At the present rate, `history.max_bytes` of {{ $labels.instance }} holds fewer rounds than a payout period, a statement or an audit needs."
-          description: "`pingward status` on that super names a sufficient value; see Disk space (operations.md#disk-space)."
+          description: "`pingward status` on that super names a sufficient value; see Disk space (in the manual: page \"operations\")."
       - alert: PingwardBackupOld
         expr: |-
           min by (cluster) (pingward_backup_age_seconds) > 26 * 3600 or max by (cluster) (pingward_has_backup) == 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBackupOld", alertstate="firing"})
+            unless on (cluster) (pingward_leading == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "The last backup is more than 26 hours old, or there was none since the cluster was created or restored."
-          description: "Run `pingward cluster backup FILE`, and check the timer of the daily backup (production.md#5-backups)."
+          description: "Run `pingward cluster backup FILE`, and check the timer of the daily backup (in the manual: page \"production\", section \"backups\")."
   - name: pingward-follower
     rules:
-      - alert: PingwardFollowerNotAttached
+      - alert: PingwardFollowerBanned
         expr: |-
-          pingward_follower_attached == 0
-          unless on (cluster, instance) pingward_follower_standing{standing="banned"} == 1
+          pingward_follower_standing{standing="banned"} == 1
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerBanned", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ))
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} is banned."
+          description: "`pingward explain {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `node` }}{{ else }}NODE{{ end }}` shows why. Leave the node running, so that it returns after the ban, or object (in the manual: page \"owners\", section \"object to a ban\")."
+      - alert: PingwardFollowerSuspended
+        expr: |-
+          pingward_follower_standing{standing="suspended"} == 1
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerUnhealthy|PingwardFollowerNotAttached", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerSuspended", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ))
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "The follower {{ $labels.instance }} is not banned, but is attached to no super."
-          description: "Its log names the reason, what to do, and the time of the next attempt."
-      - alert: PingwardFollowerNotPinged
-        expr: |-
-          pingward_follower_rounds_since_ping > 3 and pingward_follower_attached == 1
-        for: 2m
-        keep_firing_for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: "The follower {{ $labels.instance }} is attached, but got no ping for more than three rounds."
-          description: "Run `pingward status --api URL` for a super. If rounds stand still, contact its operator."
-      - alert: PingwardFollowerMissesRounds
-        expr: |-
-          increase(pingward_follower_rounds_missed_total[15m]) > 0
-        keep_firing_for: 1m
-        labels:
-          severity: info
-        annotations:
-          summary: "In the last 15 minutes, {{ $labels.instance }} was attached, but the supers got no answer. Strikes follow."
-          description: "Check the load and the network of its machine."
-      - alert: PingwardFollowerServiceFails
-        expr: |-
-          pingward_follower_check_result{result="failed"} == 1
-        for: 2m
-        keep_firing_for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: "The service of {{ $labels.instance }} fails the checks of the supers."
-          description: "`pingward explain NODE` shows the reason. After a repair, `pingward doctor` asks for a check."
+          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} is suspended and earns nothing."
+          description: "`pingward explain {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `node` }}{{ else }}NODE{{ end }}` shows why. Correct the cause and leave the node running."
       - alert: PingwardFollowerUnhealthy
         expr: |-
           pingward_follower_healthy == 0
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerNotAttached", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerUnhealthy", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ))
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "The health command of {{ $labels.instance }} fails, so the node answers no pings."
+          summary: "The health command of {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} fails, so the node answers no pings."
           description: "Its log has the reason. Repair the service, or correct `follower.health_command`."
-      - alert: PingwardFollowerWarned
+      - alert: PingwardFollowerNotAttached
         expr: |-
-          pingward_follower_standing{standing="warned"} == 1
+          pingward_follower_attached == 0
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerNotAttached", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ))
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} is attached to no super."
+          description: "Its log names the reason, what to do, and the time of the next attempt."
+      - alert: PingwardFollowerServiceFails
+        expr: |-
+          pingward_follower_check_result{result="failed"} == 1
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerWarned|PingwardFollowerNotPinged", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerServiceFails", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ) unless on (cluster, instance) pingward_follower_check_result{result!="passed"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 2m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The follower {{ $labels.instance }} is warned. It is still paid."
-          description: "`pingward explain NODE` shows why, and what comes next."
-      - alert: PingwardFollowerSuspended
+          summary: "The service of {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} fails the checks of the supers."
+          description: "`pingward explain {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `node` }}{{ else }}NODE{{ end }}` shows the reason. After a repair, `pingward doctor` asks for a check."
+      - alert: PingwardFollowerWarned
         expr: |-
-          pingward_follower_standing{standing="suspended"} == 1
+          pingward_follower_standing{standing="warned"} == 1
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerServiceFails|PingwardFollowerNotPinged", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerWarned", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ))
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 2m
         keep_firing_for: 1m
         labels:
-          severity: critical
+          severity: warning
         annotations:
-          summary: "The follower {{ $labels.instance }} is suspended and earns nothing."
-          description: "`pingward explain NODE` shows why. Correct the cause and leave the node running."
-      - alert: PingwardFollowerBanned
+          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} is warned. It is still paid."
+          description: "`pingward explain {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `node` }}{{ else }}NODE{{ end }}` shows why, and what comes next."
+      - alert: PingwardFollowerNotPinged
         expr: |-
-          pingward_follower_standing{standing="banned"} == 1
+          pingward_follower_rounds_since_ping > 3 and pingward_follower_attached == 1
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerServiceFails|PingwardFollowerWarned", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerNotPinged", alertstate="firing"})
+            unless on (cluster, instance) (pingward_follower_rounds_since_ping <= 3)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 2m
         keep_firing_for: 1m
         labels:
-          severity: critical
+          severity: warning
         annotations:
-          summary: "The follower {{ $labels.instance }} is banned."
-          description: "`pingward explain NODE` shows why. Leave the node running, so that it returns after the ban, or object (owners.md#object-to-a-ban)."
+          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} is attached, but got no ping for more than three rounds."
+          description: "Run `pingward status --api URL` for a super. If rounds stand still, contact its operator."
+      - alert: PingwardFollowerMissesRounds
+        expr: |-
+          increase(pingward_follower_rounds_missed_total[15m]) > 0
+          # The misses of an outage that had its own alert are no news after the repair.
+          unless on (cluster, instance)
+            last_over_time(ALERTS{alertname=~"PingwardFollower.+", severity!="info", alertstate="firing"}[15m])
+          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerServiceFails|PingwardFollowerWarned|PingwardFollowerNotPinged", alertstate="firing"}
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerMissesRounds", alertstate="firing"})
+            unless on (cluster, instance) ((
+              pingward_follower_attached == 1
+              and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+              unless on (cluster, instance) pingward_follower_healthy == 0
+              unless on (cluster, instance) (
+                pingward_follower_check_result{result="failed"} == 1
+                and on (cluster, instance) pingward_follower_checks_enforced == 1
+              )
+            ))
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 3m
+        keep_firing_for: 1m
+        labels:
+          severity: info
+        annotations:
+          summary: "In the last 15 minutes, {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} was attached, but the supers got no answer. Strikes follow."
+          description: "Check the load and the network of its machine."
       - alert: PingwardRecordsBehind
         expr: |-
           pingward_records_behind_seconds > 60
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsBehind", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -564,18 +941,29 @@ groups:
       - alert: PingwardValidatorNotInSet
         expr: |-
           pingward_validator_in_set == 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorNotInSet", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 15m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "The validator {{ $labels.instance }} is not in the set, so it signs nothing."
-          description: "An operator of the supers must add it (records.md#add-validators). If it was removed, `/v1/changes` of a super says why."
+          description: "An operator of the supers must add it (in the manual: page \"records\", section \"add validators\"). If it was removed, `/v1/changes` of a super says why."
       - alert: PingwardValidatorDisconnected
         expr: |-
           pingward_validator_supers_connected == 0
           or pingward_validator_supers_connected
             < on (cluster) group_left () max by (cluster) ((pingward_group_voters_answering and on (cluster, instance) pingward_leading == 1))
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorDisconnected", alertstate="firing"})
+            unless on (cluster, instance) (pingward_validator_supers_connected
+            unless on (cluster) max by (cluster) (pingward_leading) == 0)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 15m
         keep_firing_for: 1m
         labels:
@@ -586,6 +974,11 @@ groups:
       - alert: PingwardValidatorPolicyFailed
         expr: |-
           pingward_validator_failed_policies > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorPolicyFailed", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 2m
         keep_firing_for: 1m
         labels:
@@ -596,6 +989,11 @@ groups:
       - alert: PingwardValidatorSignsNoStatements
         expr: |-
           pingward_validator_statement_problem > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorSignsNoStatements", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -606,6 +1004,11 @@ groups:
       - alert: PingwardValidatorMissingRecords
         expr: |-
           pingward_validator_missing_entries > 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorMissingRecords", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 10m
         keep_firing_for: 1m
         labels:
@@ -618,6 +1021,11 @@ groups:
       - alert: PingwardRecordsNotWritable
         expr: |-
           pingward_records_writable == 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsNotWritable", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 1m
         keep_firing_for: 1m
         labels:
@@ -632,6 +1040,11 @@ groups:
           max by (cluster, instance) (
             pingward_bootstrap_directory_age_seconds > 3600
             or (pingward_bootstrap_directory_requests_total unless pingward_bootstrap_directory_age_seconds)
+          )
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardDirectoryStale", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
         keep_firing_for: 1m
@@ -676,6 +1089,11 @@ groups:
       - alert: PingwardRestartLoop
         expr: |-
           changes(process_start_time_seconds{job=~".*pingward.*"}[30m]) >= 3
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestartLoop", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         keep_firing_for: 1m
         labels:
           severity: warning
@@ -691,22 +1109,32 @@ groups:
           severity: warning
         annotations:
           summary: "The nodes of a cluster run different releases."
-          description: "Finish the upgrade (upgrade.md)."
+          description: "Finish the upgrade (in the manual: page \"upgrade\")."
       - alert: PingwardCertificateExpiring
         expr: |-
           pingward_certificate_expiring == 1
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCertificateExpiring", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} expires soon, or has expired."
-          description: "Renew its files, and send the node `SIGHUP`; see Renewals (security.md#renewals)."
+          description: "Renew its files, and send the node `SIGHUP`; see Renewals (in the manual: page \"security\")."
       - alert: PingwardDiskFillingUp
         expr: |-
           # The short range prevents an alert after one large write, such as a backup.
           predict_linear(pingward_disk_free_bytes[1h], 4 * 3600) < 0
           and predict_linear(pingward_disk_free_bytes[15m], 4 * 3600) < 0
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardDiskFillingUp", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 20m
         keep_firing_for: 1m
         labels:
@@ -717,6 +1145,11 @@ groups:
       - alert: PingwardDiskAlmostFull
         expr: |-
           pingward_disk_free_bytes < clamp_max(0.05 * pingward_disk_size_bytes, 5 * 1024 ^ 3)
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardDiskAlmostFull", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:
@@ -727,6 +1160,11 @@ groups:
       - alert: PingwardOpenFilesHigh
         expr: |-
           process_open_fds{job=~".*pingward.*"} / process_max_fds{job=~".*pingward.*"} > 0.8
+          or (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardOpenFilesHigh", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
         for: 5m
         keep_firing_for: 1m
         labels:

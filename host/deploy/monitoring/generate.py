@@ -13,6 +13,8 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
+Alert = dict[str, Any]
+
 FOLDER = Path(__file__).resolve().parent
 MANUAL = FOLDER.parent.parent / "docs/alerts.md"
 CODE_TABLE = FOLDER.parent.parent / "http/api/src/view/alert_codes.rs"
@@ -23,10 +25,14 @@ INTRODUCTION = """\
 
 These are the rules for Prometheus; [Watch a network](monitoring.md#prometheus-and-grafana) says how to install them. A name in brackets is the
 alert that the supers themselves raise for that problem, in `pingward status` and in notifications. It needs no
-Prometheus, and comes after its own delay.
+Prometheus, and comes after a few seconds or rounds. The rule reads it from the metric `pingward_alerts`.
 
-A rule fires when its problem has lasted for the time in the column *after*, and resolves a minute after the problem
-ends. `critical` needs action at once, `warning` on the same day, and `info` can wait.
+A rule fires when its problem has lasted for the time in the column *after*. It resolves a minute after the problem is
+seen to end, so it continues while its node is unreachable or the cluster has no leader.
+`critical` needs action at once, `warning` on the same day, and `info` can wait.
+
+A failing follower gets one of the alerts `PingwardFollower…`, which lasts until the node works again.
+Only a more severe one can join it.
 
 Only the leader sends [notifications](monitoring.md#get-notifications) about the supers' own alerts, with these exceptions.
 Each super sends {of_each_super} itself.
@@ -41,7 +47,17 @@ Only the supers themselves raise these alerts.
 """
 TABLE_HEADER = "| alert | severity | after | problem | what to do |\n|---|---|---|---|---|\n"
 ROLES = ["super", "follower", "validator", "bootstrap"]
+SEVERITIES = ["info", "warning", "critical"]
 ABBREVIATIONS = {
+    r"\bWORKING\b": """(
+  pingward_follower_attached == 1
+  and on (cluster, instance) pingward_follower_standing{standing=~"good|probation"} == 1
+  unless on (cluster, instance) pingward_follower_healthy == 0
+  unless on (cluster, instance) (
+    pingward_follower_check_result{result="failed"} == 1
+    and on (cluster, instance) pingward_follower_checks_enforced == 1
+  )
+)""",
     r"\bleader\(([^()]+)\)": r"(\1 and on (cluster, instance) pingward_leading == 1)",
     r"\bJOB\b": 'job=~".*pingward.*"',
     r"\bCLUSTER\b": 'cluster="$cluster"',
@@ -49,7 +65,9 @@ ABBREVIATIONS = {
     r"\bRATE\b": "$__rate_interval",
 }
 LABEL = re.compile(r"\{(\w+)\}")
-# Without this delay, one failed scrape or a change of leader would resolve an alert that then fires again.
+# The placeholders for the node's own name and key: the label of `pingward_identity`, and the text if a node lacks it.
+IDENTITY = {"own_name": ("name", "NAME"), "own_key": ("node", "NODE")}
+# Without this delay, a problem that pauses for a moment would resolve its alert, which then fires again.
 KEEP_FIRING = "1m"
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
 GRID_WIDTH = 24
@@ -89,10 +107,57 @@ def read_rows():
         if not set(row["roles"]) <= set(ROLES):
             sys.exit(f"monitoring.toml: {row['title']} has an unknown role; the roles are {ROLES}")
         for alert in row["alert"]:
-            check_keys(alert, {"name", "severity", "expr", "when", "action"}, {"for", "code"})
+            required, optional = {"name", "severity", "when", "action"}, {"for", "code", "until", "exclusive"}
+            if "expr" in alert:
+                check_keys(alert, required | {"expr"}, optional)
+            else:
+                check_keys(alert, required | {"code"}, optional | {"labels", "unless", "unanimous"})
+                alert.setdefault("until", f'pingward_alerts{{code="{alert["code"]}"}}')
+                alert["expr"] = open_alert_query(alert)
         for panel in row["panels"]:
             check_keys(panel, {"title", "queries"}, {"unit", "stat"})
     return rows
+
+
+def is_about_node(alert: Alert) -> bool:
+    return "{instance}" in alert["when"]
+
+
+def open_alert_query(alert: Alert) -> str:
+    """The query for an alert that the supers decide."""
+    matchers = ", ".join(filter(None, [f'code="{alert["code"]}"', alert.get("labels")]))
+    if is_about_node(alert):
+        aggregation = "max without (code)"
+    elif alert.get("unanimous"):
+        aggregation = "min by (cluster)"
+    else:
+        aggregation = "max by (cluster, node, name, slot)"
+
+    query = f"{aggregation} (pingward_alerts{{{matchers}}}) > 0"
+    return f"{query}\nunless on (cluster) {alert['unless']}" if "unless" in alert else query
+
+
+def rule_query(alert: Alert, row: list[Alert]) -> str:
+    """The query of a rule: its problem exists, or it fires and nobody can see whether the problem has ended."""
+    subject = "on (cluster, instance)" if is_about_node(alert) else "on (cluster)"
+    query: str = alert["expr"]
+
+    if alert.get("exclusive"):
+        severe = SEVERITIES[SEVERITIES.index(alert["severity"]) :]
+        rivals = [other["name"] for other in row if other.get("exclusive") and other["severity"] in severe]
+        rivals.remove(alert["name"])
+        query += f'\nunless {subject} ALERTS{{alertname=~"{"|".join(rivals)}", alertstate="firing"}}'
+
+    until = alert.get("until", "up{JOB} == 1" if is_about_node(alert) else "pingward_leading == 1")
+    if not until:
+        return expand(query)
+
+    # The last line ends the alerts of a node or cluster that was removed from Prometheus.
+    continued = f"""\
+max without (alertname, alertstate, severity) (ALERTS{{alertname="{alert["name"]}", alertstate="firing"}})
+unless {subject} ({until})
+and {subject} (up{{JOB}} or ALERTS{{alertname="PingwardNodeGone"}})"""
+    return f"{expand(query)}\nor (\n{textwrap.indent(expand(continued), '  ')}\n)"
 
 
 def alerts_of(rows):
@@ -109,8 +174,31 @@ def expand(query):
 
 def annotations(alert):
     """The texts of a notification. A relative link would not work there, so the text names the page."""
-    action = re.sub(r"\[(.+?)\]\((.+?)\)", r"\1 (\2)", alert["action"])
+
+    def reference(link: re.Match[str]) -> str:
+        text, page, heading = link[1], link[2], (link[3] or "").replace("-", " ")
+        section = f', section "{heading}"' if heading and heading != text.lower() else ""
+        return f'{text} (in the manual: page "{page}"{section})'
+
+    action = re.sub(r"\[(.+?)\]\((.+?)\.md(?:#(?:\d+-)?(.+?))?\)", reference, alert["action"])
     return {"summary": alert["when"], "description": action}
+
+
+def template(placeholder: re.Match[str]) -> str:
+    """A placeholder in the template language of Prometheus."""
+    if placeholder[1] not in IDENTITY:
+        return f"{{{{ $labels.{placeholder[1]} }}}}"
+
+    # As labels of the alert, these values would change its identity when the node stops or is upgraded.
+    label, fallback = IDENTITY[placeholder[1]]
+    series = "`last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance"
+    value = f"{{{{ . | first | label `{label}` }}}}"
+    return f"{{{{ with printf {series} | query }}}}{value}{{{{ else }}}}{fallback}{{{{ end }}}}"
+
+
+def for_readers(text: str) -> str:
+    """A text with its placeholders in capitals."""
+    return LABEL.sub(lambda label: IDENTITY[label[1]][1] if label[1] in IDENTITY else label[1].upper(), text)
 
 
 def rule_file(rows):
@@ -119,13 +207,14 @@ def rule_file(rows):
     for row in rows:
         lines += [f"  - name: pingward-{row['title'].lower().replace(' ', '-')}", "    rules:"]
         for alert in row["alert"]:
-            rule = [f"- alert: {alert['name']}", "  expr: |-", textwrap.indent(expand(alert["expr"]), "    ")]
+            query = rule_query(alert, row["alert"])
+            rule = [f"- alert: {alert['name']}", "  expr: |-", textwrap.indent(query, "    ")]
             if "for" in alert:
                 rule.append(f"  for: {alert['for']}")
             rule += [f"  keep_firing_for: {KEEP_FIRING}", "  labels:", f"    severity: {alert['severity']}"]
             rule.append("  annotations:")
             for name, text in annotations(alert).items():
-                rule.append(f"    {name}: " + json.dumps(LABEL.sub(r"{{ $labels.\1 }}", text)))
+                rule.append(f"    {name}: " + json.dumps(LABEL.sub(template, text)))
             lines.append(textwrap.indent("\n".join(rule), " " * 6))
     return "\n".join(lines) + "\n"
 
@@ -149,7 +238,7 @@ def manual(rows: list[dict[str, Any]]) -> str:
         page += f"\n## {row['title']}\n\nRoles: {roles}.\n\n{TABLE_HEADER}"
         for alert in row["alert"]:
             names = f"`{alert['name']}`" + (f" (`{alert['code']}`)" if "code" in alert else "")
-            texts = [LABEL.sub(lambda label: label[1].upper(), alert[key]) for key in ("when", "action")]
+            texts = [for_readers(alert[key]) for key in ("when", "action")]
             page += f"| {' | '.join([names, alert['severity'], alert.get('for', 'at once'), *texts])} |\n"
     page += WITHOUT_RULE
     for alert in without_rule:
@@ -186,7 +275,7 @@ def grafana_panel(panel, alerts):
     return {
         "type": "stat" if is_stat else "timeseries",
         "title": panel["title"],
-        "description": LABEL.sub(lambda label: label[1].upper(), "\n\n".join(notes)),
+        "description": for_readers("\n\n".join(notes)),
         "datasource": DATASOURCE,
         "fieldConfig": {"defaults": defaults, "overrides": []},
         "options": options,

@@ -96,11 +96,14 @@ class Lab:
         self.spawn(name, [*self.program, "run", "--config", folder / "node.toml", "--log=info", "--log-format=json"])
 
     def start_prometheus(self):
-        """Starts Prometheus with the example config. Only the targets and the intervals differ."""
+        """Starts Prometheus with the example config. Only the targets, the intervals and some delays differ."""
         config = (FOLDER / "prometheus.yml").read_text().replace("15s", "1s")
         config = re.sub(r"targets: \[.*\]", f"targets: {[self.address(name) for name in self.keys]}", config)
         (self.folder / "prometheus.yml").write_text(config)
-        (self.folder / "alerts.yml").symlink_to(FOLDER / "alerts.yml")
+        # Without these delays, the alerts of `check_ends` fire and resolve at once.
+        rules = re.sub(r" +keep_firing_for: .*\n", "", (FOLDER / "alerts.yml").read_text())
+        rules = re.sub(r"(?s)(alert: Pingward(?:NoLeader|SuperSilent|QuorumLost)\n.*?) +for: \w+\n", r"\1", rules)
+        (self.folder / "alerts.yml").write_text(rules)
         files = [f"--config.file={self.folder}/prometheus.yml", f"--storage.tsdb.path={self.folder}/series"]
         self.spawn("prometheus", ["prometheus", *files, f"--web.listen-address={ANY_PORT}", "--log.format=json"])
 
@@ -129,7 +132,11 @@ class Lab:
         """Waits until exactly one such alert is pending or firing."""
         matchers = "".join(f', {label}="{value}"' for label, value in labels.items())
         self.expect(f'count(ALERTS{{alertname="Pingward{name}", cluster="lab"{matchers}}}) == 1')
-        print(f"Prometheus raised Pingward{name}")
+        print(f"Prometheus has Pingward{name}")
+
+    def expect_end(self, name: str) -> None:
+        self.expect(f'absent(ALERTS{{alertname="Pingward{name}"}})')
+        print(f"Prometheus resolved Pingward{name}")
 
 
 def start_cluster(lab):
@@ -168,14 +175,15 @@ def check_series(lab):
         for role in {"all": ROLES, "leader": ["super"]}.get(table, [table]):
             for series in all_series:
                 # The unit tests invent the values of these labels.
-                query = re.sub(r'(node|version|protocol)="\w+"', r'\1!=""', series.replace("ROLE", role))
+                query = re.sub(r'(node|name|version|protocol)="\w+"', r'\1!=""', series.replace("ROLE", role))
                 for labels in lab.expect(f'{query} and on (instance) pingward_build_info{{role="{role}"}}'):
                     own = labels.keys() - {"__name__", "job", "instance", "cluster", "commit"}
                     assert own == set(re.findall(r"(\w+)=", series)), f"healthy.toml has {series}, a node {labels}"
     rules = " ".join(expand(alert["expr"]) for alert in alerts_of(read_rows()).values())
     selectors = set(re.findall(r"\b(?:pingward_\w+|process_\w+|up\b)(?:\{.*?\})?", rules))
     for selector in selectors:
-        lab.expect(selector)
+        # The series of an alert has labels beside its code only while the alert is open.
+        lab.expect(re.sub(r'^(pingward_alerts\{code="\w+").*', r"\1}", selector))
     print(f"{len(selectors)} selectors of the rules have data")
 
 
@@ -209,6 +217,20 @@ def check_panels(lab):
         print(f"{len(queries)} queries of {role}.json have data")
 
 
+def check_ends(lab: Lab) -> None:
+    """While super-1 pauses and the validator is down, losing the leader resolves nothing, and a repair does."""
+    lab.processes["super-2"].send_signal(signal.SIGSTOP)
+    lab.expect_alert("NoLeader")
+    lab.expect_alert("SuperSilent", name="super-1")
+    lab.expect_alert("QuorumLost")
+
+    for name in ["super-1", "super-2"]:
+        lab.processes[name].send_signal(signal.SIGCONT)
+    lab.expect_end("NoLeader")
+    lab.expect_end("SuperSilent")
+    lab.expect_alert("QuorumLost")
+
+
 def check_cluster(lab):
     start_cluster(lab)
     lab.expect(f"sum(up) == {len(lab.keys)}")
@@ -222,13 +244,17 @@ def check_cluster(lab):
     lab.operate("bans", "add", "follower-2", "--rounds", "1000", "--reason", "test")
     lab.operate("cluster", "set", "guardrails.points_member", "1", "--reason", "test", "--yes")
     lab.expect_alert("FollowerBanned", alertstate="firing", instance=lab.address("follower-2"))
+    texts = [alert["annotations"]["description"] for alert in lab.ask("alerts")["alerts"]]
+    assert any(f"`pingward explain {lab.keys['follower-2']}`" in text for text in texts), texts
     lab.expect_alert("PolicyFaults", alertstate="firing", slot="reward")
     check_panels(lab)
     lab.services[0].close()
     lab.expect_alert("FollowerServiceFails", instance=lab.address("follower-1"))
     lab.expect_alert("PoolOld")
 
-    for name in ["super-1", "validator-1", "bootstrap-1"]:
+    # The supers only pause, because a restart would change their ports.
+    lab.processes["super-1"].send_signal(signal.SIGSTOP)
+    for name in ["validator-1", "bootstrap-1"]:
         lab.kill(name)
     lab.expect_alert("SuperSilent", name="super-1")
     lab.expect_alert("QuorumLost")
@@ -236,8 +262,7 @@ def check_cluster(lab):
     for role in ROLES:
         [(query, _)] = panel_queries(lab, role, ["table"])
         lab.expect(query)
-    lab.kill("super-2")
-    lab.expect_alert("NoLeader")
+    check_ends(lab)
     for group in lab.ask("rules")["groups"]:
         for rule in group["rules"]:
             assert rule["health"] == "ok", f"{rule['name']}: {rule.get('lastError')}"

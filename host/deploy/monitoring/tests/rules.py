@@ -7,9 +7,10 @@ import sys
 import tempfile
 import tomllib
 
-from generate import FOLDER, ROLES, alerts_of, annotations, read_rows
+from generate import FOLDER, ROLES, alerts_of, annotations, read_rows, read_scopes, read_source
 
 HEALTHY = tomllib.loads((FOLDER / "tests/healthy.toml").read_text())
+SCOPES = read_scopes([*alerts_of(read_rows()).values(), *read_source()["without_rule"]])
 NODES = ["super-1", "super-2", "super-3", "follower-1", "validator-1", "bootstrap-1"]
 OTHER_PROGRAM = {"up": "0", "process_start_time_seconds": "0+1x200", "process_open_fds": "9", "process_max_fds": "9"}
 
@@ -32,12 +33,31 @@ def input_series(series, labels, values):
     return {"series": f"{name}{{{target_labels}{own_labels}}}", "values": " ".join(values)}
 
 
+def alert_series(texts: dict[str, str], changes: dict[str, str], minutes: int) -> dict[str, str]:
+    """The series of `pingward_alerts` as a super exports them. `changes` has the values by code and labels."""
+    leading, has_leader = (samples(texts[f"pingward_{name}"], minutes) for name in ["leading", "has_leader"])
+    series = {}
+    for key, text in (dict.fromkeys(SCOPES, "0") | changes).items():
+        code, _, labels = key.partition(",")
+        values = []
+        for minute, value in enumerate(samples(text, minutes)):
+            others = [samples(changes[other], minutes)[minute] for other in changes if other.startswith(f"{code},")]
+            is_sender = SCOPES[code] == "EachSuper" or leading[minute] == "1"
+            is_known_zero = value == "0" and not labels and "1" not in others and has_leader[minute] == "1"
+            values.append(value if is_sender and (value == "1" or is_known_zero) else "stale")
+        series[f'pingward_alerts{{code="{code}",{labels}}}'] = " ".join(values)
+    return series
+
+
 def node_series(node, labels, changes, minutes, version="1"):
     """Yields the series of a node, with the changes of a scenario."""
     role = node.split("-")[0]
     texts = HEALTHY["all"] | HEALTHY[role] | (HEALTHY["leader"] if node == "super-1" else {})
-    known = {series.split("{")[0] for series in texts}
-    texts |= changes.get(role, {}) | changes.get(node, {})
+    known = {series.split("{")[0] for series in texts} | {"pingward_alerts"}
+    of_role, of_node = changes.get(role, {}), changes.get(node, {})
+    texts |= of_role | of_node
+    if texts.pop("alerts", None) is not False and role == "super":
+        texts |= alert_series(texts, of_role.get("alerts", {}) | of_node.get("alerts", {}), minutes)
     scrapes = samples(texts["up"], minutes)
     for series, text in texts.items():
         if series.split("{")[0] not in known:
@@ -65,7 +85,8 @@ def unit_test(title, scenario, alerts):
     expected = {name: [] for name in scenario.get("resolved", [])}
     for name, labels in scenario.get("fires", {}).items():
         alert = alerts[f"Pingward{name}"]
-        texts = {key: text.format(**labels) for key, text in annotations(alert).items()}
+        values = {"own_name": "mirror", "own_key": "f1", **labels}
+        texts = {key: text.format(**values) for key, text in annotations(alert).items()}
         expected[name] = [{"exp_labels": {"severity": alert["severity"], **cluster, **labels}, "exp_annotations": texts}]
     end = f"{minutes}m"
     ever_fired = {
