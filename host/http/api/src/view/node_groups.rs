@@ -7,7 +7,7 @@ use kernel::checks::CheckMode;
 use kernel::members::outages::OutageCause;
 use kernel::members::{Member, labels};
 use kernel::round::facts::{Condition, ConditionCounts};
-use kernel::{NodeId, State};
+use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -99,11 +99,13 @@ pub struct GroupTally {
     in_pool: u64,
     idle: u64,
     outages: Vec<OutageStart>,
-    /// Number of the members that have served within a day, and are not in maintenance.
+    /// The same as `counts`, without the members that an operator has banned.
+    pub unbanned: ConditionCounts,
+    /// Number of those that have served within a day, and are not in maintenance.
     pub expected: u64,
     /// The confirmed outages of those members. A round without a result neither adds nor removes one.
     pub confirmed: Vec<OutageStart>,
-    /// Number of the confirmed outages that a ban has caused.
+    /// Number of the confirmed outages that a policy's ban has caused.
     pub banned: u64,
 }
 
@@ -113,6 +115,11 @@ impl GroupTally {
         self.counts.add(condition, 1);
         self.idle += u64::from(StateFilter::Idle.selects(node, member, state));
         self.in_pool += u64::from(state.is_in_pool(member));
+
+        let is_banned_by_operator = is_banned_by_operator(member, condition);
+        if !is_banned_by_operator {
+            self.unbanned.add(condition, 1);
+        }
         if condition == Condition::Maintenance {
             return;
         }
@@ -120,7 +127,7 @@ impl GroupTally {
         let outage = member.lasting_outage().filter(|_| condition != Condition::Up);
         let start = outage.map(|outage| OutageStart { from_ms: outage.from_ms, round: outage.round.0 });
         self.outages.extend(start);
-        if state.is_active(node, member, condition, state.meta.settled_ms) {
+        if !is_banned_by_operator && state.is_active(node, member, condition, state.meta.settled_ms) {
             self.expected += 1;
             self.confirmed.extend(start.filter(|_| member.confirmed_outage().is_some()));
             self.banned +=
@@ -192,6 +199,14 @@ impl GroupTallies {
     pub fn counts_of(&self, member: &Member, label: &str) -> Vec<GroupCount> {
         values(member, label).keys().filter_map(|value| self.groups.get(value)?.count(label)).collect()
     }
+}
+
+/// Whether an operator's ban keeps the member from serving. That includes the rounds that it needs to return after the
+/// ban, so that lifting many bans is no outage either.
+fn is_banned_by_operator(member: &Member, condition: Condition) -> bool {
+    let is_returning = matches!(condition, Condition::Out | Condition::Unobserved)
+        && member.lasting_outage().is_some_and(|outage| outage.cause == OutageCause::Banned);
+    member.profile.decided_by.is_none() && (member.hot.standing == Standing::Banned || is_returning)
 }
 
 /// The keys of a member's groups, each with the member's spelling.

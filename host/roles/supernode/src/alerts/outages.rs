@@ -1,8 +1,10 @@
 //! The alert about a large outage, of the network or of groups of its members.
 //!
-//! Parts that fail together share one alert, which lasts until all of them have recovered. A part that fails later, or
-//! again, gets its own alert, so that a long outage hides no other one. A part recovers at a lower share than its alert
-//! begins at, and only after some calm rounds.
+//! Parts that fail together share one alert, which lasts until all of them have recovered. A part that fails later, fails
+//! again or has twice as many failing nodes gets a further alert, so that a long outage hides no other one. A part
+//! recovers at a lower share than its alert begins at, and only after some calm rounds.
+//!
+//! Members that an operator has banned have not failed, so they do not count.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -46,7 +48,7 @@ struct Part {
     group: Option<GroupCount>,
     expected: u64,
     failing: u64,
-    /// The failing nodes that served until they were banned.
+    /// The failing nodes that served until a policy banned them.
     banned: u64,
     /// These two also count the nodes that have been down for so long that they are no longer expected.
     up: u64,
@@ -66,8 +68,8 @@ impl Part {
             expected: tally.expected,
             failing,
             banned: tally.banned,
-            up: tally.counts.up,
-            total: tally.counts.total(),
+            up: tally.unbanned.up,
+            total: tally.unbanned.total(),
             since_ms,
         }
     }
@@ -98,9 +100,9 @@ impl Part {
         2 * self.failing < MIN_FAILING || 100 * self.failing <= self.limits().end_percent * self.expected
     }
 
-    /// `size` is the number of nodes that were expected when the outage began.
-    fn is_calm(&self, size: u64) -> bool {
-        self.has_few_failures() && 2 * self.up >= size.min(self.total)
+    fn is_calm(&self, affected: &Affected) -> bool {
+        let has_recovered = self.has_few_failures() || self.failing <= affected.failing_before;
+        has_recovered && 2 * self.up >= affected.size.min(self.total)
     }
 
     fn text(&self) -> String {
@@ -120,6 +122,43 @@ struct Affected {
     /// Number of the nodes that were expected when it failed.
     size: u64,
     calm_rounds: u64,
+    /// Number of the failing nodes that the alert stands for. It follows an outage that has shrunk for good.
+    #[serde(default = "Affected::unknown_failing")]
+    failing: u64,
+    /// Rounds in a row with at most half of that number.
+    #[serde(default)]
+    smaller_rounds: u64,
+    /// If the alert is about the growth of an outage: the number that the earlier alert stood for; otherwise 0.
+    #[serde(default)]
+    failing_before: u64,
+}
+
+impl Affected {
+    /// For the file of a release that did not store the number. The next rounds lower it to the real one.
+    const fn unknown_failing() -> u64 {
+        u64::MAX
+    }
+
+    fn count_round(&mut self, part: Option<&Part>, calm_rounds: u64) {
+        let is_calm = part.is_none_or(|part| part.is_calm(self));
+        self.calm_rounds = if is_calm { self.calm_rounds + 1 } else { 0 };
+
+        // Otherwise the remains of a large outage would hide the next one of the same size.
+        let failing = part.map_or(0, |part| part.failing);
+        self.smaller_rounds = if 2 * failing <= self.failing { self.smaller_rounds + 1 } else { 0 };
+        if self.smaller_rounds >= calm_rounds {
+            self.failing = failing;
+            self.smaller_rounds = 0;
+        }
+    }
+}
+
+/// A part with a large outage that no alert stands for.
+struct Unreported<'a> {
+    key: &'a String,
+    part: &'a Part,
+    /// See [`Affected::failing_before`].
+    failing_before: u64,
 }
 
 /// An outage with an open alert.
@@ -134,16 +173,31 @@ pub(super) struct LargeOutage {
 }
 
 impl LargeOutage {
-    fn add(&mut self, key: &str, size: u64) {
-        self.parts.insert(key.to_owned(), Affected { size, calm_rounds: 0 });
+    /// The number of failing nodes of its largest part.
+    fn largest(&self) -> Option<u64> {
+        self.parts.values().map(|affected| affected.failing).max()
+    }
+
+    /// Taking in a part sends no message, so the part must not be much worse than the alert has said.
+    fn can_take_in(&self, new: &Unreported<'_>) -> bool {
+        let is_similar = self.largest().is_some_and(|largest| new.part.failing / 2 < largest);
+        self.gathering_rounds > 0 && is_similar && !self.parts.contains_key(new.key)
+    }
+
+    /// `new` are the parts, the largest first.
+    fn take_in(&mut self, new: &[Unreported<'_>]) {
+        for &Unreported { key, part, failing_before } in new {
+            let failing = self.largest().map_or(part.failing, |largest| largest.min(part.failing));
+            let affected = Affected { size: part.expected, calm_rounds: 0, failing, smaller_rounds: 0, failing_before };
+            self.parts.insert(key.clone(), affected);
+        }
     }
 
     /// Counts a round, and drops the parts that have been calm for `calm_rounds`.
     fn count_round(&mut self, parts: &Parts, calm_rounds: u64) {
         self.gathering_rounds = self.gathering_rounds.saturating_sub(1);
         self.parts.retain(|key, affected| {
-            let is_calm = parts.get(key).is_none_or(|part| part.is_calm(affected.size));
-            affected.calm_rounds = if is_calm { affected.calm_rounds + 1 } else { 0 };
+            affected.count_round(parts.get(key), calm_rounds);
             affected.calm_rounds < calm_rounds
         });
     }
@@ -240,10 +294,12 @@ impl OutageWatch {
 
     fn evaluate(&mut self, parts: &Parts, calm_rounds: u64) {
         let is_large_network = parts.get(NETWORK).is_some_and(|network| network.expected >= MIN_NETWORK);
-        let has_alert = |key: &String| self.open.iter().any(|outage| outage.parts.contains_key(key));
-        let mut new: Vec<(&String, &Part)> =
-            parts.iter().filter(|(key, part)| is_large_network && part.has_large_outage() && !has_alert(key)).collect();
-        new.sort_by_key(|(_, part)| Reverse(part.failing));
+        let large = parts.iter().filter(|(_, part)| is_large_network && part.has_large_outage());
+        let mut new: Vec<Unreported<'_>> = large
+            .map(|(key, part)| Unreported { key, part, failing_before: self.reported_failing(key) })
+            .filter(|new| new.part.failing / 2 >= new.failing_before)
+            .collect();
+        new.sort_by_key(|new| Reverse(new.part.failing));
         self.begin(&new);
 
         self.open.iter_mut().for_each(|outage| outage.count_round(parts, calm_rounds));
@@ -251,27 +307,32 @@ impl OutageWatch {
         self.alerts = self.open.iter().map(|outage| outage.alert(parts)).collect();
     }
 
-    /// `new` are the failing parts without an alert, the largest first.
-    fn begin(&mut self, new: &[(&String, &Part)]) {
+    /// The most failing nodes of a part that an open alert stands for; 0 if the part has no alert.
+    fn reported_failing(&self, key: &str) -> u64 {
+        self.open.iter().filter_map(|outage| outage.parts.get(key)).map(|affected| affected.failing).max().unwrap_or(0)
+    }
+
+    /// `new` are the parts that need an alert, the largest first.
+    fn begin(&mut self, new: &[Unreported<'_>]) {
         let was_pending = std::mem::take(&mut self.is_pending);
-        let Some((largest, _)) = new.first() else { return };
+        let Some(largest) = new.first() else { return };
 
-        if self.open.iter().all(|outage| outage.gathering_rounds == 0) {
-            if !was_pending {
-                self.is_pending = true;
-                return;
-            }
-
-            let mut about = (*largest).clone();
-            while self.has_name(&about) {
-                about.push_str(AGAIN);
-            }
-            self.open.push(LargeOutage { about, parts: BTreeMap::new(), gathering_rounds: 1 + GATHER_ROUNDS });
+        if let Some(recent) = self.open.last_mut().filter(|recent| new.iter().all(|part| recent.can_take_in(part))) {
+            recent.take_in(new);
+            return;
+        }
+        if !was_pending {
+            self.is_pending = true;
+            return;
         }
 
-        if let Some(recent) = self.open.iter_mut().find(|outage| outage.gathering_rounds > 0) {
-            new.iter().for_each(|(key, part)| recent.add(key, part.expected));
+        let mut about = largest.key.clone();
+        while self.has_name(&about) {
+            about.push_str(AGAIN);
         }
+        let mut outage = LargeOutage { about, parts: BTreeMap::new(), gathering_rounds: 1 + GATHER_ROUNDS };
+        outage.take_in(new);
+        self.open.push(outage);
     }
 }
 

@@ -149,14 +149,111 @@ fn the_alert_has_the_time_at_which_most_of_the_group_failed() {
 }
 
 #[test]
-fn the_alert_says_if_bans_are_its_cause() {
-    let mut cluster = TestCluster::new(Settings::default(), 100);
-    cluster.settle(0);
-    assert!(cluster.operate(Operation::BanNodes { nodes: cluster.nodes[..20].to_vec(), rounds: 50 }));
-    for _ in 0..4 {
-        cluster.settle(0);
-    }
+fn the_alert_says_if_a_policys_bans_are_its_cause() {
+    let mut parts = parts(5, &[5; 4]);
+    parts.get_mut(NETWORK).unwrap().banned = 20;
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &parts, 2), "01");
+    assert!(watch.alerts[0].summary.ends_with("because of bans"), "{:?}", watch.alerts);
+}
 
-    let alerts = OutageWatch::default().update(&cluster.state);
-    assert!(alerts[0].summary.ends_with("because of bans"), "{alerts:?}");
+/// Settles rounds, and returns the number of alerts after each one.
+fn settle(watch: &mut OutageWatch, cluster: &mut TestCluster, rounds: usize) -> String {
+    let after_round = |_| {
+        cluster.settle(0);
+        watch.update(&cluster.state).len().to_string()
+    };
+    (0..rounds).map(after_round).collect()
+}
+
+#[test]
+fn an_operators_ban_is_no_outage_and_hides_none() {
+    let cluster = &mut TestCluster::new(Settings::default(), 70);
+    let watch = &mut OutageWatch::default();
+    assert_eq!(settle(watch, cluster, 1), "0");
+    assert!(cluster.operate(Operation::BanNodes { nodes: cluster.nodes[..12].to_vec(), rounds: 50 }));
+    assert_eq!(settle(watch, cluster, 5), "00000");
+
+    cluster.down.extend(cluster.nodes[20..34].to_vec());
+    assert_eq!(settle(watch, cluster, 3), "001");
+    assert!(watch.alerts[0].summary.starts_with("large outage: 14 of 58 nodes are down"), "{:?}", watch.alerts);
+}
+
+#[test]
+fn banning_the_failed_nodes_ends_the_alert() {
+    let cluster = &mut TestCluster::new(Settings::default(), 70);
+    let watch = &mut OutageWatch::default();
+    let failed = cluster.nodes[..40].to_vec();
+    cluster.down.extend(failed.clone());
+    assert!(settle(watch, cluster, 3).ends_with('1'));
+
+    assert!(cluster.operate(Operation::BanNodes { nodes: failed, rounds: 50 }));
+    assert!(settle(watch, cluster, 12).ends_with('0'));
+}
+
+#[test]
+fn nodes_that_return_from_an_operators_ban_are_no_outage() {
+    let cluster = &mut TestCluster::new(Settings::default(), 70);
+    let watch = &mut OutageWatch::default();
+    let banned = cluster.nodes[..12].to_vec();
+    assert!(cluster.operate(Operation::BanNodes { nodes: banned.clone(), rounds: 50 }));
+    assert_eq!(settle(watch, cluster, 4), "0000");
+
+    assert!(cluster.operate(Operation::LiftNodes(banned)));
+    assert_eq!(settle(watch, cluster, 4), "0000");
+}
+
+/// A network of 100 nodes without groups.
+fn network(failing: u64) -> Parts {
+    let mut parts = parts(5, &[]);
+    let network = parts.get_mut(NETWORK).unwrap();
+    (network.failing, network.up) = (failing, 100 - failing);
+    parts
+}
+
+#[test]
+fn an_outage_that_doubles_gets_a_further_alert_until_it_is_as_small_as_before() {
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &network(11), 6), "011111");
+    assert_eq!(play(watch, &network(21), 3), "111");
+
+    let watch = &mut restart(watch);
+    assert_eq!(play(watch, &network(22), 6), "122222");
+    assert_eq!(watch.alerts[1].summary, "large outage: 22 of 100 nodes are down");
+    assert_ne!(watch.alerts[0].about, watch.alerts[1].about);
+
+    assert_eq!(play(watch, &network(43), 3), "222");
+    assert_eq!(play(watch, &network(12), 11), "22222222222");
+    assert_eq!(play(watch, &network(11), 10), "2222222221");
+    assert_eq!(watch.alerts[0].about, NETWORK);
+}
+
+#[test]
+fn an_alert_that_has_just_begun_takes_in_no_outage_of_twice_its_size() {
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &network(11), 2), "01");
+    assert_eq!(play(watch, &network(35), 3), "122");
+
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &parts(500, &[130]), 2), "01");
+    assert_eq!(play(watch, &parts(500, &[130, 500, 500]), 3), "122");
+}
+
+#[test]
+fn the_remains_of_an_outage_do_not_hide_the_next_one() {
+    let watch = &mut OutageWatch::default();
+    assert_eq!(play(watch, &network(40), 2), "01");
+    assert_eq!(play(watch, &network(8), 9), "111111111");
+    assert_eq!(play(watch, &network(40), 3), "111", "a short recovery is the same outage");
+
+    assert_eq!(play(watch, &network(8), 10), "1111111111");
+    assert_eq!(play(watch, &network(35), 3), "122");
+}
+
+#[test]
+fn a_file_without_the_number_of_failing_nodes_repeats_no_alert() {
+    let file = r#"[{"about":"","parts":{"":{"size":100,"calm_rounds":0}},"gathering_rounds":0}]"#;
+    let watch = &mut OutageWatch::resume(serde_json::from_str(file).unwrap());
+    assert_eq!(play(watch, &network(11), 10), "1111111111");
+    assert_eq!(play(watch, &network(22), 2), "12");
 }
