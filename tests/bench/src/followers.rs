@@ -231,6 +231,7 @@ fn measure(
     let rounds = first.rounds(settled, first.settled()?)?;
     let mut pongs = pongs(group)?;
     pongs.iter_mut().for_each(|(outcome, count)| *count -= pongs_before.get(outcome).copied().unwrap_or(0));
+    pongs.retain(|_, count| *count > 0);
     let peak_mib = group.iter().map(SuperProcess::peak_mib).collect::<Result<_>>()?;
     let lost = losses()? - lost_before;
     let mut trips = group.iter().map(SuperProcess::round_trips).collect::<Result<Vec<_>>>()?.concat();

@@ -55,7 +55,7 @@ pub enum HelloRejection {
     },
     /// Another connected node has that address and port.
     PortTaken,
-    /// The super is shedding load.
+    /// The super is full, is shedding load, or takes no part in rounds, for example because there is no leader.
     Busy {
         /// Retry after this time, ms.
         retry_ms: u64,
@@ -91,6 +91,27 @@ pub enum HelloRejection {
 }
 
 impl HelloRejection {
+    /// Every value of [`Self::code`].
+    pub const CODES: [&'static str; 17] = [
+        "wrong_cluster",
+        "outdated",
+        "banned",
+        "port_mismatch",
+        "port_taken",
+        "busy",
+        "full",
+        "slow_down",
+        "wrong_role",
+        "same_key",
+        "retired",
+        "not_invited",
+        "unknown_invitation",
+        "used_invitation",
+        "expelled",
+        "key_replaced",
+        "malformed",
+    ];
+
     /// How long a member's absence is excused after this rejection, ms, so that it gets no strikes for a fault of the
     /// super. 0 if the member caused the rejection.
     pub const fn excused_ms(&self, interval_ms: u64) -> u64 {

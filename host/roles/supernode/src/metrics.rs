@@ -6,9 +6,11 @@ mod health;
 mod state;
 
 pub(crate) use self::health::ByNode;
+use api::problem::Code;
 use api::view::cause_names;
 use kernel::Standing;
 use kernel::history_reach::Reach;
+use kernel::members::HelloRejection;
 use kernel::policies::decide::{FaultKind, Slot};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -18,6 +20,21 @@ use rest::metrics::{Label, Series, seconds};
 pub use state::{StateFigures, add_summary};
 
 use crate::checks::metrics::CheckMetrics;
+
+/// The usual problems of claims. A request can also fail with any general problem of the API, whose series begins then.
+const CLAIM_PROBLEMS: [Code; 11] = [
+    Code::Overclaim,
+    Code::NothingToPay,
+    Code::StaleSequence,
+    Code::SlowDown,
+    Code::WrongSigner,
+    Code::BadSignature,
+    Code::Expired,
+    Code::UnknownNode,
+    Code::Malformed,
+    Code::NoLeader,
+    Code::OutcomeUnknown,
+];
 
 /// The result of a ping, or of a message from a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -39,6 +56,9 @@ pub enum PingOutcome {
 }
 
 impl PingOutcome {
+    const ALL: [Self; 7] =
+        [Self::Kept, Self::Missed, Self::Void, Self::Late, Self::StaleNonce, Self::OutOfTurn, Self::Malformed];
+
     const fn name(self) -> &'static str {
         match self {
             Self::Kept => "kept",
@@ -136,17 +156,42 @@ impl SuperMetrics {
             leading: Gauge::default(),
             open: Gauge::default(),
         };
-        metrics.create_rare_counters();
+        metrics.create_series();
         metrics
     }
 
-    /// Prometheus sees no increase in a series that begins at 1, so an alert would miss the first event.
-    fn create_rare_counters(&self) {
+    /// Prometheus sees no increase in a series that begins at 1, so alerts and panels would miss the first event.
+    fn create_series(&self) {
+        for outcome in PingOutcome::ALL {
+            self.pongs.get_or_create(&[("outcome", outcome.name())]).inc_by(0);
+        }
+        for code in HelloRejection::CODES {
+            self.refusals.get_or_create(&[("code", code)]).inc_by(0);
+        }
+        for outcome in CLAIM_PROBLEMS.map(|code| code.row().code).into_iter().chain(["paid", "repeated"]) {
+            self.claims.get_or_create(&[("outcome", outcome)]).inc_by(0);
+        }
+
         for cause in cause_names(u8::MAX) {
             self.suspect_rounds.get_or_create(&[("cause", cause)]).inc_by(0);
         }
         for standing in Standing::ALL {
             self.standing_changes.get_or_create(&[("to", standing.name())]).inc_by(0);
+        }
+
+        for kind in ["held", "deferred", "clamped"] {
+            self.count_limited_decisions(kind, 0);
+        }
+
+        for slot in Slot::OF_ROUNDS {
+            let label = ("slot", slot.name());
+            for family in [&self.policy_calls, &self.policy_fuel, &self.shadow_rounds, &self.shadow_faults] {
+                family.get_or_create(&[label]).inc_by(0);
+            }
+            for kind in ["paid", "placed"] {
+                self.shadow_differences.get_or_create(&[label, ("kind", kind)]).inc_by(0);
+            }
+            drop(self.policy_seconds.get_or_create(&[label]));
         }
 
         // Validators run the signing policy, so a super counts no faults for it.

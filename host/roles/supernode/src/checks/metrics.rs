@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::checks::report::CheckColumns;
-use kernel::checks::result::HostReason;
+use kernel::checks::result::{CheckOutcome, HostReason};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -11,6 +11,9 @@ use prometheus_client::metrics::histogram::Histogram;
 use rest::metrics::{Series, seconds};
 
 use crate::metrics::TwoLabels;
+
+/// A component may have a thousand reasons, which are too many for a label. This one stands for all of them.
+const COMPONENT: &str = "component";
 
 #[derive(Debug)]
 pub struct CheckMetrics {
@@ -22,7 +25,16 @@ pub struct CheckMetrics {
 
 impl Default for CheckMetrics {
     fn default() -> Self {
-        Self { results: Family::default(), seconds: seconds(), in_flight: Gauge::default() }
+        let of_host = HostReason::ALL.iter().map(|reason| (reason.outcome(), reason.name()));
+        let outcomes = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
+
+        // Prometheus sees no increase in a series that begins at 1.
+        let results = Family::<TwoLabels, Counter>::default();
+        for (outcome, reason) in of_host.chain(outcomes.map(|outcome| (outcome, COMPONENT))) {
+            results.get_or_create(&[("outcome", outcome.name()), ("reason", reason)]).inc_by(0);
+        }
+
+        Self { results, seconds: seconds(), in_flight: Gauge::default() }
     }
 }
 
@@ -31,8 +43,7 @@ impl CheckMetrics {
     pub fn count(&self, columns: &CheckColumns) {
         let mut counts = BTreeMap::<_, u64>::new();
         for result in columns.results() {
-            // A component may have a thousand reasons, which are too many for a label.
-            let reason = HostReason::from_code(result.verdict.reason).map_or("component", HostReason::name);
+            let reason = HostReason::from_code(result.verdict.reason).map_or(COMPONENT, HostReason::name);
             *counts.entry((result.verdict.outcome.name(), reason)).or_default() += 1;
             if result.duration_us > 0 {
                 self.seconds.observe(f64::from(result.duration_us) / 1e6);
