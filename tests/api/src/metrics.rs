@@ -274,8 +274,8 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
         metrics: Default::default(),
     };
     let new = node(Role::Follower, Metrics::new(), part);
-    let known =
-        ["attached", "pings_answered_total", "rounds_missed_total"].map(|name| format!("pingward_follower_{name}"));
+    let known = ["attached", "pings_answered_total", "refusals_total", "rounds_missed_total"]
+        .map(|name| format!("pingward_follower_{name}"));
     let text = assert_metrics(&new, &[&known.each_ref().map(String::as_str)]).await;
     assert!(text.contains("\npingward_follower_attached 0\n"), "{text}");
 

@@ -16,7 +16,7 @@ use crate::checks;
 use crate::role::FollowerView;
 
 /// The metrics that a follower updates while it works. Clones share them.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct FollowerMetrics {
     /// Pings that this node answered.
     pub pings_answered: Counter,
@@ -27,6 +27,24 @@ pub struct FollowerMetrics {
     refusals: Family<Label, Counter>,
     /// When the last ping arrived, and how long a round was then.
     last_ping: Arc<Mutex<Option<(Instant, Duration)>>>,
+}
+
+impl Default for FollowerMetrics {
+    fn default() -> Self {
+        // Prometheus sees no increase in a series that begins at 1.
+        let refusals = Family::<Label, Counter>::default();
+        for code in HelloRejection::CODES {
+            refusals.get_or_create(&[("code", code)]).inc_by(0);
+        }
+
+        Self {
+            pings_answered: Counter::default(),
+            rounds_missed: Counter::default(),
+            health_failures: Counter::default(),
+            refusals,
+            last_ping: Arc::default(),
+        }
+    }
 }
 
 impl FollowerMetrics {
@@ -51,17 +69,17 @@ impl FollowerMetrics {
         let help = "1 if this node is attached to a super";
         series.add_gauge("follower_attached", help, Some(u32::from(view.is_attached())));
 
-        let (current, until_ms) = standing(view);
+        let current = view.standing();
         if let Some(current) = current {
             let standings = Family::<Label, Gauge>::default();
             for standing in Standing::ALL {
-                let is_current = i64::from(standing == current);
+                let is_current = i64::from(standing == current.standing);
                 standings.get_or_create(&[("standing", standing.name())]).set(is_current);
             }
             series.add("follower_standing", "1 for the standing of this node, 0 for the others", standings);
         }
         let help = "Estimated end of the ban or suspension of this node, seconds since 1970";
-        let until = until_ms.map(|until_ms| until_ms as f64 / 1_000.0);
+        let until = current.and_then(|current| current.until_ms).map(|until_ms| until_ms as f64 / 1_000.0);
         series.add_gauge("follower_ban_end_timestamp_seconds", help, until);
 
         series.add("follower_pings_answered", "Pings that this node answered", self.pings_answered.clone());
@@ -95,16 +113,6 @@ impl FollowerMetrics {
             series.add_gauge("follower_checks_enforced", help, Some(u32::from(own.is_enforced)));
         }
     }
-}
-
-/// The node's standing, and the estimated end of its ban or suspension, ms since 1970.
-fn standing(view: &FollowerView) -> (Option<Standing>, Option<u64>) {
-    // A banned node receives no status, so the refusal is newer than the last status.
-    if let Some(HelloRejection::Banned { until_ms, .. }) = view.refused.as_ref().map(|refused| &refused.refusal) {
-        return (Some(Standing::Banned), Some(*until_ms));
-    }
-    let report = view.status.as_ref();
-    (report.map(|report| report.status.standing), report.and_then(|report| report.until_ms))
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ impl Reported {
 }
 
 fn service(view: &FollowerView, condition: &Condition) -> Service {
-    let status = view.status.as_ref().filter(|_| view.is_attached() && condition.standing != Standing::Banned);
+    let status = view.current_status().filter(|_| view.is_attached() && condition.standing != Standing::Banned);
     let is_in_maintenance =
         status.and_then(|it| it.state.as_ref()).is_some_and(|it| it.word == NodeState::Maintenance.name());
     let state = if is_in_maintenance { NodeState::Maintenance } else { NodeState::Down };
@@ -198,7 +198,6 @@ pub async fn run(
 ) {
     let (mut file, mut reported) = JsonFile::open::<Reported>(file);
     let mut offline_at = None;
-    let mut last_status = None;
     let mut clock = RoundClock { last: Instant::now(), length: USUAL_ROUND, round: None };
 
     loop {
@@ -207,11 +206,13 @@ pub async fn run(
         let mut next = reported.condition.clone();
         next.cause = failed_check(&view);
 
-        // After a ban, the view still has the status from before it, so only a new status counts.
-        if let Some(report) = view.status.as_ref().filter(|_| view.status != last_status) {
-            next.standing = report.status.standing;
-            next.reason = Some(with_health(&report.status.reason, &view));
-            next.until_ms = report.until_ms;
+        // While the standing is unknown, the reported one stays.
+        if let Some(own) = view.standing() {
+            next.standing = own.standing;
+            next.reason = Some(with_health(own.reason, &view));
+            next.until_ms = own.until_ms;
+        }
+        if let Some(report) = view.current_status() {
             next.warning = report.warning.as_ref().map(|warning| warning.text.clone());
             next.warning_causes =
                 report.warning.iter().flat_map(|warning| &warning.causes).map(|cause| cause.name().into()).collect();
@@ -222,13 +223,7 @@ pub async fn run(
 
         let mut has_contact = view.is_attached();
         let mut earliest_offline = offline_at.unwrap_or(now + OFFLINE_AFTER);
-        if let Some(RejectionInfo { refusal: HelloRejection::Banned { until_ms, reason, .. }, retry_ms, .. }) =
-            &view.refused
-        {
-            next.standing = Standing::Banned;
-            next.reason = Some(with_health(reason, &view));
-            next.until_ms = Some(*until_ms);
-
+        if let Some(RejectionInfo { refusal: HelloRejection::Banned { .. }, retry_ms, .. }) = &view.refused {
             // A banned follower waits for its next attempt. It has lost contact only if that attempt fails.
             has_contact |= view.failed.is_none();
             let wait = Duration::from_millis(retry_ms.saturating_sub(system_time_ms()));
@@ -256,7 +251,6 @@ pub async fn run(
         let changes = reported.update(next, &view, clock.tick(&view, now), subject);
         changes.into_iter().for_each(|change| sink.send(change.linked_to(view.super_url())));
         let next_round = (reported.outages.is_waiting() && !view.is_attached()).then(|| clock.next());
-        last_status = view.status;
 
         sink.store().await;
         file.store(&reported).await;

@@ -10,8 +10,6 @@ use api::view::{Check, HealthView, MaintenanceWindow, MemberChecks, ServiceView,
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
-use kernel::Standing;
-use kernel::members::HelloRejection;
 use net::cluster_time::system_time_ms;
 use records::RecordsPart;
 use records::metrics::add_records_behind;
@@ -95,6 +93,8 @@ impl Part for FollowerPart {
 fn follower_status(part: &FollowerPart, common: Status) -> Status {
     let follower = part.view.borrow();
     let last_status = follower.status.as_ref();
+    let current_status = follower.current_status();
+    let standing = follower.standing();
     let common = part.records.complete_status(common);
     let now_ms = common.time_ms.unwrap_or_else(system_time_ms);
     let window = last_status.and_then(|last| last.maintenance).filter(|window| window.end_ms > now_ms);
@@ -104,16 +104,16 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         outage.duration_ms = now_ms.saturating_sub(outage.from_ms);
     }
 
-    let mut status = OwnStatus {
+    let status = OwnStatus {
         state: follower.state(),
         outages,
-        standing: last_status.map(|last| last.status.standing.name()).map(Into::into),
-        reason: last_status.and_then(|last| view::non_empty(&last.status.reason)),
+        standing: standing.map(|own| own.standing.name().into()),
+        reason: standing.and_then(|own| view::non_empty(own.reason)),
         earned: last_status.map(|last| last.status.earned.0),
         wallet: last_status.map(|last| last.status.wallet.0),
-        warning: last_status.and_then(|last| last.warning.as_ref().map(|warning| warning.text.clone())),
-        earliest_return: last_status.and_then(|last| last.until_ms),
-        presence: last_status.and_then(|last| last.status.presence.name()).map(Into::into),
+        warning: current_status.and_then(|last| last.warning.as_ref().map(|warning| warning.text.clone())),
+        earliest_return: standing.and_then(|own| own.until_ms),
+        presence: current_status.and_then(|last| last.status.presence.name()).map(Into::into),
         rules: follower.policies.as_ref().map(KnownPolicies::view),
         connected_to: connected_supers(&follower),
         refused: follower.refused.as_ref().map(|refused| refusal_problem(refused).view(None)),
@@ -127,24 +127,6 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         last_incident: follower.last_incident.clone(),
         maintenance: window.map(|window| MaintenanceWindow::at(window, now_ms)),
     };
-
-    // Until the first settlement after a return, the last status is from before the incident.
-    if let Some((last, incident)) = last_status.zip(follower.last_incident.as_ref())
-        && incident.ended_ms.is_none()
-        && last.status.round.0 < incident.round.saturating_add(incident.by_operator.into())
-    {
-        (status.standing, status.reason, status.warning, status.earliest_return) = (None, None, None, None);
-    }
-
-    // A banned node receives no status, so the rejection is newer than the last status.
-    if let Some(HelloRejection::Banned { until_ms, reason, .. }) =
-        follower.refused.as_ref().map(|refused| &refused.refusal)
-    {
-        status.standing = Some(Standing::Banned.name().into());
-        status.reason = view::non_empty(reason);
-        status.earliest_return = Some(*until_ms);
-        status.presence = None;
-    }
 
     Status {
         cluster: follower.cluster.as_ref().map(ToString::to_string),

@@ -34,7 +34,7 @@ use futures_util::future::try_join_all;
 use kernel::base::random::Random;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
-use kernel::{ClusterId, NodeId, ProtocolVersion};
+use kernel::{ClusterId, NodeId, ProtocolVersion, RoundId};
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
 use net::network_faults::NetworkFaults;
@@ -55,6 +55,7 @@ mod discovery;
 mod goodbye;
 mod link;
 pub mod messages;
+mod standing;
 mod startup;
 mod super_selector;
 mod super_stream;
@@ -121,10 +122,12 @@ pub struct FollowerView {
     pub leader: Option<NodeId>,
     /// The known supers, in the order in which they are dialled.
     pub supers: Vec<KnownSuper>,
-    /// The last report about this node's standing.
+    /// The last report about this node. Its standing may be outdated.
     pub status: Option<FollowerStatus>,
     /// Whether the node has been without a super since `status` arrived.
     pub is_status_old: bool,
+    /// The round of the last status before a super refused this node as banned, expelled or replaced.
+    pub outdated_round: Option<RoundId>,
     /// Version of the set of validators, as of the last welcome; 0 = there is none.
     pub set_version: u64,
     /// Whether the cluster has ever had validators, also before a restore, as of the last welcome.

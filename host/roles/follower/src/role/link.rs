@@ -351,7 +351,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
         return Err(FollowerError::Refused { code, what: explanation.what, cure: explanation.remedy });
     }
 
-    // A node that is attached elsewhere is still pinged, so an overloaded super is not worth a warning.
+    // A node that is attached elsewhere is still pinged, so one busy super is not worth a warning.
     if shared.view.borrow().is_attached() && matches!(refusal, HelloRejection::Busy { .. }) {
         tracing::debug!(code, why = explanation.what, retry_in_s = whole_seconds(wait), "refused");
         return Ok(());
@@ -372,10 +372,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
     }
 
     let retry_ms = shared.time_ms().saturating_add(millis(wait));
-    shared.view.send_modify(|view| {
-        view.refused = Some(RejectionInfo { refusal: refusal.clone(), explanation, retry_ms });
-        view.failed = None;
-    });
+    shared.view.send_modify(|view| view.set_refused(RejectionInfo { refusal: refusal.clone(), explanation, retry_ms }));
     Ok(())
 }
 

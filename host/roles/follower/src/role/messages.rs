@@ -58,9 +58,14 @@ pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
             "another node is connected from this address and port".into(),
             "give each node behind one address its own follower.connect_port".into(),
         ),
-        HelloRejection::Busy { .. } => {
-            ("the super is overloaded or full".into(), "wait: the node retries automatically".into())
-        }
+        // Supers of every release send this one refusal for all of these causes.
+        HelloRejection::Busy { .. } => (
+            "the super cannot accept this node now: the supers have no leader, or this super is catching up or has no \
+             free capacity"
+                .into(),
+            "wait: the node retries automatically; if this lasts, ask the operator to run `pingward status` on a super"
+                .into(),
+        ),
         HelloRejection::Full { what, .. } => (
             format!("the cluster is at capacity: {what}"),
             "ask the operator to raise guardrails.members or the limits beside it; the node retries \
@@ -195,8 +200,15 @@ mod tests {
             HelloRejection::SlowDown { retry_ms: 1 },
             HelloRejection::WrongRole,
             HelloRejection::SameKey { from: "10.0.0.1:7".into() },
+            HelloRejection::Retired,
+            HelloRejection::NotAdmitted(AdmissionError::NotInvited),
+            HelloRejection::NotAdmitted(AdmissionError::UnknownInvitation),
+            HelloRejection::NotAdmitted(AdmissionError::UsedInvitation),
+            HelloRejection::NotAdmitted(AdmissionError::Expelled),
+            HelloRejection::NotAdmitted(AdmissionError::Replaced(NodeId([1; 32]))),
             HelloRejection::Malformed { what: "the name".into() },
         ];
+        assert_eq!(all.each_ref().map(HelloRejection::code), HelloRejection::CODES);
         for why in all {
             let explanation = explain_rejection(&why);
             assert!(!explanation.what.is_empty() && !explanation.remedy.is_empty(), "{}", why.code());
@@ -207,6 +219,12 @@ mod tests {
             explain_rejection(&banned).what,
             "banned through round 7, about until 1970-01-01 00:00:01Z: missed 4 in a row"
         );
+    }
+
+    #[test]
+    fn a_busy_super_may_lack_a_leader() {
+        let what = explain_rejection(&HelloRejection::Busy { retry_ms: 1 }).what;
+        assert!(what.contains("no leader") && !what.contains("overloaded"), "{what}");
     }
 
     #[test]

@@ -96,12 +96,25 @@ fn counted_values_are_in_the_text() {
 }
 
 #[test]
-fn counters_of_rare_events_begin_at_zero() {
+fn counters_with_labels_begin_at_zero() {
     let mut series = series();
     SuperMetrics::new().add_counts(&mut series);
+    FollowerMetrics::default().add_to(&mut series, &FollowerView::default(), Instant::now());
     assert_lines(
         &series,
         &[
+            "pingward_checks_total{outcome=\"failed\",reason=\"timeout\"} 0",
+            "pingward_checks_total{outcome=\"passed\",reason=\"component\"} 0",
+            "pingward_claims_total{outcome=\"paid\"} 0",
+            "pingward_claims_total{outcome=\"overclaim\"} 0",
+            "pingward_decisions_limited_total{kind=\"held\"} 0",
+            "pingward_follower_refusals_total{code=\"banned\"} 0",
+            "pingward_pongs_total{outcome=\"out_of_turn\"} 0",
+            "pingward_refusals_total{code=\"expelled\"} 0",
+            "pingward_shadow_differences_total{slot=\"ban\",kind=\"placed\"} 0",
+            "pingward_shadow_faults_total{slot=\"reward\"} 0",
+            "pingward_policy_calls_total{slot=\"reward\"} 0",
+            "pingward_policy_seconds_count{slot=\"ban\"} 0",
             "pingward_policy_faults_total{slot=\"ban\",kind=\"trap\"} 0",
             "pingward_standing_changes_total{to=\"banned\"} 0",
             "pingward_suspect_rounds_total{cause=\"many_missing\"} 0",
