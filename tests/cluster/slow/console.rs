@@ -94,10 +94,16 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
         (&follower, "records", "td", "signed"),
         (&follower, "settings", "h1", "Not found"),
         (&validator, "", "td", "in the certificate"),
+        (&validator, "", ".stat", "Signatures needed"),
+        (&validator, "", ".notice", "does not show whether the other validators are up"),
     ] {
         tab.see_without_overflow(api, screen, selector, text);
     }
     tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
+
+    let quote = "import('./console/parts/node-state.js').then(({ standingReason }) => ['up', 'down']
+        .map(state => standingReason({ state, standing: 'probation', reason: 'the ban is over' })))";
+    assert_eq!(tab.0.evaluate(quote).unwrap(), json!(["the ban is over", false]), "it explains no failure");
     tab.assert_no_problems(&[]);
 }
 

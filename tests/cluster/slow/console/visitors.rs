@@ -28,6 +28,7 @@ fn console_shows_a_list_to_visitors() {
     a_band_covers_only_the_rounds_of_its_standing(&mut tab);
     a_nodes_page_is_short(&mut tab);
     nodes_are_filtered(&mut tab, &site.api);
+    a_short_label_is_not_cut(&mut tab, &site.api);
     a_good_node_is_found_on_a_phone(&mut tab, &site.api);
     outages_are_filtered(&mut tab, &site.api);
     a_cause_has_the_time_of_the_browser(&mut tab);
@@ -146,6 +147,15 @@ fn nodes_are_filtered(tab: &mut Tab, api: &str) {
     tab.choose("[aria-label='Filter by label']", "country");
     tab.choose("[aria-label='Filter by country']", "CH");
     see_only(tab, "basel");
+}
+
+fn a_short_label_is_not_cut(tab: &mut Tab, api: &str) {
+    tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
+    tab.open(api, "nodes");
+    tab.wait_for(
+        "[...document.querySelectorAll('[role=cell][data-column=labels]')].some(cell =>
+            cell.textContent === 'country=DE' && cell.clientWidth > 0 && cell.scrollWidth <= cell.clientWidth)",
+    );
 }
 
 fn a_good_node_is_found_on_a_phone(tab: &mut Tab, api: &str) {

@@ -12,8 +12,12 @@ export const causeOf = ({ cause, reason }, needsCure) =>
 /** `subject` is the node's name. */
 export const stateTitle = (subject, { state, state_cause: cause }) => (cause ? `${subject} ${withLocalTimes(cause)}` : `${subject}: ${stateWord(state)}`);
 
-/** The reason for a standing, unless the cause of the state has it already. */
-export const standingReason = (node) => node.standing !== "good" && !hasLeft(node) && !node.state_cause?.includes(node.reason) && node.reason;
+/** The reason for a standing, unless the cause of the state has it already. The reason for a probation explains no failure. */
+export function standingReason(node) {
+  const failsOnProbation = node.standing === "probation" && node.state && node.state !== "up";
+  const isNeeded = node.standing !== "good" && !failsOnProbation && !hasLeft(node) && !node.state_cause?.includes(node.reason);
+  return isNeeded && node.reason;
+}
 
 /** `notes` are further phrases, of which empty ones are left out. */
 export function StateStat({ node: { state, state_since_ms: sinceMs }, notes }) {

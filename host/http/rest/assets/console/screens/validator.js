@@ -15,7 +15,8 @@ function Membership({ status, set }) {
     return html`<${Notice} tone="bad" title="This validator is not connected to a super" quote=${status.refused}
       hint=${"Check the network, and `cluster.supers` in its config."} />`;
   }
-  return set && html`<${Notice} tone="good" title="This validator is in the set and connected" />`;
+  return set && html`<${Notice} tone="good" title="This validator is in the set and connected"
+    hint=${"This page does not show whether the other validators are up. `pingward validators list` on a super does."} />`;
 }
 
 export default function Validator({ status }) {
@@ -36,8 +37,8 @@ export default function Validator({ status }) {
     <${Membership} status=${status} set=${validators?.set} />
     ${storageNotice(status)}
     <div class="stats">
-      <${Stat} label="Quorum" value="${number(validators?.quorum)} of ${number(validators?.set.length)}"
-        note="set version ${number(validators?.version)}" />
+      <${Stat} label="Signatures needed" value=${number(validators?.quorum)}
+        note="set of ${number(validators?.set.length)}, version ${number(validators?.version)}" />
       <${Stat} label="Supers connected" value=${status.connected_to.length} />
       <${Stat} label="Latest sequence" value=${number(status.last_sequence)} />
       ${storedStat(status)}
