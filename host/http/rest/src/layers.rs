@@ -178,7 +178,7 @@ async fn prepare_body(app: &App, response: Response, wants_gzip: bool) -> Result
     let mut bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| Problem::of(Code::Internal))?;
 
     let unread = || {
-        Problem::new(Code::Busy, "clients have not yet read earlier responses, and this address has its share")
+        Problem::new(Code::Busy, "clients have not yet read earlier responses")
             .hint("read those responses or close their connections")
     };
     let is_large = bytes.len() > SMALL_BYTES;

@@ -92,16 +92,20 @@ pub(crate) async fn serve<F: Future<Output = Result<Response, Problem>>>(
     let share = requester.take(&app.capacity.requests, 1).ok_or_else(over_share)?;
     let is_read = request.method().is_safe();
     let responding = requester.must_end.run_until_cancelled(requester.clone().scope(respond(request)));
-    let displaced = || if is_read { over_share() } else { Problem::of(Code::OutcomeUnknown) };
+    let displaced = || if is_read { over_share() } else { interrupted_change() };
     let response = responding.await.ok_or_else(displaced)??;
 
     let must_end = Box::pin(requester.must_end.clone().cancelled_owned());
     Ok(response.map(|body| Body::new(ServedBody { body, requester, must_end, share: Arc::new(share) })))
 }
 
+fn interrupted_change() -> Problem {
+    Problem::new(Code::OutcomeUnknown, "this node ended the request to make room for others; it may have been applied")
+}
+
 fn over_share() -> Problem {
-    Problem::new(Code::Busy, "this node is processing its maximum number of requests, and this address has its share")
-        .hint("send fewer requests at once; if this is the address of a proxy, add it to rest.trusted_proxies")
+    Problem::new(Code::Busy, "this node is processing its maximum number of requests")
+        .hint("retry with fewer requests at once; if this is the address of a proxy, add it to rest.trusted_proxies")
 }
 
 /// Keeps `share` as long as these bytes. A server drops a body when it has taken the bytes, long before a slow client

@@ -277,14 +277,16 @@ pub async fn accept<F>(
             drop(permit);
         })
     };
-    accept_all(listener, stop, admit, move || gate.count_overloaded("descriptors")).await;
+    accept_all(listener, stop, admit, |_| false, move || gate.count_overloaded("descriptors")).await;
 }
 
 /// The loop of both kinds of listener. `admit` returns the task of a connection, or `None` to close the connection.
+/// After a connection from an address that `is_crowded`, the open connections get their turn before the next one.
 async fn accept_all<F>(
     listener: TcpListener,
     stop: CancellationToken,
     admit: impl Fn(TcpStream, SocketAddr) -> Option<F>,
+    is_crowded: impl Fn(IpAddr) -> bool,
     report_exhausted: impl Fn(),
 ) where
     F: Future<Output = ()> + Send + 'static,
@@ -301,6 +303,9 @@ async fn accept_all<F>(
                     let _best_effort = socket.set_nodelay(true);
                     if let Some(serving) = admit(socket, from) {
                         connections.spawn(serving);
+                    }
+                    if is_crowded(from.ip()) {
+                        tokio::task::yield_now().await;
                     }
                 }
                 Err(error) if is_exhausted(&error) => {

@@ -7,7 +7,7 @@ use std::io;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// Most worker threads. They are at most half of the cores, which leaves the others to the pings.
+/// Most worker threads.
 const MAX_WORKERS: usize = 4;
 
 /// A runtime beside the main one. Dropping it cancels its tasks.
@@ -19,11 +19,12 @@ pub struct SeparateRuntime {
 }
 
 impl SeparateRuntime {
-    /// Starts threads with this name. Without `stack_bytes`, their stacks have the default size.
-    pub fn start(name: &str, stack_bytes: Option<usize>) -> io::Result<Self> {
+    /// Starts threads with this name, one for every `cores_per_thread` cores. Without `stack_bytes`, their stacks have
+    /// the default size.
+    pub fn start(name: &str, cores_per_thread: usize, stack_bytes: Option<usize>) -> io::Result<Self> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let mut builder = Builder::new_multi_thread();
-        builder.worker_threads((cores / 2).clamp(1, MAX_WORKERS)).thread_name(name).enable_all();
+        builder.worker_threads((cores / cores_per_thread).clamp(1, MAX_WORKERS)).thread_name(name).enable_all();
         if let Some(bytes) = stack_bytes {
             builder.thread_stack_size(bytes);
         }

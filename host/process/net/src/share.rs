@@ -252,16 +252,21 @@ impl Pool {
 
         // A client with a single request has only found the resource full.
         let has_several = |account: &Account| account.holdings.len() + account.queue.len() > 1;
-        let may_be_proxy = !client.uses_reserve && self.accounts.get(&client).is_some_and(has_several);
-        let Some(address) = client.network.filter(|_| may_be_proxy) else { return };
-        if self.reported.len() < REPORTED_CLIENTS && self.reported.insert(client) {
-            tracing::warn!(
-                client = %address,
-                limit = self.name,
-                capacity = self.capacity,
-                "a client has reached its share of a limit; if this address is a proxy, add it to rest.trusted_proxies"
-            );
+        let Some(address) = client.network.filter(|_| self.accounts.get(&client).is_some_and(has_several)) else {
+            return;
+        };
+        if self.reported.len() >= REPORTED_CLIENTS || !self.reported.insert(client) {
+            return;
         }
+
+        let advice = "if this address is a proxy, add it to rest.trusted_proxies, and let it send X-Forwarded-For";
+        tracing::warn!(
+            client = %address,
+            limit = self.name,
+            capacity = self.capacity,
+            hint = (!client.uses_reserve).then_some(advice),
+            "a client has reached its share of a limit"
+        );
     }
 }
 

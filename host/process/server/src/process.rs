@@ -38,7 +38,8 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
     let mut hang_up = signal(SignalKind::hangup())?;
     let mut config_watch = options.watches_config.then(|| ConfigWatch::new(&config));
 
-    let requests = SeparateRuntime::start("requests", None).context("cannot start the threads of the REST API")?;
+    // Commands need every core. Slow reads have limits of their own, which leave time for the pings.
+    let requests = SeparateRuntime::start("requests", 1, None).context("cannot start the threads of the REST API")?;
     let options = Options { request_runtime: Some(requests.handle().clone()), ..options };
 
     let running = watch::Sender::new(None);

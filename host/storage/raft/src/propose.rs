@@ -19,6 +19,7 @@ use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableRea
 use openraft::raft::WriteOption;
 use parking_lot::Mutex;
 use store::{EncodedCommand, Exclusion};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use wire::raft::{COMMAND_BYTES, FORWARD_BYTES, FORWARD_COMMANDS};
@@ -47,12 +48,19 @@ enum Attempt<T> {
     NotLeader(Option<u64>),
 }
 
+/// Which proposals share a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct BatchKey {
+    leader: u64,
+    /// Whether they come from another runtime, such as that of the API. The group's own never wait for those threads.
+    is_foreign: bool,
+}
+
 /// Proposals and reads that wait to be made together. A call to openraft or to the leader costs much more than a
 /// command.
 #[derive(Default)]
 pub(crate) struct Waiting {
-    /// By the id of the replica that gets them.
-    proposals: Mutex<BTreeMap<u64, Vec<WaitingProposal>>>,
+    proposals: Mutex<BTreeMap<BatchKey, Vec<WaitingProposal>>>,
     reads: Mutex<Vec<oneshot::Sender<Result<LogIndex, GroupError>>>>,
     /// Held during a read, so that more callers share the next one.
     read_lock: tokio::sync::Mutex<()>,
@@ -153,15 +161,16 @@ impl Inner {
             _ => return inner.send_commands(core, leader, &commands, deadline).await,
         };
 
+        let key = BatchKey { leader, is_foreign: Handle::current().id() != inner.runtime.id() };
         let (result, attempt) = oneshot::channel();
         let is_first = {
             let mut proposals = inner.waiting.proposals.lock();
-            let waiting = proposals.entry(leader).or_default();
+            let waiting = proposals.entry(key).or_default();
             waiting.push(WaitingProposal { command, result });
             waiting.len() == 1
         };
         if is_first {
-            inner.spawn(Box::pin(Self::send_waiting(Arc::clone(inner), leader)));
+            Self::start_batch(Arc::clone(inner), key);
         }
 
         match timeout_at(deadline, attempt).await {
@@ -170,7 +179,24 @@ impl Inner {
         }
     }
 
-    async fn send_waiting(inner: Arc<Self>, leader: u64) {
+    fn start_batch(inner: Arc<Self>, key: BatchKey) {
+        let sending = Box::pin(Self::send_waiting(Arc::clone(&inner), key));
+        if !key.is_foreign {
+            inner.spawn(sending);
+            return;
+        }
+
+        // The tasks that are ready in the caller's runtime add their commands first. Otherwise batches would be small,
+        // and each costs a flush on every super.
+        crate::runtime::spawn(Box::pin(async move {
+            tokio::task::yield_now().await;
+            inner.spawn(sending);
+        }));
+    }
+
+    async fn send_waiting(inner: Arc<Self>, key: BatchKey) {
+        let leader = key.leader;
+
         // A forwarded command waits for no other call, because that one may go to a leader that has failed.
         let is_local = inner.core.get().is_some_and(|core| core.id == leader);
         let _lock =
@@ -178,7 +204,7 @@ impl Inner {
 
         // Tasks that are ready to run add their commands first.
         tokio::task::yield_now().await;
-        let waiting = inner.waiting.proposals.lock().remove(&leader).unwrap_or_default();
+        let waiting = inner.waiting.proposals.lock().remove(&key).unwrap_or_default();
         let (commands, mut results): (Vec<_>, Vec<_>) =
             waiting.into_iter().map(|one| (one.command, one.result)).unzip();
 

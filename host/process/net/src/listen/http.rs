@@ -159,7 +159,9 @@ pub fn serve_https(
             drop(share);
         })
     };
-    Box::pin(accept_all(listener, stop, admit, move || gate.count_exhausted()))
+    let shared_gate = Arc::clone(&gate);
+    let is_crowded = move |from| shared_gate.is_crowded_proxy(from);
+    Box::pin(accept_all(listener, stop, admit, is_crowded, move || gate.count_exhausted()))
 }
 
 /// Serves one connection. Its first bytes tell the version of HTTP.

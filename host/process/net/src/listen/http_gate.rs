@@ -81,6 +81,12 @@ impl HttpGate {
         share
     }
 
+    /// Whether this is a trusted proxy, and connections are scarce. A proxy opens one for each request of a flood. If
+    /// they were accepted faster than refused, none would be left for the proxy's other clients.
+    pub(super) fn is_crowded_proxy(&self, from: IpAddr) -> bool {
+        self.proxies.contains(from) && self.connections.used() > self.limits.connections / 2
+    }
+
     /// Waits until a client may begin its TLS handshake; `None` if its turn does not come in time.
     pub(super) async fn wait_for_handshake(&self, from: IpAddr) -> Option<Share> {
         self.handshakes.wait(self.client(from), self.limits.handshake_timeout).await

@@ -97,7 +97,8 @@ impl Engine {
         if let Some(runtime) = &*runtime {
             return Ok(runtime.handle().clone());
         }
-        Ok(runtime.insert(SeparateRuntime::start("checks", Some(STACK_BYTES))?).handle().clone())
+        // Half of the cores stay free for the pings.
+        Ok(runtime.insert(SeparateRuntime::start("checks", 2, Some(STACK_BYTES))?).handle().clone())
     }
 }
 
