@@ -303,8 +303,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The cluster closes no payout, because it was restored, or a validator has checked rounds that it lacks."
-          description: "`pingward cluster confirm-restore` lists what may be lost."
+          summary: "The cluster closes no payout, because it was restored or has lost history."
+          description: "`pingward cluster confirm-restore --dry-run` says what to do. Lost history needs `pingward cluster restore --replace` first."
       - alert: PingwardOtherCluster
         expr: |-
           max without (code) (pingward_alerts{code="other_cluster"}) > 0
