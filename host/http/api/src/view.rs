@@ -128,7 +128,8 @@ pub use reliability::{
     ReliabilityView, UptimeShare, UptimeView,
 };
 pub use restore::{
-    ChangeAfterBackup, ChangesAfterBackup, LOST_HISTORY_HINT, MissingRoundsView, RestoreStatus, RestoreView,
+    ChangeAfterBackup, ChangesAfterBackup, LOST_HISTORY_COMMAND, LOST_HISTORY_HINT, MissingRoundsView, RestoreStatus,
+    RestoreView,
 };
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;

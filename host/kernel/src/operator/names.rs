@@ -50,7 +50,7 @@ pub struct NamedOperator {
     /// SHA-256 of the token.
     #[n(2)]
     pub digest: Digest,
-    /// When it was added or last renewed, ms since 1970.
+    /// When its validity began, or was last prolonged, ms since 1970.
     #[n(3)]
     pub added_ms: u64,
     /// The end of the token's validity, ms since 1970; `None` = never.
@@ -187,10 +187,13 @@ impl State {
             });
         }
 
+        // Otherwise a renewal before that of the creator would shorten the validity of all later ones.
+        let added_ms = if expires_ms.is_some() && expires_ms == old.expires_ms { old.added_ms } else { now_ms };
+
         let role = old.role.name();
         decision.log_change(ChangeSubject::OperatorAdded(old.name.clone()), role.into(), role.into(), fx);
         if let Some(row) = self.meta.operators.iter_mut().flatten().find(|row| row.name == old.name) {
-            *row = NamedOperator { digest, added_ms: now_ms, expires_ms, ..old };
+            *row = NamedOperator { digest, added_ms, expires_ms, ..old };
         }
         Ok(Reply::Changed { count: 1 })
     }

@@ -22,8 +22,8 @@ use crate::members::{Absence, QueueState};
 use crate::records::validators::Validators;
 use crate::round::{Presence, SeatRow};
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Feature, Genesis, LogIndex, MemberNumber, Rejection,
-    Reply, Restore, RoundId, RowWrite, Seat, State, Super,
+    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Feature, FeatureLevel, Genesis, LogIndex, MemberNumber,
+    Rejection, Reply, Restore, RoundId, RowWrite, Seat, State, Super,
 };
 
 mod balances;
@@ -109,7 +109,7 @@ impl State {
         }
 
         let backup_ms = self.meta.stamp_ms;
-        let was_unconfirmed = self.holds_payouts();
+        let open_losses = self.open_losses(restore.level);
         let now_ms = self.resume_time(restore.now_ms, fx);
         let record_facts = self.record_facts();
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
@@ -157,8 +157,8 @@ impl State {
         // An approval may have been used after the backup was made.
         self.meta.change_requests = None;
         self.drop_attachments(fx);
-        if was_unconfirmed {
-            self.report_differences(Vec::from([Difference::lost(Subject::Restores, &from, "")]), fx);
+        if !open_losses.is_empty() {
+            self.report_differences(open_losses, fx);
         }
 
         // A permit may have been used, and any token revoked, after the backup was made.
@@ -194,6 +194,18 @@ impl State {
         Ok(Reply::Done)
     }
 
+    /// What holds the payouts of this state. A restore at that level ends the hold, so its report must name the cause.
+    fn open_losses(&self, level: FeatureLevel) -> Vec<Difference> {
+        let unconfirmed = || Difference::lost(Subject::Restores, &self.meta.cluster, "");
+        if !level.has(Feature::LostHistory) {
+            return Vec::from_iter(self.holds_payouts().then(unconfirmed));
+        }
+
+        let mut losses = self.history_losses();
+        losses.extend(self.unconfirmed_restore().map(|_| unconfirmed()));
+        losses
+    }
+
     /// The restoring super has pinged no member and compiled no policy yet.
     fn forget_pings_and_readiness(&mut self, fx: &mut Effects) {
         for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
@@ -227,9 +239,7 @@ mod tests {
     use crate::records::past::EarlierSets;
     use crate::records::validators::Validator;
     use crate::scripts::world::{SimulatedRound, World, node};
-    use crate::{
-        Command, FeatureLevel, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super,
-    };
+    use crate::{Command, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super};
 
     fn restore_at(founder: &str, genesis: u8, level: FeatureLevel) -> Command {
         let founder = Super { node: node(founder), name: founder.to_lowercase(), address: "b:1".into() };

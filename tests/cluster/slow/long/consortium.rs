@@ -163,6 +163,9 @@ fn run_only_approved_policies(lab: &mut Lab) {
 }
 
 fn attribute_changes_and_audit(lab: &mut Lab) {
+    lab.run("cp alice.token old.token; pingward operators add alice --role admin $alice >alice.new && mv alice.new alice.token");
+    lab.refused(&format!("pingward operators list --api {} --token-file old.token", lab.url("super-1")), "bad_token");
+
     lab.run("pingward operators add dave --role operator $alice >dave.token");
     let as_dave = |lab: &Lab, at: &str| format!("--api {} --token-file dave.token", lab.url(at));
     lab.run(&format!("pingward nodes set library --class 3 --reason 'a faster line' {}", as_dave(lab, "super-3")));

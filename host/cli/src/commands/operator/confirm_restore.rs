@@ -22,6 +22,10 @@ const WITHOUT_FILES: [&str; 6] = [
     "  points, new nodes, bans, classes, approved endpoints and maintenance",
 ];
 
+/// The files of an old disk end when it was stopped, so their time does not show this loss.
+const HISTORY_WARNING: &str = "the validators under `history` have seen rounds or records that these files lack. A payout \
+    among them would be paid again, so compare `pingward payout list` with your exports, or restore a backup that has it";
+
 /// List what a restore has lost, and let the cluster close payouts again
 ///
 /// First repeat the lost changes that still matter. A payout that is lost would be paid a second time.
@@ -143,6 +147,9 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
         None => lines.extend(WITHOUT_FILES.map(String::from)),
     }
 
+    if report.lost.iter().any(|kind| kind.kind == Subject::History.name()) {
+        lines.push(HISTORY_WARNING.into());
+    }
     if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {
         lines.push("the listed validators sign again; to object to one, run `pingward validators remove NODE`".into());
     }

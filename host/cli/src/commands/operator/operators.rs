@@ -5,7 +5,7 @@ use api::request::{AddOperator, Reason};
 use api::view::{self, Changed, OperatorView, WhoAmI};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use commands::client::{ApiClient, decode};
+use commands::client::{ApiClient, decode, is_outcome_unknown};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
@@ -113,10 +113,11 @@ async fn is_own_name(api: &ApiClient, name: &str) -> Result<bool, Failure> {
 /// Adds advice that locks nobody out. If the renewal may have been applied, this prints the new token.
 fn renewal_failure(failure: Failure, token: &str, connection: &ConnectionOptions) -> Result<Failure, Failure> {
     // After a lost answer, the repeated request still has the old token.
-    let may_be_applied = !failure.is_refusal() || failure.has_code(Code::BadToken);
+    let may_be_applied = is_outcome_unknown(&failure) || failure.has_code(Code::BadToken);
     let hint = if may_be_applied {
         connection.output.print(&json!({ "token": token }), |_| format!("{token}\n"))?;
-        "the renewal may have been applied, so the new token was printed; `pingward operators whoami` shows which one works"
+        "the renewal may have been applied, so the new token was printed. Keep both tokens, and do not repeat the command \
+         before `pingward operators whoami --token-file FILE` has shown which one works"
     } else if failure.has_code(Code::OperatorExists) {
         "a renewal keeps the role, and needs all supers upgraded. Otherwise, revoke and add the name on a super's machine, \
          with --config"

@@ -12,9 +12,12 @@ use utoipa::ToSchema;
 use super::non_empty;
 
 /// The only cure for lost history. Each message about that names it.
-pub const LOST_HISTORY_HINT: &str = "stop all supers, and run `pingward cluster restore --replace --keep-supers` on the \
-    last leader; if a backup is newer than the old data, add its file and --no-previous. Start that super, and any other \
-    after `pingward cluster rejoin`. Act on the restore's report, then run `pingward cluster confirm-restore`";
+pub const LOST_HISTORY_HINT: &str = "stop all supers, and put back their newer data folders if you have them. Run \
+    `pingward cluster restore --replace --keep-supers` on the last leader. If only a backup has the lost history, add its \
+    file and --no-previous; a backup from after the old disk's start lacks it. Start that super, and any other after \
+    `pingward cluster rejoin`. Act on the restore's report, then run `pingward cluster confirm-restore`";
+/// The main step of [`LOST_HISTORY_HINT`], for messages that must be short.
+pub const LOST_HISTORY_COMMAND: &str = "pingward cluster restore --replace --keep-supers";
 
 /// The report of the last restore from a backup. Both reports are null if the cluster was never restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -108,7 +111,7 @@ pub struct ChangesAfterBackup {
     /// About points: `payouts`, `returns`, `points`, `compensations`, `claims`, `deductions` or `wallets`. About members:
     /// `joins`, `removals`, `retirements`, `admissions`, `expulsions`, `key_replacements`, `owners_and_addresses`,
     /// `maintenance`, `endpoints`, `lists`, `labels`, `classes`, `bans` or `objections`. About the cluster: `approvers`, `requests`, `settings`,
-    /// `policies`, `supers`, `validators`, `signers`, `operators`, `tokens`, `records`, `unconfirmed_restores` or `conflicts`.
+    /// `policies`, `supers`, `validators`, `signers`, `operators`, `tokens`, `records`, `history`, `unconfirmed_restores` or `conflicts`.
     pub kind: Cow<'static, str>,
     /// Number of changes.
     pub count: u32,

@@ -141,6 +141,10 @@ fn a_renewed_token_still_ends_with_its_creator() {
 
     decide(&mut world, "child", add_admin("child", "new", None)).reply.unwrap();
     assert_eq!(named(&world, "child").expires_ms, named(&world, "admin").expires_ms);
+
+    decide(&mut world, "admin", add_admin("admin", "renewed", None)).reply.unwrap();
+    let child = named(&world, "child");
+    assert!(child.expires_ms.unwrap() - child.added_ms > 30_000, "the early renewal has shortened the validity");
     assert_eq!(world.operate("", Operation::RevokeOperator("admin".into())).reply, Ok(Reply::Changed { count: 2 }));
 }
 

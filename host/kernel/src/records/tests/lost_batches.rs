@@ -4,6 +4,7 @@ use super::*;
 use crate::base::envelope::TIME_TYPE;
 use crate::records::times::{SignedTime, SignedTimes};
 use crate::supers::restore::hold::ValidatorAhead;
+use crate::supers::restore::report::Subject;
 
 /// The certificate of the second batch of a history that continues this one.
 fn later_certificate(old: &World) -> Certificate {
@@ -52,8 +53,19 @@ fn the_certificate_of_a_lost_batch_stops_records_until_a_restore() {
     let files = old.clone();
     old.restore_backup(21, Some(&files));
     old.start_restored();
+    let lost = old.state.restore_differences().filter(|it| matches!(it.subject, Subject::History | Subject::Restores));
+    assert_eq!(Vec::from_iter(lost.map(|it| (it.subject, it.node()))), [(Subject::History, Some(id(&key(1))))]);
     assert!(!report(&mut old, Some(certificate)));
     assert_eq!(order_bodies(&mut old, &["new"]), [ordered_at(1, 1)]);
+}
+
+#[test]
+fn a_super_waits_for_a_quorum_of_the_validators_that_may_have_signed() {
+    let mut old = old_state();
+    for (connected, to_hear) in [(0, 0), (2, 2), (4, 3)] {
+        old.state.validators.set.iter_mut().enumerate().for_each(|(at, row)| row.has_connected = at < connected);
+        assert_eq!(old.state.validators_to_hear(), to_hear);
+    }
 }
 
 #[test]

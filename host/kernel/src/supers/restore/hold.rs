@@ -8,11 +8,13 @@
 //! stop too if it has the certificate of a batch that the cluster lacks.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::report::{Difference, Subject};
 use crate::operator::operate::Decision;
 use crate::points::payout::PayoutError;
 use crate::records::certificate::Certificate;
@@ -96,6 +98,12 @@ impl State {
     /// Whether a certificate has proved that the cluster would give sealed numbers to other records.
     pub fn has_lost_records(&self) -> bool {
         self.missing_rounds().any(|missing| missing.sealed_batch.is_some())
+    }
+
+    /// The validators that have reported lost history, for the report of the restore that ends the hold.
+    pub(super) fn history_losses(&self) -> Vec<Difference> {
+        let validators: BTreeSet<NodeId> = self.missing_rounds().map(|missing| missing.validator).collect();
+        validators.iter().map(|validator| Difference::lost(Subject::History, validator, "")).collect()
     }
 
     pub(crate) fn check_record_numbers(&self) -> Result<(), Rejection> {

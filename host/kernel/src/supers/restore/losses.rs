@@ -83,6 +83,8 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         it.lose(subject, &payout.name, payout.paid.describe());
     }
 
+    let is_new = |loss: &Difference| now.restore_differences().all(|known| known != loss);
+    it.lost.extend(later.history_losses().into_iter().filter(is_new));
     it.carry_over_unconfirmed();
     it.lost.sort_by_key(|difference| difference.subject);
     it.lost

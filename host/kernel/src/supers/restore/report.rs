@@ -104,6 +104,9 @@ crate::named_enum! {
         Tokens = "tokens",
         #[n(28)]
         Records = "records",
+        /// What a validator has seen of a history that the restored files [lack](super::hold).
+        #[n(33)]
+        History = "history",
         /// Earlier restores that nobody confirmed.
         #[n(12)]
         Restores = "unconfirmed_restores",

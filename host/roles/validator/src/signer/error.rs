@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use api::header::BadRecord;
+use api::view::LOST_HISTORY_COMMAND;
 use config::AddressError;
 use kernel::Digest;
 use net::call::CallError;
@@ -25,9 +26,7 @@ pub enum Abstention {
     UnknownCode,
     #[error("the batch is already sealed")]
     AlreadySealed,
-    #[error(
-        "other records have these numbers; the supers have lost history, and need `pingward cluster restore --replace`"
-    )]
+    #[error("other records have these numbers; the supers have lost history, and need `{}`", LOST_HISTORY_COMMAND)]
     NumbersTaken,
     #[error("this validator signed the root {0} for this batch before")]
     SignedOtherRoot(Digest),

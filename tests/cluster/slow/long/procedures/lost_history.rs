@@ -105,6 +105,10 @@ impl Operator {
         if has_newer_backup {
             self.validators.iter().for_each(|(site, _)| self.add_to_set(site));
         }
+        if !has_newer_backup {
+            let report = self.supers[0].run_ok(&["cluster", "confirm-restore", "--dry-run"]);
+            assert!(report.contains("history (") && report.contains("with your exports"), "{report}");
+        }
         self.operate(&format!("{confirm} --yes"));
         self.wait_for_copies();
     }

@@ -1,13 +1,14 @@
 //! The signs of [lost history](kernel::supers::restore::hold) in a validator's hello.
 
-use api::view::LOST_HISTORY_HINT;
+use api::view::{LOST_HISTORY_COMMAND, LOST_HISTORY_HINT};
 use kernel::{ClusterId, Command, NodeId, Reply};
 use wire::records::ValidatorHello;
 
 use super::Hub;
 
-const JOIN_HINT: &str = "a validator follows a restore automatically if it knows this super. If the cluster was created \
-    again, or the refusal lasts, stop the validator, and run `pingward join TOKEN --no-run` in its folder with a new token";
+const JOIN_HINT: &str = "a validator follows a restore automatically if it knows this super. Supers on an old copy \
+    of their disks must be restored first. If the cluster was created again, or the refusal lasts, stop the validator, and \
+    run `pingward join TOKEN --no-run` in its folder with a new token";
 
 impl Hub {
     /// Handles a validator that names another cluster or incarnation. Returns the reason for its refusal, with the cure.
@@ -27,9 +28,7 @@ impl Hub {
         group.read(|state| {
             let cluster = &state.meta.cluster;
             if is_sign || state.missing_rounds().any(|missing| missing.validator == node) {
-                format!(
-                    "this super belongs to {cluster}, which has lost history; its operator must {LOST_HISTORY_HINT}"
-                )
+                format!("this super belongs to {cluster}, which has lost history; its operator must run `{LOST_HISTORY_COMMAND}`")
             } else {
                 format!("this super belongs to {cluster}; {JOIN_HINT}")
             }
@@ -42,6 +41,11 @@ impl Hub {
         let now_ms = group.now_ms();
         let sign = group.read(|state| state.sign_in_certificate(node, hello.newest_seal.as_deref()?, now_ms));
         let Some(sign) = sign else { return true };
+
+        // The proposal would wait for a leader, and with it the validator's hellos to the other supers.
+        if group.leadership().borrow().leader.is_none() {
+            return false;
+        }
 
         let Ok(Ok(reply)) = group.propose(Command::ValidatorAhead(sign)).await else { return false };
         if reply == (Reply::Changed { count: 1 }) {
