@@ -14,6 +14,9 @@ use utoipa::ToSchema;
 use super::{Conditions, HealthState, PoolHealth, StateFilter};
 use crate::text::format_utc;
 
+/// A banned follower retries within two rounds, and a super then pings it within two more.
+const RETURN_ROUNDS: u64 = 4;
+
 /// The members with one value of a label.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct NodeGroup {
@@ -116,7 +119,7 @@ impl GroupTally {
         self.idle += u64::from(StateFilter::Idle.selects(node, member, state));
         self.in_pool += u64::from(state.is_in_pool(member));
 
-        let is_banned_by_operator = is_banned_by_operator(member, condition);
+        let is_banned_by_operator = is_banned_by_operator(member, condition, state);
         if !is_banned_by_operator {
             self.unbanned.add(condition, 1);
         }
@@ -202,9 +205,13 @@ impl GroupTallies {
 }
 
 /// Whether an operator's ban keeps the member from serving. That includes the rounds that it needs to return after the
-/// ban, so that lifting many bans is no outage either.
-fn is_banned_by_operator(member: &Member, condition: Condition) -> bool {
+/// ban, so that lifting many bans is no outage either. A policy's ban looks the same once an operator has lifted it, so
+/// those rounds are limited.
+fn is_banned_by_operator(member: &Member, condition: Condition, state: &State) -> bool {
+    let return_ms = state.meta.settings.interval_ms.saturating_mul(RETURN_ROUNDS);
+    let is_recent = |changed_ms: u64| state.meta.settled_ms.saturating_sub(changed_ms) <= return_ms;
     let is_returning = matches!(condition, Condition::Out | Condition::Unobserved)
+        && member.profile.restriction_changed_ms.is_some_and(is_recent)
         && member.lasting_outage().is_some_and(|outage| outage.cause == OutageCause::Banned);
     member.profile.decided_by.is_none() && (member.hot.standing == Standing::Banned || is_returning)
 }

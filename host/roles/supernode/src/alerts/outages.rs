@@ -4,7 +4,7 @@
 //! again or has twice as many failing nodes gets a further alert, so that a long outage hides no other one. A part
 //! recovers at a lower share than its alert begins at, and only after some calm rounds.
 //!
-//! Members that an operator has banned have not failed, so they do not count.
+//! Members that an operator has banned have not failed, so they count only for the least size of a part.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -30,6 +30,8 @@ const GATHER_ROUNDS: u32 = 3;
 const CALM_ROUNDS: u64 = 10;
 const CALM_MS: u64 = 15 * 60_000;
 const NAMED_GROUPS: usize = 3;
+/// Each open outage has its rank as a label, so that Prometheus sends an alert for it. Further ones share this rank.
+const MAX_RANK: usize = 10;
 /// The key of the whole network among the parts. That of a group is `label=value`.
 const NETWORK: &str = "";
 /// Follows the key of a part in the name of an alert, if the part's earlier alert is still open for other parts.
@@ -47,6 +49,7 @@ struct Part {
     /// `None` for the network.
     group: Option<GroupCount>,
     expected: u64,
+    banned_by_operator: u64,
     failing: u64,
     /// The failing nodes that served until a policy banned them.
     banned: u64,
@@ -66,6 +69,7 @@ impl Part {
         Self {
             group,
             expected: tally.expected,
+            banned_by_operator: tally.counts.total() - tally.unbanned.total(),
             failing,
             banned: tally.banned,
             up: tally.unbanned.up,
@@ -90,8 +94,13 @@ impl Part {
         if self.group.is_some() { GROUP_LIMITS } else { NETWORK_LIMITS }
     }
 
+    /// An operator's ban must not make a part too small for alerts.
+    const fn has_size(&self, least: u64) -> bool {
+        self.expected + self.banned_by_operator >= least
+    }
+
     const fn has_large_outage(&self) -> bool {
-        self.expected >= MIN_GROUP
+        self.has_size(MIN_GROUP)
             && self.failing >= MIN_FAILING
             && 100 * self.failing > self.limits().begin_percent * self.expected
     }
@@ -101,8 +110,7 @@ impl Part {
     }
 
     fn is_calm(&self, affected: &Affected) -> bool {
-        let has_recovered = self.has_few_failures() || self.failing <= affected.failing_before;
-        has_recovered && 2 * self.up >= affected.size.min(self.total)
+        self.has_few_failures() && 2 * self.up >= affected.size.min(self.total)
     }
 
     fn text(&self) -> String {
@@ -128,9 +136,6 @@ struct Affected {
     /// Rounds in a row with at most half of that number.
     #[serde(default)]
     smaller_rounds: u64,
-    /// If the alert is about the growth of an outage: the number that the earlier alert stood for; otherwise 0.
-    #[serde(default)]
-    failing_before: u64,
 }
 
 impl Affected {
@@ -157,8 +162,6 @@ impl Affected {
 struct Unreported<'a> {
     key: &'a String,
     part: &'a Part,
-    /// See [`Affected::failing_before`].
-    failing_before: u64,
 }
 
 /// An outage with an open alert.
@@ -186,9 +189,9 @@ impl LargeOutage {
 
     /// `new` are the parts, the largest first.
     fn take_in(&mut self, new: &[Unreported<'_>]) {
-        for &Unreported { key, part, failing_before } in new {
+        for &Unreported { key, part } in new {
             let failing = self.largest().map_or(part.failing, |largest| largest.min(part.failing));
-            let affected = Affected { size: part.expected, calm_rounds: 0, failing, smaller_rounds: 0, failing_before };
+            let affected = Affected { size: part.expected, calm_rounds: 0, failing, smaller_rounds: 0 };
             self.parts.insert(key.clone(), affected);
         }
     }
@@ -293,18 +296,19 @@ impl OutageWatch {
     }
 
     fn evaluate(&mut self, parts: &Parts, calm_rounds: u64) {
-        let is_large_network = parts.get(NETWORK).is_some_and(|network| network.expected >= MIN_NETWORK);
+        let is_large_network = parts.get(NETWORK).is_some_and(|network| network.has_size(MIN_NETWORK));
         let large = parts.iter().filter(|(_, part)| is_large_network && part.has_large_outage());
         let mut new: Vec<Unreported<'_>> = large
-            .map(|(key, part)| Unreported { key, part, failing_before: self.reported_failing(key) })
-            .filter(|new| new.part.failing / 2 >= new.failing_before)
+            .map(|(key, part)| Unreported { key, part })
+            .filter(|new| new.part.failing / 2 >= self.reported_failing(new.key))
             .collect();
         new.sort_by_key(|new| Reverse(new.part.failing));
         self.begin(&new);
 
         self.open.iter_mut().for_each(|outage| outage.count_round(parts, calm_rounds));
         self.open.retain(|outage| !outage.parts.is_empty());
-        self.alerts = self.open.iter().map(|outage| outage.alert(parts)).collect();
+        let ranked = self.open.iter().enumerate();
+        self.alerts = ranked.map(|(at, outage)| outage.alert(parts).label("rank", MAX_RANK.min(at + 1))).collect();
     }
 
     /// The most failing nodes of a part that an open alert stands for; 0 if the part has no alert.

@@ -10,6 +10,7 @@ fn parts(size: u64, failing: &[u64]) -> Parts {
     let part = |group, total, failing| Part {
         group,
         expected: total,
+        banned_by_operator: 0,
         failing,
         banned: 0,
         up: total - failing,
@@ -168,15 +169,15 @@ fn settle(watch: &mut OutageWatch, cluster: &mut TestCluster, rounds: usize) -> 
 
 #[test]
 fn an_operators_ban_is_no_outage_and_hides_none() {
-    let cluster = &mut TestCluster::new(Settings::default(), 70);
+    let cluster = &mut TestCluster::new(Settings::default(), 60);
     let watch = &mut OutageWatch::default();
     assert_eq!(settle(watch, cluster, 1), "0");
     assert!(cluster.operate(Operation::BanNodes { nodes: cluster.nodes[..12].to_vec(), rounds: 50 }));
     assert_eq!(settle(watch, cluster, 5), "00000");
 
-    cluster.down.extend(cluster.nodes[20..34].to_vec());
+    cluster.down.extend(cluster.nodes[20..31].to_vec());
     assert_eq!(settle(watch, cluster, 3), "001");
-    assert!(watch.alerts[0].summary.starts_with("large outage: 14 of 58 nodes are down"), "{:?}", watch.alerts);
+    assert!(watch.alerts[0].summary.starts_with("large outage: 11 of 48 nodes are down"), "{:?}", watch.alerts);
 }
 
 #[test]
@@ -192,15 +193,18 @@ fn banning_the_failed_nodes_ends_the_alert() {
 }
 
 #[test]
-fn nodes_that_return_from_an_operators_ban_are_no_outage() {
+fn nodes_get_a_few_rounds_to_return_from_a_lifted_ban() {
     let cluster = &mut TestCluster::new(Settings::default(), 70);
     let watch = &mut OutageWatch::default();
     let banned = cluster.nodes[..12].to_vec();
     assert!(cluster.operate(Operation::BanNodes { nodes: banned.clone(), rounds: 50 }));
     assert_eq!(settle(watch, cluster, 4), "0000");
 
-    assert!(cluster.operate(Operation::LiftNodes(banned)));
+    assert!(cluster.operate(Operation::LiftNodes(banned.clone())));
     assert_eq!(settle(watch, cluster, 4), "0000");
+
+    cluster.down.extend(banned);
+    assert!(settle(watch, cluster, 4).ends_with('1'));
 }
 
 /// A network of 100 nodes without groups.
@@ -212,7 +216,7 @@ fn network(failing: u64) -> Parts {
 }
 
 #[test]
-fn an_outage_that_doubles_gets_a_further_alert_until_it_is_as_small_as_before() {
+fn an_outage_that_doubles_gets_a_further_alert_that_ends_with_the_first() {
     let watch = &mut OutageWatch::default();
     assert_eq!(play(watch, &network(11), 6), "011111");
     assert_eq!(play(watch, &network(21), 3), "111");
@@ -221,11 +225,12 @@ fn an_outage_that_doubles_gets_a_further_alert_until_it_is_as_small_as_before() 
     assert_eq!(play(watch, &network(22), 6), "122222");
     assert_eq!(watch.alerts[1].summary, "large outage: 22 of 100 nodes are down");
     assert_ne!(watch.alerts[0].about, watch.alerts[1].about);
+    assert_eq!(watch.alerts[1].labels, [("rank", "2".to_owned())]);
 
     assert_eq!(play(watch, &network(43), 3), "222");
-    assert_eq!(play(watch, &network(12), 11), "22222222222");
-    assert_eq!(play(watch, &network(11), 10), "2222222221");
-    assert_eq!(watch.alerts[0].about, NETWORK);
+    assert_eq!(play(watch, &network(11), 11), "22222222222");
+    assert_eq!(watch.alerts[1].summary, "large outage: 11 of 100 nodes are down");
+    assert_eq!(play(watch, &network(0), 10), "2222222220");
 }
 
 #[test]
