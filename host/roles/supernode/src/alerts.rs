@@ -208,13 +208,13 @@ impl Alerts {
     pub fn health(&self) -> Health {
         // A super that waits to be added to a group knows no members.
         let members = self.group.members().unwrap_or_default();
-        let leader = self.group.leadership().borrow().leader;
+        let raft::Leadership { term, leader, .. } = *self.group.leadership().borrow();
         let is_silent =
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
 
         let streams = self.hub.streams();
         let count_copies = self.hub.copy_counter();
-        let low_disks = self.hub.low_disks();
+        let is_disk_low = self.hub.is_disk_low_by_validator();
         let now_ms = self.group.now_ms();
         let causes = self.suspect_causes();
 
@@ -223,8 +223,8 @@ impl Alerts {
             let large_outages = self.large_outages(state);
             let set = state.validators.set.iter();
             let checking = set.clone().filter(|_| state.statement_rounds().is_some());
-            // Validators report only to the leader, so the reports on another super are outdated.
-            let report = |node: &NodeId| self.audit_reports.get(node).filter(|_| leader == Some(self.node));
+            // Validators report only to the leader, so the reports on another super, or of another term, are outdated.
+            let report = |node: &NodeId| self.audit_reports.of_term(node, term).filter(|_| leader == Some(self.node));
             let reports = checking.clone().filter_map(|row| Some((row.display_name(), report(&row.node)?)));
             let unreported = checking.filter(|row| report(&row.node).is_none());
             let unsealed = &state.record_index.pending;
@@ -235,15 +235,17 @@ impl Alerts {
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
                 low_disks: set
                     .clone()
-                    .filter(|row| low_disks.contains(&row.node))
+                    .filter(|row| is_disk_low.get(&row.node) == Some(&true))
                     .map(|row| row.display_name())
                     .collect(),
+                has_unknown_disk: set.clone().any(|row| !is_disk_low.contains_key(&row.node)),
                 validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
                 quorum: state.quorum(),
                 copies: CopiesHealth::of(state, &count_copies(state)),
                 time: TimeHealth::of(&state.meta),
                 payout_hold: hold::alert(state),
                 other_cluster: self.other_cluster.alert(state),
+                has_answering_follower: state.members.values().any(|it| !it.is_listed() && it.has_answered()),
                 level: state.meta.level,
                 has_lost_history: state.has_lost_history(),
                 audit_reports: reports.collect(),

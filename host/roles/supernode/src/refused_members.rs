@@ -14,6 +14,9 @@ use parking_lot::RwLock;
 
 /// A refused member gets this many rounds to answer at another super, before it counts as without a place.
 const PLACEMENT_ROUNDS: u64 = 3;
+/// A super that has started raises the alert within this many rounds. A member without a place has the longest wait, to
+/// which it adds up to a tenth, and its attempt can come just after a settlement.
+pub(crate) const NOTICE_ROUNDS: u64 = FULL_RETRY_ROUNDS + FULL_RETRY_ROUNDS.div_ceil(10) + 1 + PLACEMENT_ROUNDS;
 /// A follower that waits for an operator tries again within a minute. After this time, it has stopped trying, ms.
 const RETRY_MS: u64 = 150_000;
 /// Most keys of non-members. This also bounds the lines that they cause in the log.

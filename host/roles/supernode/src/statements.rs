@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use kernel::NodeId;
+use kernel::{NodeId, Term};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -23,10 +23,10 @@ pub mod service;
 /// A running validator reports within this time after a super's group has begun to work, because it tries to connect every ten seconds.
 const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(15);
 
-/// The last report of each validator to this super. Clones share them.
+/// The last report of each validator to this super, with the term in which it arrived. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct AuditReports {
-    reports: Arc<Mutex<BTreeMap<NodeId, AuditReport>>>,
+    reports: Arc<Mutex<BTreeMap<NodeId, (Term, AuditReport)>>>,
     /// Changes when a validator has reported for the first time.
     first_report: watch::Sender<()>,
     /// When this process first saw a working group.
@@ -36,7 +36,12 @@ pub struct AuditReports {
 impl AuditReports {
     /// The last report of a validator.
     pub fn get(&self, validator: &NodeId) -> Option<AuditReport> {
-        self.lock().get(validator).cloned()
+        self.lock().get(validator).map(|(_, report)| report.clone())
+    }
+
+    /// The last report of a validator, if it arrived in this term.
+    pub(crate) fn of_term(&self, validator: &NodeId, term: Term) -> Option<AuditReport> {
+        self.lock().get(validator).filter(|(arrived, _)| *arrived == term).map(|(_, report)| report.clone())
     }
 
     /// Ends when the group works for the first time, which begins the time in which validators can report.
@@ -63,7 +68,26 @@ impl AuditReports {
         let _some_are_down = timeout_at(self.started() + FIRST_REPORT_WITHIN, changes.wait_for(has_all)).await;
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, AuditReport>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Term, AuditReport)>> {
         self.reports.lock()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::RoundId;
+
+    use super::*;
+
+    #[test]
+    fn a_report_is_current_only_in_its_term() {
+        let (reports, validator) = (AuditReports::default(), NodeId([1; 32]));
+        let signatures = Vec::new();
+        let report =
+            AuditReport { checked: RoundId(1), settlement: None, problem: None, is_difference: false, signatures };
+        reports.lock().insert(validator, (Term(1), report));
+
+        assert!(reports.of_term(&validator, Term(1)).is_some());
+        assert!(reports.of_term(&validator, Term(3)).is_none());
     }
 }

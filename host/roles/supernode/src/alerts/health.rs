@@ -48,6 +48,8 @@ pub struct Health {
     pub copies: CopiesHealth,
     /// The names of the validators that need more disk space.
     pub low_disks: Vec<String>,
+    /// Whether a validator of the set has not connected since this process started.
+    pub has_unknown_disk: bool,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
     /// The oldest and the newest batch that is ordered but not sealed.
@@ -57,7 +59,7 @@ pub struct Health {
     /// Whether the cluster must be restored, which comes before any other advice about validators.
     pub has_lost_history: bool,
     /// The display name and the last report of each validator that checks rounds for statements; only the leader has
-    /// them.
+    /// them, and only those of its term.
     pub audit_reports: Vec<(String, AuditReport)>,
     /// The display names of the other validators that check rounds.
     pub unreported_validators: Vec<String>,
@@ -69,6 +71,8 @@ pub struct Health {
     /// Why payouts wait for an admin.
     pub payout_hold: Option<Alert>,
     pub other_cluster: Option<Alert>,
+    /// Whether a member that is not from a list answered in the last round.
+    pub has_answering_follower: bool,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
@@ -278,7 +282,8 @@ impl Health {
                 )
             };
             let hint = if self.has_lost_history { LOST_HISTORY_HINT } else { hint };
-            all.push(code.alert(format!("the validator {name} signs no statements: {problem}"), hint).about(name));
+            let alert = code.alert(format!("the validator {name} signs no statements: {problem}"), hint);
+            all.push(alert.about(name).label("name", name));
         }
 
         if let Some(first) = self.stuck_batches.first() {
@@ -303,7 +308,7 @@ impl Health {
 }
 
 fn about_super(alert: Alert, member: &Member) -> Alert {
-    alert.about(member.replica).label("node", member.key).label("name", member.display_name())
+    alert.about(member.replica).label("name", member.display_name())
 }
 
 /// Every new super copies a snapshot, so only a voter causes an alert: the group lacks its vote meanwhile.

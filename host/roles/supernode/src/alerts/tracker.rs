@@ -86,20 +86,33 @@ impl AlertTracker {
         (begun, resolved)
     }
 
-    /// Adds the announced alerts, and a 0 for each code of which this super knows that it has none.
+    /// Adds the announced alerts, and a 0 for each problem that this super knows to be absent. For a code whose alerts
+    /// have the label `name`, the 0 without that label stands for all other nodes, including the removed ones.
     pub fn add_to(&self, series: &mut Series) {
         let open = Family::<Vec<(&'static str, String)>, Gauge>::default();
-        for alert in self.announced() {
-            let labels = [vec![("code", alert.code.into_owned())], alert.labels].concat();
-            open.get_or_create(&labels).inc();
-        }
+        let announced = self.announced();
+        let has_named_series =
+            |alert: &Alert| announced.contains(alert) && alert.labels.iter().any(|(label, _)| *label == "name");
 
         // Only hooks get `changes_lost`.
         for code in AlertCode::ALL.iter().copied().filter(|code| *code != AlertCode::ChangesLost) {
-            let is_absent = self.knowledge.covers_all(code) && self.active.keys().all(|key| key.0 != code.name());
-            if is_absent && self.is_sender(code.name()) {
+            let mut alerts = self.active.values().map(|problem| &problem.alert);
+            let has_no_other = alerts.all(|alert| alert.code != code.name() || has_named_series(alert));
+            if has_no_other && self.knowledge.covers_all(code) && self.is_sender(code.name()) {
                 open.get_or_create(&vec![("code", code.name().to_owned())]).set(0);
             }
+        }
+
+        for subject in self.knowledge.subjects() {
+            let code = subject.code.name();
+            if self.is_sender(code) && self.has_ended(code, &subject.about) {
+                open.get_or_create(&vec![("code", code.to_owned()), ("name", subject.name.clone())]).set(0);
+            }
+        }
+
+        for alert in announced {
+            let labels = [vec![("code", alert.code.into_owned())], alert.labels].concat();
+            open.get_or_create(&labels).inc();
         }
 
         let help = "Open alerts by code; missing if this super cannot tell, or if only the leader reports the code";

@@ -29,7 +29,7 @@ const VOID_DIVISOR: usize = 4;
 const NAMED_NODES: usize = 5;
 
 /// The alerts that a super can raise only after it has seen [`LASTING_ROUNDS`] rounds.
-pub(crate) const ROUND_ALERTS: [AlertCode; 6] = [
+const ROUND_ALERTS: [AlertCode; 6] = [
     AlertCode::ChecksVoid,
     AlertCode::ChecksDisagree,
     AlertCode::ChecksExcused,

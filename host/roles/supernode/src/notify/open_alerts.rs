@@ -145,6 +145,23 @@ mod tests {
     }
 
     #[test]
+    fn a_former_leader_resolves_no_alert_that_only_the_leader_raises_while_its_cause_may_last() {
+        for code in
+            ["validators_missing", "validator_disk_low", "batch_stuck", "statement_refused", "statement_unchecked"]
+        {
+            let (alerts, node) = &mut start(&[]);
+            node.health.validators = vec![("validator".into(), false)];
+            node.health.low_disks = vec!["validator".into()];
+            node.health.unsealed_batches = Some((7, 7));
+            // The alerts of `run` are about the empty name.
+            node.health.unreported_validators = vec![String::new()];
+
+            assert_eq!(run(alerts, node, &[code], Leader::This), [format!("alert {code}; hint")]);
+            assert_eq!(run(alerts, node, &[], Leader::Other), [""; 0], "{code}");
+        }
+    }
+
+    #[test]
     fn a_lost_majority_is_reported_without_a_leader() {
         let (alerts, node) = &mut start(&[]);
         assert!(run(alerts, node, &["super_silent"], Leader::Other).is_empty());

@@ -130,7 +130,7 @@ impl StatementsService {
         loop {
             let reports = self.reports.lock().clone();
             let sealable = self.state(move |state| {
-                state.sealable_statement(reports.iter().flat_map(|(node, report)| {
+                state.sealable_statement(reports.iter().flat_map(|(node, (_, report))| {
                     report.signatures.iter().map(|(statement, signature)| (*node, statement, *signature))
                 }))
             });
@@ -233,7 +233,8 @@ impl StatementsService {
         let behind = self.state(move |state| state.is_behind(&node, checked)).await?;
 
         let has_signatures = !report.signatures.is_empty();
-        if self.reports.lock().insert(node, report).is_none() {
+        let term = self.group.leadership().borrow().term;
+        if self.reports.lock().insert(node, (term, report)).is_none() {
             let set = self.state(|state| state.validators.keys()).await?;
             self.reports.lock().retain(|node, _| set.contains(node));
             self.reports.first_report.send_replace(());

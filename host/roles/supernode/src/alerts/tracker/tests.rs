@@ -1,5 +1,6 @@
 //! Tests when alerts end, and a super whose time and condition a test controls.
 
+use kernel::base::limits::REFUSED_WAIT_MS;
 use kernel::{NodeId, RoundId};
 use rest::metrics::Format;
 
@@ -15,8 +16,8 @@ pub(crate) struct TestSuper {
 
 impl TestSuper {
     pub fn new(leader: Leader) -> Self {
-        let health =
-            Health { members: (1..=3).map(|number| member(number, Some(true))).collect(), ..Health::default() };
+        let members = (1..=3).map(|number| member(number, Some(true))).collect();
+        let health = Health { members, has_answering_follower: true, ..Health::default() };
         let mut new = Self { tracker: AlertTracker::default(), health, now: Instant::now() };
         new.set_leader(leader);
         new
@@ -41,12 +42,16 @@ impl TestSuper {
         (0..10).flat_map(|_| self.check(problems).1).collect()
     }
 
-    /// The exported samples with this code.
+    /// The exported samples with this code. The one without further labels is the last.
     fn samples(&self, code: AlertCode) -> Vec<String> {
         let mut series = Series::default();
         self.tracker.add_to(&mut series);
         let start = format!("pingward_alerts{{code=\"{}\"", code.name());
-        series.text(Format::OpenMetrics).lines().filter_map(|line| line.strip_prefix(&start)).map(Into::into).collect()
+        let text = series.text(Format::OpenMetrics);
+        let mut samples: Vec<String> =
+            text.lines().filter_map(|line| line.strip_prefix(&start)).map(Into::into).collect();
+        samples.sort();
+        samples
     }
 }
 
@@ -73,7 +78,7 @@ fn without_a_leader_no_alert_ends_in_the_status_or_in_the_metric() {
         let problem = [code.alert("summary", "hint")];
         let mut node = TestSuper::new(Leader::This);
         node.run(&problem);
-        assert_eq!(node.samples(code), ["} 1"], "{code:?}");
+        assert_eq!(node.samples(code).pop().unwrap(), "} 1", "{code:?}");
 
         node.set_leader(Leader::Unknown);
         assert_eq!(node.run(&[]), []);
@@ -82,7 +87,7 @@ fn without_a_leader_no_alert_ends_in_the_status_or_in_the_metric() {
 
         node.set_leader(Leader::This);
         assert_eq!(node.run(&[]), problem);
-        assert_eq!(node.samples(code), ["} 0"], "{code:?}");
+        assert_eq!(node.samples(code).pop().unwrap(), "} 0", "{code:?}");
     }
 }
 
@@ -123,4 +128,43 @@ fn a_new_leader_waits_for_the_batches_and_the_reports_that_it_lacks() {
     leader.health.unsealed_batches = Some((9, 9));
     leader.check(&[]);
     assert!(leader.tracker.has_ended("batch_stuck", ""));
+}
+
+#[test]
+fn each_super_has_a_sample_of_its_own_unless_it_is_unheard() {
+    let mut leader = TestSuper::new(Leader::This);
+    leader.health.members[2].reachable = Some(false);
+    leader.run(&[AlertCode::SuperSilent.alert("", "").about(3).label("name", "super-3")]);
+
+    let silent = [",name=\"super-1\"} 0", ",name=\"super-2\"} 0", ",name=\"super-3\"} 1", "} 0"];
+    assert_eq!(leader.samples(AlertCode::SuperSilent), silent);
+    assert_eq!(leader.samples(AlertCode::SuperBehind), silent[..2]);
+}
+
+#[test]
+fn an_absent_validator_hides_a_repaired_disk_only_if_its_own_is_unknown() {
+    let mut leader = TestSuper::new(Leader::This);
+    leader.health.validators = vec![("absent".into(), false)];
+    for has_unknown_disk in [true, false] {
+        leader.health.has_unknown_disk = has_unknown_disk;
+        leader.run(&[]);
+        assert_eq!(leader.tracker.has_ended("validator_disk_low", ""), !has_unknown_disk);
+    }
+}
+
+#[test]
+fn after_a_start_a_super_waits_for_the_nodes_that_it_may_have_refused() {
+    let mut leader = TestSuper::new(Leader::This);
+    leader.health.has_answering_follower = false;
+    let ended =
+        |leader: &TestSuper| ["members_refused", "other_cluster"].map(|code| leader.tracker.has_ended(code, ""));
+
+    leader.run(&[]);
+    assert_eq!(ended(&leader), [false, false]);
+    leader.run(&[]);
+    assert_eq!(ended(&leader), [true, false]);
+
+    leader.now += Duration::from_millis(REFUSED_WAIT_MS);
+    leader.check(&[]);
+    assert_eq!(ended(&leader), [true, true]);
 }

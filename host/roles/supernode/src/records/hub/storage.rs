@@ -54,9 +54,9 @@ impl Hub {
         }
     }
 
-    /// The validators that need more disk space, by their last reports.
-    pub fn low_disks(&self) -> Vec<NodeId> {
-        self.inner.storage.lock().iter().filter(|(_, storage)| storage.is_disk_low).map(|(node, _)| *node).collect()
+    /// Whether each validator needs more disk space, by its last report to this process.
+    pub fn is_disk_low_by_validator(&self) -> BTreeMap<NodeId, bool> {
+        self.inner.storage.lock().iter().map(|(node, storage)| (*node, storage.is_disk_low)).collect()
     }
 
     pub(super) fn receive_directory(&self, node: NodeId, envelope: &[u8]) {
