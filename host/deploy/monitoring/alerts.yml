@@ -19,7 +19,7 @@ groups:
           description: "`pingward cluster members` shows who leads. Look for errors in the leader's log, and at its disk."
       - alert: PingwardSuspectRounds
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="rounds_suspect"}) > 0
+          max by (cluster) (pingward_alerts{code="rounds_suspect"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuspectRounds", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="rounds_suspect"})
@@ -34,7 +34,7 @@ groups:
           description: "The log of a super names the cause. If the missing nodes are really gone: `pingward rounds accept --reason TEXT`."
       - alert: PingwardLargeOutage
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="large_outage"}) > 0
+          max by (cluster, rank) (pingward_alerts{code="large_outage"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLargeOutage", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="large_outage"})
@@ -45,7 +45,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Over a tenth of the network is down, or over a quarter of a group, and at least ten nodes."
+          summary: "Over a tenth of the network is down, or over a quarter of a group, and at least ten nodes. This is open outage number {{ $labels.rank }}; an outage that has doubled counts again."
           description: "`pingward status` names the groups. See Large networks (in the manual: page \"monitoring\")."
       - alert: PingwardNetworkDegraded
         expr: |-
@@ -60,7 +60,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The network is degraded: over a tenth of the nodes do not serve, the pool is old, or pay or records have stopped."
+          summary: "The network is degraded: over a tenth of the nodes are down or banned, also by an operator, the pool is old, or pay or records have stopped."
           description: "`pingward status` says why, and `pingward nodes --state not_up` lists the nodes."
       - alert: PingwardNetworkDown
         expr: |-
@@ -75,7 +75,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The network is down: less than half of the nodes serve."
+          summary: "The network is down: less than half of the nodes serve. Banned nodes count as down."
           description: "`pingward nodes --state not_up` lists the nodes, and `pingward outages` the causes."
       - alert: PingwardManyBans
         expr: |-
@@ -124,10 +124,11 @@ groups:
           description: "Start a majority again, and check the network between them. If they are lost for good, restore the group (in the manual: page \"production\")."
       - alert: PingwardSuperSilent
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="super_silent"}) > 0
+          max by (cluster, name) (pingward_alerts{code="super_silent"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperSilent", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="super_silent"})
+            unless on (cluster, name) pingward_alerts{code="super_silent"}
+            unless on (cluster) pingward_alerts{code="super_silent", name=""}
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -139,10 +140,11 @@ groups:
           description: "Start it again. If it is lost, replace it (in the manual: page \"operations\", section \"replace a super\")."
       - alert: PingwardSuperBehind
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="super_behind"}) > 0
+          max by (cluster, name) (pingward_alerts{code="super_behind"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperBehind", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="super_behind"})
+            unless on (cluster, name) pingward_alerts{code="super_behind"}
+            unless on (cluster) pingward_alerts{code="super_behind", name=""}
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 10m
@@ -232,7 +234,7 @@ groups:
           description: "Check the load and the disks of the supers. Also check the network between them."
       - alert: PingwardStateDiverged
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="state_diverged"}) > 0
+          max by (cluster) (pingward_alerts{code="state_diverged"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStateDiverged", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="state_diverged"})
@@ -247,10 +249,11 @@ groups:
           description: "The leader's log names the super. Replace it (in the manual: page \"operations\", section \"replace a super\")."
       - alert: PingwardForgedCommand
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="forged_command"}) > 0
+          max by (cluster, name, node) (pingward_alerts{code="forged_command"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardForgedCommand", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="forged_command"})
+            unless on (cluster, name) pingward_alerts{code="forged_command"}
+            unless on (cluster) pingward_alerts{code="forged_command", name=""}
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -277,7 +280,7 @@ groups:
           description: "`pingward status` on that super names the path. If the nodes are really down, run `pingward rounds accept`."
       - alert: PingwardMembersRefused
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="members_refused"}) > 0
+          max by (cluster) (pingward_alerts{code="members_refused"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMembersRefused", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="members_refused"})
@@ -292,7 +295,7 @@ groups:
           description: "`pingward status` names them, the reason and the cure."
       - alert: PingwardRestoreUnconfirmed
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="restore_unconfirmed"}) > 0
+          max by (cluster) (pingward_alerts{code="restore_unconfirmed"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestoreUnconfirmed", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="restore_unconfirmed"})
@@ -354,7 +357,7 @@ groups:
     rules:
       - alert: PingwardPolicyFaults
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="policy_failing"}) > 0
+          max by (cluster, slot) (pingward_alerts{code="policy_failing"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyFaults", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="policy_failing"})
@@ -368,7 +371,7 @@ groups:
           description: "`pingward policy list` shows which policy failed, and why. Raise the limit that it exceeds, activate a corrected policy, or run `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPayStopped
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="pay_stopped"}) > 0
+          max by (cluster) (pingward_alerts{code="pay_stopped"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPayStopped", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="pay_stopped"})
@@ -383,10 +386,11 @@ groups:
           description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0
+          max by (cluster, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyNotPrepared", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="policy_cannot_run"})
+            unless on (cluster, name) pingward_alerts{code="policy_cannot_run"}
+            unless on (cluster) pingward_alerts{code="policy_cannot_run", name=""}
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -398,7 +402,7 @@ groups:
           description: "Its log has the reason. Upgrade that node, or activate another policy."
       - alert: PingwardMovesHeld
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="moves_held"}) > 0
+          max by (cluster, slot) (pingward_alerts{code="moves_held"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMovesHeld", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="moves_held"})
@@ -413,7 +417,7 @@ groups:
           description: "`pingward policy accept {{ $labels.slot }}` if the policy is right, otherwise `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPolicyUnapproved
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="policy_unapproved"}) > 0
+          max by (cluster, slot) (pingward_alerts{code="policy_unapproved"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyUnapproved", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="policy_unapproved"})
@@ -428,7 +432,7 @@ groups:
           description: "`pingward status` on that super says what is missing. Approvers run `pingward policy approve`; nodes that are down must start."
       - alert: PingwardConfigNotApplied
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="config_not_applied"}) > 0
+          max by (cluster) (pingward_alerts{code="config_not_applied"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotApplied", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="config_not_applied"})
@@ -460,7 +464,7 @@ groups:
     rules:
       - alert: PingwardCheckMissing
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="check_missing"}) > 0
+          max by (cluster) (pingward_alerts{code="check_missing"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckMissing", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="check_missing"})
@@ -475,7 +479,7 @@ groups:
           description: "Activate a check (in the manual: page \"pool\", section \"turn checks on\"), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
       - alert: PingwardChecksVoid
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="checks_void"}) > 0
+          max by (cluster) (pingward_alerts{code="checks_void"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksVoid", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="checks_void"})
@@ -490,7 +494,7 @@ groups:
           description: "`pingward status` names the super or the nodes, the reason and the cure."
       - alert: PingwardChecksDisagree
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="checks_disagree"}) > 0
+          max by (cluster) (pingward_alerts{code="checks_disagree"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksDisagree", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="checks_disagree"})
@@ -505,7 +509,7 @@ groups:
           description: "`pingward status` names it. The cause is its clock or firewall, or services that lack IPv4 or IPv6."
       - alert: PingwardChecksExcused
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="checks_excused"}) > 0
+          max by (cluster) (pingward_alerts{code="checks_excused"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksExcused", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="checks_excused"})
@@ -520,7 +524,7 @@ groups:
           description: "Check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
       - alert: PingwardCheckFaults
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="check_faults"}) > 0
+          max by (cluster) (pingward_alerts{code="check_faults"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckFaults", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="check_faults"})
@@ -535,7 +539,7 @@ groups:
           description: "The logs of the supers have the fault. Correct the component."
       - alert: PingwardPoolEmpty
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="pool_empty"}) > 0
+          max by (cluster) (pingward_alerts{code="pool_empty"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolEmpty", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="pool_empty"})
@@ -550,7 +554,7 @@ groups:
           description: "`pingward nodes` lists the members, and `pingward explain` with one of their names shows why it is not in the pool."
       - alert: PingwardPoolOld
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="pool_old"}) > 0
+          max by (cluster) (pingward_alerts{code="pool_old"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolOld", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="pool_old"})
@@ -567,7 +571,7 @@ groups:
     rules:
       - alert: PingwardValidatorsMissing
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="validators_missing", quorum="safe"}) > 0
+          max by (cluster) (pingward_alerts{code="validators_missing", quorum="safe"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorsMissing", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="validators_missing"} == 0)
@@ -582,7 +586,7 @@ groups:
           description: "`pingward validators list` names them. Start them again, or `pingward validators remove NODE`."
       - alert: PingwardQuorumAtRisk
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="validators_missing", quorum="at_risk"}) > 0
+          max by (cluster) (pingward_alerts{code="validators_missing", quorum="at_risk"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardQuorumAtRisk", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="validators_missing", quorum!="lost"})
@@ -597,7 +601,7 @@ groups:
           description: "`pingward validators list` names them. Start them again, and restart no other validator until then."
       - alert: PingwardQuorumLost
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="validators_missing", quorum="lost"}) > 0
+          max by (cluster) (pingward_alerts{code="validators_missing", quorum="lost"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardQuorumLost", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="validators_missing"})
@@ -612,7 +616,7 @@ groups:
           description: "`pingward validators list` names the missing ones. Start them again, or `pingward validators remove NODE`."
       - alert: PingwardBatchStuck
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="batch_stuck"}) > 0
+          max by (cluster) (pingward_alerts{code="batch_stuck"}) > 0
           unless on (cluster) pingward_alerts{code="validators_missing", quorum="lost"}
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBatchStuck", alertstate="firing"})
@@ -628,7 +632,7 @@ groups:
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
       - alert: PingwardRecordsFewCopies
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="records_few_copies", copies="few"}) > 0
+          max by (cluster) (pingward_alerts{code="records_few_copies", copies="few"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsFewCopies", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="records_few_copies", copies!="none"})
@@ -643,7 +647,7 @@ groups:
           description: "`pingward validators list` shows which validators lack records. Remove and stop none until they have copied them."
       - alert: PingwardRecordsLost
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="records_few_copies", copies="none"}) > 0
+          max by (cluster) (pingward_alerts{code="records_few_copies", copies="none"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsLost", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="records_few_copies"})
@@ -658,10 +662,11 @@ groups:
           description: "Add a validator that has them, or run `pingward record import FILE` on a validator, with a backup or the export of a follower."
       - alert: PingwardStatementRefused
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="statement_refused"}) > 0
+          max by (cluster, name) (pingward_alerts{code="statement_refused"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementRefused", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="statement_refused"})
+            unless on (cluster, name) pingward_alerts{code="statement_refused"}
+            unless on (cluster) pingward_alerts{code="statement_refused", name=""}
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -669,14 +674,15 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A validator derives other results than the leader."
+          summary: "The validator {{ $labels.name }} derives other results than the leader."
           description: "Run `pingward audit`; see When validators do not sign (in the manual: page \"payouts\")."
       - alert: PingwardStatementUnchecked
         expr: |-
-          max by (cluster, node, name, slot) (pingward_alerts{code="statement_unchecked"}) > 0
+          max by (cluster, name) (pingward_alerts{code="statement_unchecked"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementUnchecked", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="statement_unchecked"})
+            unless on (cluster, name) pingward_alerts{code="statement_unchecked"}
+            unless on (cluster) pingward_alerts{code="statement_unchecked", name=""}
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 10m
@@ -684,7 +690,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A validator cannot check the rounds."
+          summary: "The validator {{ $labels.name }} cannot check the rounds."
           description: "`pingward statement status` shows why."
       - alert: PingwardStatementOverdue
         expr: |-

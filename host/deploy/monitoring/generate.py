@@ -123,6 +123,11 @@ def is_about_node(alert: Alert) -> bool:
     return "{instance}" in alert["when"]
 
 
+def labels_of(alert: Alert) -> list[str]:
+    """The labels that the texts of an alert use."""
+    return sorted(set(LABEL.findall(alert["when"] + alert["action"])) - IDENTITY.keys())
+
+
 def open_alert_query(alert: Alert) -> str:
     """The query for an alert that the supers decide."""
     matchers = ", ".join(filter(None, [f'code="{alert["code"]}"', alert.get("labels")]))
@@ -131,7 +136,8 @@ def open_alert_query(alert: Alert) -> str:
     elif alert.get("unanimous"):
         aggregation = "min by (cluster)"
     else:
-        aggregation = "max by (cluster, node, name, slot)"
+        # Any further label could be one of the leader's target, which changes with the leader.
+        aggregation = f"max by ({', '.join(['cluster', *labels_of(alert)])})"
 
     query = f"{aggregation} (pingward_alerts{{{matchers}}}) > 0"
     return f"{query}\nunless on (cluster) {alert['unless']}" if "unless" in alert else query
@@ -152,10 +158,15 @@ def rule_query(alert: Alert, row: list[Alert]) -> str:
     if not until:
         return expand(query)
 
+    ends = f"unless {subject} ({until})"
+    if "code" in alert and "name" in labels_of(alert):
+        # The series without a name stands for all nodes that have none of their own.
+        ends = f'unless on (cluster, name) {until}\nunless on (cluster) pingward_alerts{{code="{alert["code"]}", name=""}}'
+
     # The last line ends the alerts of a node or cluster that was removed from Prometheus.
     continued = f"""\
 max without (alertname, alertstate, severity) (ALERTS{{alertname="{alert["name"]}", alertstate="firing"}})
-unless {subject} ({until})
+{ends}
 and {subject} (up{{JOB}} or ALERTS{{alertname="PingwardNodeGone"}})"""
     return f"{expand(query)}\nor (\n{textwrap.indent(expand(continued), '  ')}\n)"
 

@@ -93,7 +93,11 @@ class Lab:
         port = ["--connect-port", "0"] if role == "follower" else ["--grpc", ANY_PORT]
         created = self.run("init", "--role", role, "--dir", folder, "--rest", ANY_PORT, *port, *options, "-o", "json")
         self.keys[name] = json.loads(created)["node"]
-        self.spawn(name, [*self.program, "run", "--config", folder / "node.toml", "--log=info", "--log-format=json"])
+        self.run_node(name)
+
+    def run_node(self, name: str) -> None:
+        config = self.folder / name / "node.toml"
+        self.spawn(name, [*self.program, "run", "--config", config, "--log=info", "--log-format=json"])
 
     def start_prometheus(self):
         """Starts Prometheus with the example config. Only the targets, the intervals and some delays differ."""
@@ -133,6 +137,11 @@ class Lab:
         matchers = "".join(f', {label}="{value}"' for label, value in labels.items())
         self.expect(f'count(ALERTS{{alertname="Pingward{name}", cluster="lab"{matchers}}}) == 1')
         print(f"Prometheus has Pingward{name}")
+
+    def active_since(self, name: str) -> list[str]:
+        """When each such alert began. An alert that resolves and fires again has another time."""
+        alerts = self.ask("alerts")["alerts"]
+        return [alert["activeAt"] for alert in alerts if alert["labels"]["alertname"] == f"Pingward{name}"]
 
     def expect_end(self, name: str) -> None:
         self.expect(f'absent(ALERTS{{alertname="Pingward{name}"}})')
@@ -219,16 +228,22 @@ def check_panels(lab):
 
 def check_ends(lab: Lab) -> None:
     """While super-1 pauses and the validator is down, losing the leader resolves nothing, and a repair does."""
+    [began] = lab.active_since("QuorumLost")
     lab.processes["super-2"].send_signal(signal.SIGSTOP)
     lab.expect_alert("NoLeader")
     lab.expect_alert("SuperSilent", name="super-1")
     lab.expect_alert("QuorumLost")
 
-    for name in ["super-1", "super-2"]:
-        lab.processes[name].send_signal(signal.SIGCONT)
+    # For a moment, super-1 exports what it knew before its pause, so the new leader must have the alert by then.
+    lab.processes["super-2"].send_signal(signal.SIGCONT)
     lab.expect_end("NoLeader")
+    lab.expect('pingward_alerts{code="validators_missing", quorum="lost"}')
+    lab.processes["super-1"].send_signal(signal.SIGCONT)
     lab.expect_end("SuperSilent")
-    lab.expect_alert("QuorumLost")
+    assert lab.active_since("QuorumLost") == [began], "PingwardQuorumLost has resolved without a repair"
+
+    lab.run_node("validator-1")
+    lab.expect_end("QuorumLost")
 
 
 def check_cluster(lab):

@@ -41,9 +41,10 @@ def alert_series(texts: dict[str, str], changes: dict[str, str], minutes: int) -
         code, _, labels = key.partition(",")
         values = []
         for minute, value in enumerate(samples(text, minutes)):
-            others = [samples(changes[other], minutes)[minute] for other in changes if other.startswith(f"{code},")]
+            rivals = [other for other in changes if other.startswith(f"{code},") and "name=" not in other]
             is_sender = SCOPES[code] == "EachSuper" or leading[minute] == "1"
-            is_known_zero = value == "0" and not labels and "1" not in others and has_leader[minute] == "1"
+            is_absent = not labels and all(samples(changes[other], minutes)[minute] != "1" for other in rivals)
+            is_known_zero = value == "0" and has_leader[minute] == "1" and (is_absent or labels.startswith("name="))
             values.append(value if is_sender and (value == "1" or is_known_zero) else "stale")
         series[f'pingward_alerts{{code="{code}",{labels}}}'] = " ".join(values)
     return series
@@ -83,16 +84,21 @@ def unit_test(title, scenario, alerts):
             inputs += node_series(node, {"cluster": "other"}, {}, minutes, version="9")
 
     expected = {name: [] for name in scenario.get("resolved", [])}
-    for name, labels in scenario.get("fires", {}).items():
+    for name, firing in scenario.get("fires", {}).items():
         alert = alerts[f"Pingward{name}"]
-        values = {"own_name": "mirror", "own_key": "f1", **labels}
-        texts = {key: text.format(**values) for key, text in annotations(alert).items()}
-        expected[name] = [{"exp_labels": {"severity": alert["severity"], **cluster, **labels}, "exp_annotations": texts}]
+        expected[name] = []
+        for labels in firing if isinstance(firing, list) else [firing]:
+            values = {"own_name": "mirror", "own_key": "f1", **labels}
+            texts = {key: text.format(**values) for key, text in annotations(alert).items()}
+            expected[name].append({"exp_labels": {"severity": alert["severity"], **cluster, **labels}, "exp_annotations": texts})
     end = f"{minutes}m"
     ever_fired = {
         "expr": f'count by (alertname) (count_over_time(ALERTS{{alertstate="firing"}}[1d])) # {title}',
         "eval_time": end,
-        "exp_samples": [{"labels": f'{{alertname="Pingward{name}"}}', "value": 1} for name in expected],
+        "exp_samples": [
+            {"labels": f'{{alertname="Pingward{name}"}}', "value": scenario.get("counts", {}).get(name, len(each) or 1)}
+            for name, each in expected.items()
+        ],
     }
     at_end = [{"eval_time": end, "alertname": f"Pingward{name}", "exp_alerts": each} for name, each in expected.items()]
     return {
@@ -108,7 +114,7 @@ def main():
     alerts = alerts_of(read_rows())
     scenarios = tomllib.loads((FOLDER / "tests/scenarios.toml").read_text())
     for title, scenario in scenarios.items():
-        if unknown := scenario.keys() - {"fires", "resolved", "minutes", "nodes", "alone", *NODES, *ROLES}:
+        if unknown := scenario.keys() - {"fires", "resolved", "counts", "minutes", "nodes", "alone", *NODES, *ROLES}:
             sys.exit(f"scenarios.toml: `{title}` has unknown keys: {sorted(unknown)}")
     tested = {f"Pingward{name}" for scenario in scenarios.values() for name in scenario.get("fires", {})}
     if different := tested ^ alerts.keys():
