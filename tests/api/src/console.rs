@@ -15,14 +15,14 @@ async fn every_file_of_the_console_is_served_with_a_tag_and_a_strict_policy() {
     let get = |path: &str, tag: &str| {
         ask(&router, Request::get(path).header("if-none-match", tag).body(Body::empty()).unwrap())
     };
-    let assets = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/http/rest/assets");
+    let assets = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/runtime/rest/assets");
     let files = [".js", ".css", ".svg"].map(|suffix| test_support::files(&assets.join("console"), suffix)).concat();
     let mut routes = vec!["/".to_owned()];
     routes.extend(files.iter().map(|file| format!("/{}", file.strip_prefix(&assets).unwrap().display())));
     assert!(routes.contains(&"/console/lib/api.js".to_owned()));
     for route in routes {
         let answer = get(&route, "\"old\"").await;
-        assert_eq!(answer.status, StatusCode::OK, "add {route} to FILES in http/rest/src/console.rs");
+        assert_eq!(answer.status, StatusCode::OK, "add {route} to FILES in runtime/rest/src/console.rs");
         let policy = answer.headers["content-security-policy"].to_str().unwrap();
         assert!(policy.contains("frame-ancestors 'none'") && !policy.contains("unsafe"), "{policy}");
         let again = get(&route, answer.headers["etag"].to_str().unwrap()).await;

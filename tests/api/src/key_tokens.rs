@@ -50,7 +50,8 @@ fn private(rig: &Rig) -> impl AsyncFn(&str, &str) -> Answer + use<> {
 
 /// Each read of `openapi.json` that is not public, asked about a node, and whether it accepts an owner's key token.
 fn reads_about(node: &str) -> Vec<(String, bool)> {
-    let description: Value = serde_json::from_str(include_str!("../../../host/http/rest/assets/openapi.json")).unwrap();
+    let description: Value =
+        serde_json::from_str(include_str!("../../../host/runtime/rest/assets/openapi.json")).unwrap();
     let read = |(path, methods): (&String, &Value)| {
         let read = methods.get("get").filter(|read| read["x-right"] != "public")?;
         let query = match path.as_str() {

@@ -154,7 +154,7 @@ fn every_key_and_digest_has_a_pattern() {
 fn the_names_of_described_types_are_unique() {
     let mut names = BTreeSet::new();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    for folder in ["host/http/api", "host/http/rest", "host/http/routes", "host/roles/records", "tests/api"] {
+    for folder in ["host/api", "host/runtime/rest", "host/roles/super-routes", "host/runtime/records", "tests/api"] {
         for path in test_support::files(&root.join(folder).join("src"), ".rs") {
             let text = std::fs::read_to_string(&path).unwrap();
             for item in text.split("ToSchema)]\n").skip(1) {
@@ -310,6 +310,6 @@ fn a_route_names_the_roles_that_serve_it() {
 
 #[test]
 fn the_checked_in_description_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/http/rest/assets/openapi.json");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/runtime/rest/assets/openapi.json");
     test_support::assert_snapshot("openapi", &path, &openapi_text(&openapi()));
 }

@@ -41,7 +41,7 @@ fn rights_in(description: &Value) -> Rights {
 }
 
 fn documented() -> Rights {
-    rights_in(&serde_json::from_str(include_str!("../../../host/http/rest/assets/openapi.json")).unwrap())
+    rights_in(&serde_json::from_str(include_str!("../../../host/runtime/rest/assets/openapi.json")).unwrap())
 }
 
 /// A super with one operator of each role, whose token is its name, and with the tokens `expired` and `revoked`.

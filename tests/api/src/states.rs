@@ -21,7 +21,7 @@ use super::listed_texts as listed;
 use super::rig::{Rig, RigOptions, ask, column, follower, key};
 
 /// The source of the console's table of tones.
-const CONSOLE: &str = include_str!("../../../host/http/rest/assets/console/lib/states.js");
+const CONSOLE: &str = include_str!("../../../host/runtime/rest/assets/console/lib/states.js");
 
 /// A cluster with a node in this state, the node, and the beginning of its cause.
 async fn put_into(state: NodeState) -> (Rig, NodeId, &'static str) {

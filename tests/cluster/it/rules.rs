@@ -84,7 +84,7 @@ fn a_backtest_compares_two_limits_for_uptime() {
 fn builtins_are_listed_without_a_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let listed: Value = serde_json::from_str(&run_ok(folder.path(), &["policy", "builtins", "-o", "json"])).unwrap();
-    let console = include_str!("../../../host/http/rest/assets/console/parts/policy-config.js");
+    let console = include_str!("../../../host/runtime/rest/assets/console/parts/policy-config.js");
     assert_eq!(listed["builtins"].as_array().unwrap().len(), config::builtin::ALL.len());
     for builtin in listed["builtins"].as_array().unwrap() {
         assert!(builtin["summary"].is_string(), "{builtin}");

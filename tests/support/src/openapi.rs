@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// The description, with objects that allow no other fields.
 static API: LazyLock<Value> = LazyLock::new(|| {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../host/http/rest/assets/openapi.json");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../host/runtime/rest/assets/openapi.json");
     let mut api: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
     forbid_other_fields(&mut api["components"]["schemas"]);
     api

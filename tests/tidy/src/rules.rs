@@ -55,7 +55,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/wire", &["kernel"]),
     ("host/storage/store", &["kernel"]),
     (
-        "host/policies/policy",
+        "host/policies/sandbox",
         &[
             "kernel",
             "pingward-sdk",
@@ -95,11 +95,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("host/policies/probe", &["kernel", "wire"]),
-    ("host/process/profile", &[]),
+    ("host/runtime/profile", &[]),
     ("host/storage/raft", &["kernel", "wire", "store"]),
-    ("host/process/config", &["kernel"]),
+    ("host/config", &["kernel"]),
     (
-        "host/http/api",
+        "host/api",
         &[
             "kernel",
             "wire",
@@ -131,17 +131,17 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "check-dns",
         ],
     ),
-    ("host/process/net", &["kernel", "wire", "store", "config", "api"]),
-    ("host/http/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
-    ("host/notify", &["kernel", "config", "api", "net", "rest"]),
-    ("host/process/server", &["kernel", "store", "config", "api", "net", "rest", "notify"]),
-    ("host/roles/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
+    ("host/runtime/net", &["kernel", "wire", "store", "config", "api"]),
+    ("host/runtime/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
+    ("host/runtime/notify", &["kernel", "config", "api", "net", "rest"]),
+    ("host/runtime/server", &["kernel", "store", "config", "api", "net", "rest", "notify"]),
+    ("host/runtime/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
     (
         "host/roles/follower",
         &["kernel", "wire", "store", "config", "api", "net", "rest", "notify", "server", "records"],
     ),
     ("host/roles/bootstrap", &["wire", "config", "api", "net", "rest", "server"]),
-    ("host/policies/compiler", &["kernel", "policy", "config", "net"]),
+    ("host/policies/setup", &["kernel", "policy", "config", "net"]),
     (
         "host/roles/validator",
         &[
@@ -156,7 +156,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "compiler",
         ],
     ),
-    ("host/http/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
+    (
+        "host/roles/super-routes",
+        &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"],
+    ),
     (
         "host/roles/node",
         &[
@@ -432,7 +435,7 @@ fn the_wasm_engine_has_all_security_fixes() {
         parts[0] == 48 && (parts[1], parts[2]) >= (0, 11),
         "wasmtime {version} is older than 48.0.11, or not version 48"
     );
-    let engine = std::fs::read_to_string(root().join("host/policies/policy/src/engine.rs")).unwrap();
+    let engine = std::fs::read_to_string(root().join("host/policies/sandbox/src/engine.rs")).unwrap();
     assert!(engine.contains(&format!("\"wasmtime {version}\"")), "`engine_name` does not contain wasmtime {version}");
 }
 
@@ -450,7 +453,7 @@ fn unsafe_code_is_forbidden_in_every_crate() {
         let head = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         // The generated bindings of wasmtime allow unsafe code for themselves, which `forbid` would prevent. Profiles
         // need a signal handler and an allocator, and the program sets an option of its allocator.
-        let has_unsafe_code = ["host/cli", "host/policies/policy", "host/process/profile"].contains(&folder.as_str());
+        let has_unsafe_code = ["host/cli", "host/policies/sandbox", "host/runtime/profile"].contains(&folder.as_str());
         let level = if has_unsafe_code { "deny" } else { "forbid" };
         let wanted = format!("#![{level}(unsafe_code)]");
         assert!(head.contains(&wanted), "{}: add {wanted} at the start", path.display());
@@ -460,9 +463,8 @@ fn unsafe_code_is_forbidden_in_every_crate() {
 #[test]
 fn commands_read_input_with_a_limit() {
     let unlimited = ["fs::read(", "fs::read_to_string(", ".read_to_string(", ".read_line(", ".read_until("];
-    for path in ["cli", "commands", "process/config"]
-        .iter()
-        .flat_map(|name| files(&root().join("host").join(name).join("src"), ".rs"))
+    for path in
+        ["cli", "commands", "config"].iter().flat_map(|name| files(&root().join("host").join(name).join("src"), ".rs"))
     {
         let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
         if name.contains("test") || name.ends_with("config/src/input.rs") {
@@ -478,7 +480,7 @@ fn commands_read_input_with_a_limit() {
 
 #[test]
 fn every_metric_is_updated() {
-    let parts = ["host/http/", "host/process/", "host/roles/"];
+    let parts = ["host/runtime/", "host/roles/"];
     let crates = members().into_iter().filter(|(folder, _)| parts.iter().any(|part| folder.starts_with(part)));
     let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) = crates
         .flat_map(|(folder, _)| files(&root().join(folder).join("src"), ".rs"))

@@ -127,12 +127,13 @@ mod tests {
 
     #[test]
     fn every_alias_names_a_module() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let manifest: toml::Table = std::fs::read_to_string(root.join("Cargo.toml")).unwrap().parse().unwrap();
         for (_, module) in ALIASES {
             let (name, path) = module.split_once("::").unwrap_or((module, "lib"));
-            let file = format!("{name}/src/{}.rs", path.replace("::", "/"));
-            let host = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-            let mut parts = std::fs::read_dir(&host).unwrap().map(|part| part.unwrap().path()).chain([host]);
-            assert!(parts.any(|part| part.join(&file).exists()), "{module} has moved");
+            let folder = manifest["workspace"]["dependencies"][name]["path"].as_str().unwrap();
+            let file = format!("{folder}/src/{}.rs", path.replace("::", "/"));
+            assert!(root.join(file).exists(), "{module} has moved");
         }
     }
 }

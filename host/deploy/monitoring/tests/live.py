@@ -25,7 +25,7 @@ TIMEOUT_SECONDS = 60
 DEPENDS_ON_MACHINE = re.compile("Disk|SlowCommits|SuspectRounds|PolicyFaults|LeaderFlapping|MissesRounds|ChecksVoid")
 ALLOW_LOOPBACK = '--set=checks.allow_networks=["127.0.0.1/32"]'
 CHECKS = ["--set=checks.mode=observe", "--set=policy.check.component=builtin:check-tcp", ALLOW_LOOPBACK]
-BAN_POLICY = FOLDER.parent.parent / "process/config/assets/policies/ban-strikes.wasm"
+BAN_POLICY = FOLDER.parent.parent / "config/assets/policies/ban-strikes.wasm"
 
 
 class Lab:

@@ -26,7 +26,7 @@ impl Sources {
         let text = |path| read(&root().join("host").join(path));
         Self {
             commands: text("cli/snapshots/commands.txt") + &text("follower-cli/snapshots/commands.txt"),
-            api: serde_json::from_str(&text("http/rest/assets/openapi.json")).unwrap(),
+            api: serde_json::from_str(&text("runtime/rest/assets/openapi.json")).unwrap(),
             settings_page: text("docs/settings.md"),
             features: text("kernel/src/machine/features/table.rs"),
         }

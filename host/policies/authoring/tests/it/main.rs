@@ -7,10 +7,10 @@
     reason = "a test that fails may panic"
 )]
 
-#[path = "../../../policy/tests/it/checker.rs"]
+#[path = "../../../sandbox/tests/it/checker.rs"]
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod checker;
-#[path = "../../../policy/tests/it/guests.rs"]
+#[path = "../../../sandbox/tests/it/guests.rs"]
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod guests;
 

@@ -7,16 +7,16 @@
     reason = "a test that fails may panic"
 )]
 
-#[path = "../../../policy/tests/it/guests.rs"]
+#[path = "../../../sandbox/tests/it/guests.rs"]
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod guests;
-#[path = "../../../policy/tests/it/native.rs"]
+#[path = "../../../sandbox/tests/it/native.rs"]
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod native;
-#[path = "../../../policy/tests/it/random_replies.rs"]
+#[path = "../../../sandbox/tests/it/random_replies.rs"]
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod random_replies;
-#[path = "../../../policy/tests/slow/random_rounds.rs"]
+#[path = "../../../sandbox/tests/slow/random_rounds.rs"]
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod random_rounds;
 
