@@ -31,24 +31,74 @@ fn dependencies(manifest: &Table) -> BTreeSet<String> {
     names
 }
 
+/// The folders in the workspace's list `members` or `default-members`, with its patterns expanded.
+fn listed_folders(list: &str) -> BTreeSet<String> {
+    let workspace = manifest(&root().join("Cargo.toml"));
+    let mut folders = BTreeSet::new();
+    for entry in workspace["workspace"][list].as_array().unwrap() {
+        let entry = entry.as_str().unwrap();
+        if let Some(parent) = entry.strip_suffix("/*") {
+            let children = root().join(parent).read_dir().unwrap().map(Result::unwrap);
+            let crates = children.filter(|child| child.path().is_dir());
+            folders.extend(crates.map(|child| format!("{parent}/{}", child.file_name().display())));
+        } else {
+            folders.insert(entry.to_owned());
+        }
+    }
+    folders
+}
+
 /// The folder and manifest of each crate in the workspace.
 fn members() -> Vec<(String, Table)> {
-    let root_manifest = manifest(&root().join("Cargo.toml"));
-    let members = root_manifest["workspace"]["members"].as_array().unwrap().clone();
-    members
-        .iter()
-        .map(|member| {
-            let folder = member.as_str().unwrap();
-            let manifest = manifest(&root().join(folder).join("Cargo.toml"));
-            (folder.to_string(), manifest)
-        })
-        .collect()
+    let with_manifest = |folder: String| {
+        let manifest = manifest(&root().join(&folder).join("Cargo.toml"));
+        (folder, manifest)
+    };
+    listed_folders("members").into_iter().map(with_manifest).collect()
+}
+
+/// The row of each folder of `host` in the architecture's picture. The top row has the smallest number.
+fn rows_of_the_picture() -> BTreeMap<String, usize> {
+    let page = std::fs::read_to_string(root().join("host/docs/internals/architecture.md")).unwrap();
+    let picture = page.split("```").nth(1).unwrap();
+    let mut rows = BTreeMap::new();
+    // A border begins each row of boxes.
+    for (row, text) in picture.split("\n+-").enumerate() {
+        let words = text.lines().filter(|line| line.starts_with('|')).flat_map(str::split_whitespace);
+        rows.extend(words.filter_map(|word| word.strip_suffix('/')).map(|folder| (folder.to_owned(), row)));
+    }
+    rows
+}
+
+/// The folder of `host` that contains a crate; `None` for plugins and tests.
+fn layer_of(crate_folder: &str) -> Option<&str> {
+    crate_folder.strip_prefix("host/")?.split('/').next()
+}
+
+/// This also holds for the dependencies of tests and build scripts.
+#[test]
+fn folders_import_only_lower_rows_of_the_architectures_picture() {
+    let rows = rows_of_the_picture();
+    let row_of = |layer: &str| *rows.get(layer).unwrap_or_else(|| panic!("architecture.md has no box for {layer}/"));
+    let workspace = manifest(&root().join("Cargo.toml"));
+    let shared = &workspace["workspace"]["dependencies"];
+    for (folder, manifest) in members() {
+        let Some(layer) = layer_of(&folder) else { continue };
+        let row = row_of(layer);
+        for name in dependencies(&manifest) {
+            let Some(used) = shared[&name].get("path").and_then(Value::as_str).and_then(layer_of) else { continue };
+            assert!(
+                used == layer || row_of(used) > row,
+                "{folder} may not import {name}: {used}/ is not below {layer}/ in the picture of architecture.md"
+            );
+        }
+    }
 }
 
 const ANY_HOST_CRATE: &str = "host/*";
 
-/// The crates of this workspace that each crate may import, as folder and names. Each of the groups `host`, `plugins`
-/// and `tests` starts with its lowest layer.
+/// The crates of this workspace that each crate may import, as folder and names. This is narrower than the layers: a
+/// validator may not import Raft, for example.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/kernel", &[]),
     ("host/wire/generator", &[]),
@@ -249,7 +299,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-fn crates_import_only_lower_layers() {
+fn crates_import_only_the_crates_listed_for_them() {
     let members = members();
     // Manifests refer to the crates of this workspace by short names, which are not the names of their packages.
     let workspace = manifest(&root().join("Cargo.toml"));
@@ -351,21 +401,11 @@ fn the_kernels_base_imports_no_other_folder_and_none_imports_replay() {
 }
 
 #[test]
-fn members_are_listed_by_layer() {
-    let listed: Vec<String> = members().into_iter().map(|(folder, _)| folder).collect();
-    let layers = MAY_IMPORT.iter().map(|(folder, _)| *folder);
-    let expected: Vec<&str> = layers.filter(|folder| listed.iter().any(|member| member == folder)).collect();
-    assert_eq!(listed, expected, "Cargo.toml must list the members in the order of MAY_IMPORT");
-}
-
-#[test]
 fn cargo_test_leaves_out_only_the_generator_and_the_examples() {
     let left_out = ["host/wire/generator", "plugins/templates/", "plugins/cookbook/"];
-    let folders = members().into_iter().map(|(folder, _)| folder);
-    let expected: Vec<String> =
-        folders.filter(|folder| !left_out.iter().any(|start| folder.starts_with(start))).collect();
-    let workspace = manifest(&root().join("Cargo.toml"));
-    assert_eq!(workspace["workspace"]["default-members"], expected.into(), "correct `default-members` in Cargo.toml");
+    let mut expected = listed_folders("members");
+    expected.retain(|folder| !left_out.iter().any(|start| folder.starts_with(start)));
+    assert_eq!(listed_folders("default-members"), expected, "correct `default-members` in Cargo.toml");
 }
 
 #[test]

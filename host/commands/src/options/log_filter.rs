@@ -136,16 +136,12 @@ mod tests {
 
     #[test]
     fn the_name_of_the_program_covers_every_crate() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let read = |folder: &str| -> toml::Table {
-            std::fs::read_to_string(root.join(folder).join("Cargo.toml")).unwrap().parse().unwrap()
-        };
-
-        let workspace = read("");
-        let members = workspace["workspace"]["members"].as_array().unwrap().iter().filter_map(toml::Value::as_str);
-        for folder in members.filter(|folder| folder.starts_with("host/")) {
-            if let Some(name) = read(folder).get("lib").and_then(|library| library.get("name")?.as_str()) {
-                assert!(CRATES.contains(&name) && logs("pingward=debug", name, Level::DEBUG), "add {name} to `CRATES`");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml");
+        let manifest: toml::Table = std::fs::read_to_string(path).unwrap().parse().unwrap();
+        for (name, entry) in manifest["workspace"]["dependencies"].as_table().unwrap() {
+            if entry.get("path").and_then(toml::Value::as_str).is_some_and(|folder| folder.starts_with("host/")) {
+                let is_covered = CRATES.contains(&name.as_str()) && logs("pingward=debug", name, Level::DEBUG);
+                assert!(is_covered, "add {name} to `CRATES`");
             }
         }
     }
