@@ -79,7 +79,7 @@ enum Command {
     Manpages(setup::manpages::Manpages),
     Status(commands::read::status::Status),
     Queue(read::queue::Queue),
-    Nodes(Box<operator::keys::NodesAndKeys>),
+    Nodes(Box<operator::nodes::NodesCommand>),
     Explain(read::explain::Explain),
     Outages(read::outages::Outages),
     Pool(pool::Pool),

@@ -14,8 +14,8 @@ use commands::signed::{SignOptions, change_request_text};
 use commands::text::field;
 use kernel::policies::approval::rows_line;
 
-use super::approvers::ROUTE;
 use super::payout::{preview_digest, preview_text};
+use super::policy::approvers::ROUTE;
 
 /// Approve a compensation, a payout or a setting with an approver's key
 ///

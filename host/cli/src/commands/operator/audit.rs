@@ -18,7 +18,7 @@ use report::{text, to_json};
 use store::{Backup, Disk, Store, StoreError};
 use supernode::restore::open_backup;
 
-use super::restore::restore_failure;
+use super::cluster::restore::restore_failure;
 
 /// Derive every balance and standing again from the history
 ///

@@ -22,7 +22,7 @@ use kernel::{Digest, IdPrefix};
 use selection::{Keys, Selection};
 use serde_json::Value;
 
-use super::find_policy::find_policy;
+use super::policy::find::find_policy;
 use super::units::{interval_ms, rounds_for, settled_round};
 
 /// Number of nodes that a cure names.

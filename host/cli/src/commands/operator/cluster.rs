@@ -1,5 +1,14 @@
 //! Commands for the group of supers and for the whole cluster.
 
+mod backup;
+mod confirm_restore;
+mod page;
+mod rejoin;
+pub mod restore;
+mod set;
+mod settings;
+mod time;
+
 use api::request::{AddBody, RemoveBody};
 use api::view::{self, MemberChanged};
 use clap::{Args, Subcommand};
@@ -13,14 +22,14 @@ use commands::text::{Columns, field, short};
 use http::Method;
 use serde_json::json;
 
-use super::backup::Backup;
-use super::confirm_restore::ConfirmRestore;
-use super::page::Page;
-use super::rejoin::Rejoin;
-use super::restore::Restore;
-use super::set::Set;
-use super::settings::ShowSettings;
-use super::time::Time;
+use self::backup::Backup;
+use self::confirm_restore::ConfirmRestore;
+use self::page::Page;
+use self::rejoin::Rejoin;
+use self::restore::Restore;
+use self::set::Set;
+use self::settings::ShowSettings;
+use self::time::Time;
 
 const MEMBERS: &str = "/v1/cluster/members";
 

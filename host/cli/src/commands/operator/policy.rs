@@ -1,5 +1,13 @@
 //! The `pingward policy` commands. Commands for authors are in `author`, commands for operators here and in the
-//! neighbouring files.
+//! submodules.
+
+mod activate;
+mod approve;
+pub mod approvers;
+pub mod find;
+mod readiness;
+mod shadow;
+mod stage;
 
 use api::kinds::PolicyState;
 use api::problem::Code;
@@ -18,12 +26,12 @@ use kernel::RoundId;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 
-use super::activate::{Activate, confirm_swap, handover_text};
-use super::approvals::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
-use super::approvers::Approvers;
+use self::activate::{Activate, confirm_swap, handover_text};
+use self::approve::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
+use self::approvers::Approvers;
+use self::shadow::ShadowPolicy;
+use self::stage::{Stage, Status, policies_of_slot};
 use super::change::diff_lines;
-use super::shadow::ShadowPolicy;
-use super::stage::{Stage, Status, policies_of_slot};
 use crate::commands::author::backtest::Backtest;
 use crate::commands::author::bench::Bench;
 use crate::commands::author::build::Build;
@@ -312,7 +320,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::commands::operator::approvals::tests::approvals;
+    use crate::commands::operator::policy::approve::tests::approvals;
     use crate::testing::check;
 
     #[test]

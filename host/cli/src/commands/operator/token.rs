@@ -25,7 +25,7 @@ use net::joining::token::{JoinToken, new_secret};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::keys::terms_list;
+use super::nodes::keys::terms_list;
 
 const DEFAULT_VALID_MS: u64 = 24 * 3_600_000;
 const ID_DIGITS: usize = 12;

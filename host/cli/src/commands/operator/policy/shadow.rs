@@ -12,7 +12,7 @@ use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 
 use super::activate::handover_text;
-use super::find_policy::find_policy;
+use super::find::find_policy;
 use super::stage::policies_of_slot;
 
 /// Number of nodes in the table of differences. More would push the totals off the screen.

@@ -2,8 +2,7 @@
 
 use api::request::{AdmitBody, ExpelBody};
 use api::view::{self, Changed, KeyView, TermsView};
-use clap::{Args, Subcommand};
-use commands::block_on;
+use clap::Args;
 use commands::client::pages::List;
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
@@ -12,47 +11,9 @@ use commands::options::pages::{Listing, PageOptions};
 use commands::options::resolve;
 use commands::options::terms::TermsOptions;
 use commands::options::values::{public_key, reason};
-use commands::read::nodes::Nodes;
 use commands::text::{Columns, field, time};
 use http::Method;
 use kernel::NodeId;
-
-use super::check_node::CheckNode;
-use super::sync_list::SyncList;
-use super::verify_owner::VerifyOwner;
-
-/// Show the nodes; sync a list; change, admit, expel or remove one
-#[derive(Debug, Args)]
-pub struct NodesAndKeys {
-    #[command(flatten)]
-    nodes: Nodes,
-    #[command(subcommand)]
-    keys: Option<KeysCommand>,
-}
-
-#[derive(Debug, Subcommand)]
-enum KeysCommand {
-    Sync(SyncList),
-    Check(CheckNode),
-    Verify(VerifyOwner),
-    Admit(Admit),
-    Expel(Expel),
-    Keys(Keys),
-}
-
-impl NodesAndKeys {
-    pub fn run(self) -> Result<(), Failure> {
-        match self.keys {
-            Some(KeysCommand::Sync(sync)) => block_on(sync.run()),
-            Some(KeysCommand::Check(check)) => block_on(check.run()),
-            Some(KeysCommand::Verify(verify)) => block_on(verify.run()),
-            Some(KeysCommand::Admit(admit)) => block_on(admit.run()),
-            Some(KeysCommand::Expel(expel)) => block_on(expel.run()),
-            Some(KeysCommand::Keys(keys)) => block_on(keys.run()),
-            None => self.nodes.run(),
-        }
-    }
-}
 
 /// Let a key join a closed network without an invitation
 ///
@@ -61,7 +22,7 @@ impl NodesAndKeys {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward nodes admit 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c --class 2")]
-struct Admit {
+pub struct Admit {
     /// The node's public key, as `pingward key show` prints it
     #[arg(value_parser = public_key)]
     key: NodeId,
@@ -75,7 +36,7 @@ struct Admit {
 }
 
 impl Admit {
-    async fn run(self) -> Result<(), Failure> {
+    pub async fn run(self) -> Result<(), Failure> {
         let Self { key, terms, reason, connection } = self;
         let api = connection.operator_api()?;
         let route = format!("/v1/keys/{key}/admit");
@@ -99,7 +60,7 @@ impl Admit {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward nodes expel follower-3 --reason \"left the consortium\"")]
-struct Expel {
+pub struct Expel {
     /// The key; for a node that has joined, also at least 8 digits of it, or its name
     key: String,
     /// Reason, stored in the change log and shown to the node's owner
@@ -112,7 +73,7 @@ struct Expel {
 }
 
 impl Expel {
-    async fn run(self) -> Result<(), Failure> {
+    pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let key = resolve::node(&api, &self.key).await?;
         let name = resolve::label(&api, key).await;
@@ -132,7 +93,7 @@ impl Expel {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward nodes keys --status expelled")]
-struct Keys {
+pub struct Keys {
     /// Show only keys with this status
     #[arg(long, value_parser = ["admitted", "expelled", "replaced"])]
     status: Option<String>,
@@ -143,7 +104,7 @@ struct Keys {
 }
 
 impl Keys {
-    async fn run(self) -> Result<(), Failure> {
+    pub async fn run(self) -> Result<(), Failure> {
         let filter = self.status.as_ref().map(|status| format!("&status={status}")).unwrap_or_default();
         let api = self.connection.operator_api()?;
         let listing = Listing::new(List::new(&api, "/v1/keys", "keys").with(&filter), self.connection.output);

@@ -23,13 +23,13 @@ use serde_json::Value;
 
 use self::kept_config::{DEFAULT_CONFIG, config_for};
 use super::activate::{ActivationOptions, describe_handover};
-use super::approvals::{approve_command, current_approvals, signers_line, signers_text};
-use super::change::diff_lines;
+use super::approve::{approve_command, current_approvals, signers_line, signers_text};
 use super::readiness::{Progress, node_name, nodes};
 use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
 use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{read_component, take_policy_config};
+use crate::commands::operator::change::diff_lines;
 
 /// Stage a policy, a component with its config: every super compiles and tests it
 ///

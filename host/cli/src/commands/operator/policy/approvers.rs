@@ -18,7 +18,7 @@ use http::Method;
 use kernel::base::limits::APPROVERS;
 use kernel::policies::approval::{Approver, Scope};
 
-use super::operators::holder_name;
+use crate::commands::operator::operators::holder_name;
 
 pub const ROUTE: &str = "/v1/approvers";
 /// The value of `--require` that every list includes.

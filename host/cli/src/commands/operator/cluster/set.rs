@@ -14,8 +14,8 @@ use http::Method;
 use kernel::members::admission::ADMISSION_NAMES;
 use kernel::{Feature, Settings};
 
-use super::change::diff_lines;
-use super::units::{SettingValue, rounds_for};
+use crate::commands::operator::change::diff_lines;
+use crate::commands::operator::units::{SettingValue, rounds_for};
 
 const ADMISSION: &str = "cluster.admission";
 

@@ -19,13 +19,13 @@ use kernel::policies::IncomingMemory;
 use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
 
-use super::approvals::{signers_line, with_approve_hint};
-use super::change::diff_lines;
-use super::find_policy::find_policy;
+use super::approve::{signers_line, with_approve_hint};
+use super::find::find_policy;
 use super::readiness::Progress;
 use super::stage::policies_of_slot;
-use super::units::{rounds_for, settled_round};
 use crate::commands::author::check::warnings_text;
+use crate::commands::operator::change::diff_lines;
+use crate::commands::operator::units::{rounds_for, settled_round};
 
 /// How long a swap waits for all nodes, at least. After that, a node that is down must not delay it.
 const PATIENCE: Duration = Duration::from_secs(10);

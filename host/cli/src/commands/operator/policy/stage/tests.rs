@@ -1,7 +1,7 @@
 use api::view::{RemovedView, ReplicaView};
 
 use super::*;
-use crate::commands::operator::approvals::tests::approvals;
+use crate::commands::operator::policy::approve::tests::approvals;
 
 #[derive(clap::Parser)]
 struct Line {
