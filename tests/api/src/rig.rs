@@ -21,12 +21,12 @@ use kernel::{
     AuthMethod, ClusterEvent, Command, Digest, FeatureLevel, Ip, Join, NodeId, Operate, Operation, Rejection, Reply,
     RoundId, Settings, State,
 };
+use local::tasks::Tasks;
 use net::announce::AnnouncedNodes;
 use net::dial::Dialer;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
-use net::tasks::Tasks;
 use prometheus_client::metrics::gauge::Gauge;
 use records::RecordsPart;
 use records::budget::BudgetSource;

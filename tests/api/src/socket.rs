@@ -2,7 +2,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
-use net::files::SOCKET_FILE;
+use local::files::SOCKET_FILE;
 use rest::admin_socket::{AdminSocket, SocketError, bind_socket};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

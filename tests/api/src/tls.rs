@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::{Config, PeerAddress, Role, TlsFiles};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use net::files::TOKEN_FILE;
+use local::files::TOKEN_FILE;
 use rustls::pki_types::CertificateDer;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};

@@ -46,7 +46,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         return Ok(true);
     }
     let folder = tempfile::tempdir()?;
-    let file = folder.path().join(net::files::RECORDS_FILE);
+    let file = folder.path().join(local::files::RECORDS_FILE);
     let mut figures: Vec<Vec<f64>> = Vec::new();
     for count in [options.count, 10 * options.count] {
         fill(&file, count)?;

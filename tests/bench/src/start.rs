@@ -10,7 +10,7 @@ use kernel::records::certificate::{Attestation, Certificate, Verdict};
 use kernel::records::record::Record;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId};
-use net::files::{RECORDS_FILE, STATE_FILE};
+use local::files::{RECORDS_FILE, STATE_FILE};
 use rustix::process::Signal;
 use store::{Disk, KEEP_SIGNED_ROOTS, Records, Store};
 use test_cluster::kit::TIMEOUT;

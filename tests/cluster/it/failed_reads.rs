@@ -81,7 +81,7 @@ fn the_log_and_the_doctor_name_a_damaged_join_token() {
     let (site, _super) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "home", &site);
     let token = follower.folder.join("data/join.token");
-    net::files::replace_file(&token, b"pingward-follower.cut").unwrap();
+    local::files::replace_file(&token, b"pingward-follower.cut").unwrap();
 
     let findings = follower.doctor();
     assert!(findings.contains("join.token"), "{findings}");

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::process::Command;
 
 use cluster::kit::{Process, Site, get, request, seal_record, start_super, try_get, until, wait_until_paid};
-use net::disk_space::Space;
+use local::disk_space::Space;
 use serde_json::Value;
 
 use crate::manual::in_network_namespace;

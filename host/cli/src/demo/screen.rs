@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::{self, Event};
-use net::files::TOKEN_FILE;
+use local::files::TOKEN_FILE;
 use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
 pub use table::Row;

@@ -10,7 +10,7 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use config::paths::FORBIDDEN_HINT;
-use net::files::{PRIVATE, create_draft, follow_links, move_new, move_over, write_draft};
+use local::files::{PRIVATE, create_draft, follow_links, move_new, move_over, write_draft};
 use serde_json::Value;
 
 use super::is_standard;

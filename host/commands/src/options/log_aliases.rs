@@ -131,6 +131,8 @@ mod tests {
         let manifest: toml::Table = std::fs::read_to_string(root.join("Cargo.toml")).unwrap().parse().unwrap();
         for (_, module) in ALIASES {
             let (name, path) = module.split_once("::").unwrap_or((module, "lib"));
+            // This log target differs from the path of its module.
+            let name = if *module == "net::tasks" { "local" } else { name };
             let folder = manifest["workspace"]["dependencies"][name]["path"].as_str().unwrap();
             let file = format!("{folder}/src/{}.rs", path.replace("::", "/"));
             assert!(root.join(file).exists(), "{module} has moved");

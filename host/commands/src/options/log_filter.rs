@@ -14,6 +14,7 @@ const CRATES: &[&str] = &[
     "config",
     "follower",
     "kernel",
+    "local",
     "net",
     "node",
     "notify",

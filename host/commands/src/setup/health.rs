@@ -3,7 +3,7 @@
 use api::view::Status;
 use clap::{Args, ValueEnum};
 use config::Config;
-use net::files::SOCKET_FILE;
+use local::files::SOCKET_FILE;
 use net::keys::NodeKey;
 use serde_json::json;
 use tokio::net::UnixStream;

@@ -8,7 +8,7 @@ use clap::Args;
 use config::{self, Config, PeerAddress, Role, parse_address, template};
 use futures_util::future::join_all;
 use kernel::{is_name, nearest};
-use net::files::write_new;
+use local::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
 

@@ -11,13 +11,14 @@ use follower::role::messages::explain_admission;
 use kernel::ProtocolVersion;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
+use local::files;
 use net::dial::host_port;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::joining::token::{JoinToken, TOKEN_BYTES, TokenError, read_invitation};
+use net::keys;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
-use net::{files, keys};
 use server::Options;
 
 use super::init::{NewNode, NodeOptions, folder_name, print_files};

@@ -78,7 +78,8 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
 
     let ended = runtime.block_on(async {
-        let state = (config.storage == config::Storage::Disk).then(|| config.data_dir.join(net::files::NOTIFIED_FILE));
+        let state =
+            (config.storage == config::Storage::Disk).then(|| config.data_dir.join(local::files::NOTIFIED_FILE));
         let notifier = hooks::start(&config.notify, state.as_deref());
         let hook_test = Some(test_message::for_node(&config));
         let ended = (program.run_node)(config, Options { notifications: notifier.sink(), hook_test, ..options }).await;

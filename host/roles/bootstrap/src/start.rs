@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::bail;
 use config::Storage;
+use local::tasks::infallible;
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
 use net::directory_cache::DirectoryCache;
 use net::grpc::NodeServices;
 use net::known_peers::KnownPeers;
 use net::listen::Gate;
-use net::tasks::infallible;
 use net::{announce, tls};
 use prometheus_client::metrics::counter::Counter;
 use rest::bus::Events;

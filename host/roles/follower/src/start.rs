@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use config::{Role, Storage};
+use local::tasks::{infallible, run_until};
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
 use net::joining::applicant::token_file;
 use net::known_peers::KnownPeers;
 use net::platform;
-use net::tasks::{infallible, run_until};
 use rest::bus::Events;
 use server::{Base, Node, Starting};
 use store::Disk;
@@ -87,7 +87,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
     // The first notification may come before the role has filled the view.
     let (view_tx, follower_view) =
         watch::channel(FollowerView { super_urls: known.super_urls(), ..FollowerView::default() });
-    let incident_file = folder.map(|folder| folder.join(net::files::INCIDENT_FILE));
+    let incident_file = folder.map(|folder| folder.join(local::files::INCIDENT_FILE));
     let reading_incidents = incident::run(dialer.clone(), incident_file, view_tx.clone());
 
     let records =
@@ -98,7 +98,7 @@ async fn start_follower(base: Base, options: FollowerOptions) -> anyhow::Result<
 
     tracing::info!(%node, name = config.name, cluster = config.cluster_id, rest = %rest_address, "starting follower");
     let notifications = base.options.notifications.clone();
-    let notified = folder.map(|folder| folder.join(net::files::NOTIFIED_FILE));
+    let notified = folder.map(|folder| folder.join(local::files::NOTIFIED_FILE));
     let running = base.finish(&context, None)?;
 
     if let Some(sink) = notifications {

@@ -37,7 +37,7 @@ use kernel::{NodeId, RoundId, State};
 pub(crate) use knowledge::Leader;
 pub use link::LinkWatch;
 pub use load::LoadWatch;
-use net::json_file::JsonFile;
+use local::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;
 pub(crate) use other_cluster::OtherCluster;
 use outages::OutageWatch;

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 pub use connector::SuperConnector;
 use kernel::{ClusterEvent, CreateCluster};
-use net::disk_space;
-use net::files::{LOG_FILE, STATE_FILE};
-use net::tasks::Tasks;
+use local::disk_space;
+use local::files::{LOG_FILE, STATE_FILE};
+use local::tasks::Tasks;
 pub use new_supers::learn_new_supers;
 pub use raft::{Applied, Group, GroupError, Leadership, StartError};
 use raft::{Batch, BlockingMode, GroupOptions, LogRetention, Timing, Watcher};

@@ -19,9 +19,10 @@ use kernel::{
     AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Restore, RoundId, State,
     Super,
 };
-use net::files::{LOG_FILE, STATE_FILE};
+use local::files;
+use local::files::{LOG_FILE, STATE_FILE};
+use net::keys;
 use net::keys::NodeKey;
-use net::{files, keys};
 use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError, checksums_file};
 
 use crate::start::addresses::SuperAddresses;

@@ -13,9 +13,9 @@ use std::sync::Arc;
 pub use addresses::empty_super_advice;
 use cluster_events::publish_cluster_events;
 use finish::Startup;
+use local::tasks::{infallible, run_until};
 use net::announce::{self, AnnouncedNodes};
 use net::listen::Gate;
-use net::tasks::{infallible, run_until};
 use policy::Compiler;
 use replica::Replica;
 use rest::Context;
@@ -172,7 +172,7 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let events = &context.events;
     let folder = (base.has_folder && !part.in_memory).then_some(base.config.data_dir.as_path());
     if let Some(sink) = base.options.notifications.clone() {
-        let file = folder.map(|folder| folder.join(net::files::NOTIFIED_FILE));
+        let file = folder.map(|folder| folder.join(local::files::NOTIFIED_FILE));
         notify::start(context, part, file, sink, tasks);
     }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::view::SigningPolicyView;
+use local::json_file::JsonFile;
 use net::cluster_time::system_time_ms;
-use net::json_file::JsonFile;
 use notify::delivery::AlertStatus;
 use notify::{Kind, Notification, Sink};
 use serde::{Deserialize, Serialize};

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::{ClusterId, NodeId};
+use local::retry::RetryDelay;
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
 use net::directory_cache::Supers;
-use net::retry::RetryDelay;
 use parking_lot::Mutex;
 use records::sync::RecordSync;
 use store::StoreError;

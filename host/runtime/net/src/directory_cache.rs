@@ -13,6 +13,8 @@ use futures_util::TryFutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use kernel::base::limits::ANCESTORS;
 use kernel::{ClusterId, Genesis, NodeId};
+use local::files::{replace_file, warn_unreadable};
+use local::retry::RetryDelay;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -20,10 +22,8 @@ use wire::stagger::first_success;
 
 use crate::call::CallError;
 use crate::dial::Dialer;
-use crate::files::{replace_file, warn_unreadable};
 use crate::known_peers::{KnownPeers, SuperList};
 use crate::platform::{self, Platform};
-use crate::retry::RetryDelay;
 
 /// The supers to forward to. If the leader is known, it is the first.
 pub type Supers = watch::Receiver<Vec<PeerAddress>>;

@@ -26,17 +26,16 @@ use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
 use kernel::base::text::decode;
 use kernel::round::SignedPartialReport;
 use kernel::{NodeId, Signature};
+use local::files::{LOG_FILE, STATE_FILE, create_private_dir, write_new};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::files::{LOG_FILE, STATE_FILE, create_private_dir, write_new};
-
 /// PKCS#8 header of an ed25519 key; the 32 bytes of the seed follow.
 pub const PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 /// The data folder of a node that has joined a cluster contains at least one of these files.
-const JOINED_NODE_FILES: [&str; 4] = [crate::known_peers::FILE, crate::files::RECORDS_FILE, STATE_FILE, LOG_FILE];
+const JOINED_NODE_FILES: [&str; 4] = [crate::known_peers::FILE, local::files::RECORDS_FILE, STATE_FILE, LOG_FILE];
 /// Maximum size of a key file, which may have comments or certificates after the key.
 const FILE_BYTES: u64 = 64 << 10;
 
@@ -303,7 +302,7 @@ pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
         return Ok(());
     }
 
-    let has_our_files = has_node_data(dir) || dir.join(crate::files::TOKEN_FILE).exists();
+    let has_our_files = has_node_data(dir) || dir.join(local::files::TOKEN_FILE).exists();
     let is_ours = has_our_files && metadata.uid() == rustix::process::geteuid().as_raw();
     if is_ours && mode & 0o007 == 0 && remove_group_access(dir).is_ok() {
         tracing::warn!(folder = %dir.display(), "removed the group's access to the data folder");

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use config::PeerAddress;
 use kernel::{ClusterId, Digest, NodeId, ParseIdError};
+use local::files;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -25,7 +26,6 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster_time::ClusterTime;
-use crate::files;
 
 /// Name of the file in the data folder.
 pub const FILE: &str = "known.json";

@@ -5,9 +5,7 @@
 //! limits of [`listen`], for the services of [`grpc`].
 //! It learns the addresses of supers and validators from the [`directory_cache`], and enters a
 //! cluster through [`joining`]. A follower's bulk transfers keep to the [`pace`] of its line. Clients of
-//! the REST API [`share`] its limits, and are served on a [`separate_runtime`].
-//!
-//! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
+//! the REST API [`share`] its limits.
 //!
 //! Large futures are returned boxed, because the body of an `async fn` is compiled in each crate that polls it.
 #![forbid(unsafe_code)]
@@ -15,26 +13,19 @@
 pub mod addresses;
 pub mod announce;
 pub mod authorities;
-pub mod batching;
 pub mod call;
 pub mod cluster_time;
 pub mod connect;
 pub mod dial;
 pub mod directory_cache;
-pub mod disk_space;
-pub mod files;
 pub mod frames;
 pub mod grpc;
 pub mod joining;
-pub mod json_file;
 pub mod keys;
 pub mod known_peers;
 pub mod listen;
 pub mod network_faults;
 pub mod pace;
 pub mod platform;
-pub mod retry;
-pub mod separate_runtime;
 pub mod share;
-pub mod tasks;
 pub mod tls;

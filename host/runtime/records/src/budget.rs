@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use config::RecordsConfig;
 use kernel::records::budget::{Budget, DiskUse};
-use net::disk_space::Space;
+use local::disk_space::Space;
 
 use crate::stores::files;
 

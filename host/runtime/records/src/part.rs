@@ -8,7 +8,7 @@ use api::view::{Check, RecordsStatus, Status};
 use kernel::ClusterId;
 use kernel::base::format::pluralize;
 use kernel::records::record_set::RecordSet;
-use net::tasks::{Tasks, infallible};
+use local::tasks::{Tasks, infallible};
 use rest::bus::Events;
 use rest::capacity::blocking;
 use rest::metrics::Series;

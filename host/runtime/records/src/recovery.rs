@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use net::disk_space;
-use net::retry::RetryDelay;
+use local::disk_space;
+use local::retry::RetryDelay;
 use store::{Records, StoreError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -27,7 +27,7 @@ use kernel::base::envelope::FORWARD_TYPE;
 use kernel::base::limits::FORWARD_RECORDS;
 use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, ForwardPayload, Record};
-use net::batching::{BatchLimits, Batcher};
+use local::batching::{BatchLimits, Batcher};
 use net::call::{CallError, answer_within};
 use net::cluster_time::ClusterTime;
 use net::dial::Dialer;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{Extension, Router};
-use net::files::SOCKET_FILE;
+use local::files::SOCKET_FILE;
 use net::listen::CLOSE_WITHIN;
 use net::listen::http::serve_http_connection;
 use net::listen::http_gate::HttpLimits;

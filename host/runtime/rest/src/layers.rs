@@ -18,7 +18,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::format::hex;
 use kernel::base::limits::STAGE_S;
-use net::tasks::panic_text;
+use local::tasks::panic_text;
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::access::reject_cross_site;

@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use config::{Config, Role, Storage};
-use net::files::is_unwritable;
+use local::files::is_unwritable;
+use local::tasks::{Tasks, infallible, run_until};
 use net::keys::{self, KeyError, NodeKey};
 use net::listen::Limits;
 use net::listen::capacity::{peer_descriptors, rest_descriptors, rest_limits};
@@ -15,7 +16,6 @@ use net::listen::certificate::ServedCertificate;
 use net::listen::http::serve_https;
 use net::listen::http_gate::HttpGate;
 use net::network_faults::NetworkFaults;
-use net::tasks::{Tasks, infallible, run_until};
 use notify::Sink;
 use rest::admin_socket::{SocketError, bind_socket, check_length};
 use rest::bus::Events;

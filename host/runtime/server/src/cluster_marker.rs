@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use kernel::ClusterId;
-use net::files;
+use local::files;
 
 /// The file beside a super's key that names its cluster. It survives a data folder that is lost or not mounted.
 pub struct ClusterMarker {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::bail;
 use config::Config;
 use futures_util::future::BoxFuture;
-use net::tasks::Tasks;
+use local::tasks::Tasks;
 use rest::Context;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use config::{self, Config};
 use futures_util::future::BoxFuture;
-use net::separate_runtime::SeparateRuntime;
+use local::separate_runtime::SeparateRuntime;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;

@@ -8,8 +8,8 @@ use anyhow::bail;
 use config::{Config, Role, Storage};
 use futures_util::future::BoxFuture;
 use kernel::{ClusterId, NodeId};
+use local::files::{self, IDENTITY_FILE, STATE_FILE, TOKEN_FILE};
 use net::addresses::is_own_address;
-use net::files::{self, IDENTITY_FILE, STATE_FILE, TOKEN_FILE};
 use net::keys::{self, KeyError, NodeKey};
 use rest::access::{AdminAuth, TokenError};
 

@@ -2,8 +2,8 @@
 
 use config::PeerAddress;
 use kernel::NodeId;
+use local::tasks::{Tasks, infallible};
 use net::known_peers::KnownPeers;
-use net::tasks::{Tasks, infallible};
 use tokio::sync::watch;
 
 /// What a node has learned from its own connections to supers.

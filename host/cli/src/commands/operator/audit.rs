@@ -12,7 +12,7 @@ use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{pluralize, write_note, write_progress};
-use net::files;
+use local::files;
 use node::audit::{AuditError, AuditResult, audit};
 use report::{text, to_json};
 use store::{Backup, Disk, Store, StoreError};

@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use config::input;
-use net::files::{create_draft, follow_links, move_over, replace_file};
+use local::files::{create_draft, follow_links, move_over, replace_file};
 
 /// The pool is public, and DNS servers read their files after they have dropped their privileges.
 const NEW_FILE_MODE: u32 = 0o644;

@@ -11,7 +11,7 @@ use api::view::{PoolState, PoolView};
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::read::events::EventReader;
-use net::retry::RetryDelay;
+use local::retry::RetryDelay;
 use tokio::sync::watch::Sender;
 use tokio::time::{sleep, timeout};
 

@@ -14,7 +14,7 @@ use commands::options::output::Format;
 use commands::options::source::ReadLevel;
 use commands::text::{pluralize, print};
 use config::CommandLine;
-use net::retry::RetryDelay;
+use local::retry::RetryDelay;
 use probe::Resolver;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};

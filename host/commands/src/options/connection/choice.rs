@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use config::{Config, PeerAddress, Role};
+use local::files::SOCKET_FILE;
 use net::dial::host_port;
-use net::files::SOCKET_FILE;
 use rustix::fs::{Access, StatVfsMountFlags};
 
 use super::{ConnectionOptions, DEFAULT_CONFIG, load};

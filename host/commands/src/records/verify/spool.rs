@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 
-use net::files::create_draft;
+use local::files::create_draft;
 
 use crate::failure::Failure;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use api::view::HistoryReach;
 use config::{Config, Role, Storage};
 use kernel::history_reach::Reach;
-use net::files::DAMAGED_EXTENSION;
+use local::files::DAMAGED_EXTENSION;
 use store::{FileKind, Inspection, StoppedSuper, StoreError, inspect};
 
 use super::{Finding, history};

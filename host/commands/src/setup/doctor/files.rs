@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use config::{Config, Role, SecretFileError, read_secret};
+use local::files::TOKEN_FILE;
 use net::cluster_time::system_time_ms;
-use net::files::TOKEN_FILE;
 use net::keys;
 use net::keys::{KeyError, NodeKey};
 use net::listen::certificate::{Certificate, ServedCertificate};

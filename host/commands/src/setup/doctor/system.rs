@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use config::{Config, Role, Storage};
 use kernel::records::budget::WRITE_BYTES;
-use net::disk_space;
-use net::disk_space::Space;
+use local::disk_space;
+use local::disk_space::Space;
 use net::listen::capacity::descriptors_for;
 use rustix::process::{Resource, getrlimit};
 
@@ -149,7 +149,7 @@ fn assess_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
 
 /// The median time to make a small write durable.
 fn time_flush(folder: &Path) -> io::Result<Duration> {
-    let (path, mut file) = net::files::create_draft(&folder.join("doctor"))?;
+    let (path, mut file) = local::files::create_draft(&folder.join("doctor"))?;
     std::fs::remove_file(path)?;
 
     let mut times = [Duration::ZERO; FLUSHES];

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use local::retry::RetryDelay;
 use net::platform::Platform;
-use net::retry::RetryDelay;
 use tokio::time::Instant;
 
 /// A reason is logged again after this time, then after twice as long, and so on.

@@ -7,8 +7,8 @@ use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
+use local::retry::doubled;
 use net::known_peers::RoundTiming;
-use net::retry::doubled;
 use wire::message::{RefusalMessage, Welcome};
 
 /// Upper limit of the backoff before any welcome, ms: half the grace at default settings.

@@ -9,8 +9,8 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
+use local::retry::doubled;
 use net::directory_cache::DirectoryCache;
-use net::retry::doubled;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use kernel::base::limits::GOODBYE_WAIT_MS;
+use local::retry::doubled;
 use net::known_peers::RoundTiming;
-use net::retry::doubled;
 
 /// The timing of a node that never got a welcome, and is therefore not judged yet: that of the default settings.
 const DEFAULT_TIMING: RoundTiming = RoundTiming { interval_ms: 10_000, backoff_cap_ms: 15_000 };

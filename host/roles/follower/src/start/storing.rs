@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use kernel::policies::decide::Slot;
 use kernel::{ClusterId, Genesis, LogIndex, NodeId};
+use local::tasks::{infallible, run_until};
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
-use net::tasks::{infallible, run_until};
 use records::budget::{BudgetSource, disk_use};
 use records::feed::SealedFeed;
 use records::retention::{self, Retention};
@@ -206,7 +206,7 @@ async fn open_records(
         let delay = if is_disk_error { recovery::MAX_RETRY_DELAY } else { OPEN_RETRY_DELAY };
         if failure.send_replace(Some(error.to_string())) != Some(error.to_string()) {
             tracing::error!(
-                %error, disk = folder.map(net::disk_space::describe), retry_in_s = delay.as_secs(),
+                %error, disk = folder.map(local::disk_space::describe), retry_in_s = delay.as_secs(),
                 "cannot open the records; this node answers pings, but stores no records"
             );
         }

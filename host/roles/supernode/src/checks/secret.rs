@@ -57,8 +57,8 @@ mod tests {
 
     use kernel::policies::decide::Slot;
     use kernel::{AuthMethod, FeatureLevel, Settings, testing};
+    use local::tasks::Tasks;
     use net::keys::NodeKey;
-    use net::tasks::Tasks;
 
     use crate::group::{self, Disks};
     use crate::policy_manager::PolicyManager;

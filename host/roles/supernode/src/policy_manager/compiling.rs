@@ -13,7 +13,7 @@ use kernel::policies::SlotRow;
 use kernel::policies::decide::Slot;
 use kernel::policies::upload::is_large;
 use kernel::{ClusterEvent, Command, Digest, Seat, State, Unready};
-use net::retry::doubled;
+use local::retry::doubled;
 use policy::{Environment, LoadError, Loader, admit_for_cluster, compiles_quickly};
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;

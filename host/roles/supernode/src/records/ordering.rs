@@ -13,7 +13,7 @@ use api::problem::Problem;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
 use kernel::records::record::Forward;
 use kernel::{Command, NodeId, Rejection, Reply};
-use net::batching::{BatchLimits, Batcher};
+use local::batching::{BatchLimits, Batcher};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use net::files::{NOTIFIED_PREFIX, STATE_FILE, create_private_dir, replace_file};
+use local::files::{NOTIFIED_PREFIX, STATE_FILE, create_private_dir, replace_file};
 
 /// An empty file in a folder whose contents an operator has rejected, as after a mistake or a theft.
 const REJECTED_FILE: &str = "rejected";

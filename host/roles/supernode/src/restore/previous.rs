@@ -6,7 +6,7 @@ use std::path::Path;
 use config::PeerAddress;
 use kernel::supers::restore::plan::SurvivingFiles;
 use kernel::{Entry, State};
-use net::files::{LOG_FILE, STATE_FILE};
+use local::files::{LOG_FILE, STATE_FILE};
 use store::{Backup, Exclusion, SpoolLocation, StoppedSuper};
 
 use super::{RestoreError, old_folders, other_supers};

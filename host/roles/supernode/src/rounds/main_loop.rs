@@ -28,9 +28,9 @@ use kernel::members::goodbye::GoodbyeAnswer;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::observer::Observer;
 use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Reply, RoundId, State};
+use local::tasks::Tasks;
 use net::keys::NodeKey;
 use net::listen::Gate;
-use net::tasks::Tasks;
 use rest::bus::Events;
 use tokio::sync::{mpsc, watch};
 

@@ -9,8 +9,8 @@ use kernel::round::guard::is_lagging;
 use kernel::round::link::Doubts;
 use kernel::round::observer::{Action, FinishedWalk, Machine, Observer};
 use kernel::{Feature, Ip, NodeId, State};
+use local::tasks::Tasks;
 use net::listen::Gate;
-use net::tasks::Tasks;
 use wire::message::Ping;
 
 use super::follower_links::FollowerLinks;

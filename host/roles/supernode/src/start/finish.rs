@@ -9,7 +9,7 @@ use anyhow::bail;
 use config::Config;
 use kernel::State;
 use kernel::policies::decide::Slot;
-use net::tasks::Tasks;
+use local::tasks::Tasks;
 use rest::Context;
 use rest::bus::Events;
 use server::{Base, Node};

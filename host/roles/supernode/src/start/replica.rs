@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use config::{Config, ConfigError, Storage};
 use kernel::{ClusterId, CreateCluster, Genesis, NodeId, Super};
-use net::disk_space;
-use net::files::STATE_FILE;
+use local::disk_space;
+use local::files::STATE_FILE;
 use server::{Base, ClusterMarker};
 use store::{StatementLimits, StoppedSuper, Store, StoreError};
 

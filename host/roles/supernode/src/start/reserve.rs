@@ -28,7 +28,7 @@ fn reserve(file: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use net::disk_space::used_by;
+    use local::disk_space::used_by;
 
     use super::*;
 

@@ -10,7 +10,7 @@ use kernel::base::envelope::STATEMENT_TYPE;
 use kernel::base::plain;
 use kernel::replay::audit::{Checkpoint, Cosigner, Refusal, RefusalState, Stop};
 use kernel::{ClusterId, Digest, RoundId};
-use net::files;
+use local::files;
 use net::keys::NodeKey;
 use policy::Engine;
 use store::{StoreError, pack_checkpoint, unpack_checkpoint, unpack_command, unpack_state};

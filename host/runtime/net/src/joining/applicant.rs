@@ -8,6 +8,7 @@ use config::{Config, PeerAddress};
 use futures_util::future::{BoxFuture, join_all};
 use kernel::NodeId;
 use kernel::supers::permits::{Applicant, TrustedRole};
+use local::retry::RetryDelay;
 use tokio::time::sleep;
 use wire::pb;
 use wire::stagger::first_success;
@@ -17,7 +18,6 @@ use super::token::{read_token, remove_token};
 use crate::dial::host_port;
 use crate::keys::NodeKey;
 use crate::known_peers::KnownPeers;
-use crate::retry::RetryDelay;
 
 const FIRST_DELAY: Duration = Duration::from_millis(200);
 const MAX_DELAY: Duration = Duration::from_secs(5);

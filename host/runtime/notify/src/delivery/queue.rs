@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use config::Audience;
-use net::json_file::JsonFile;
-use net::retry::RetryDelay;
+use local::json_file::JsonFile;
+use local::retry::RetryDelay;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 

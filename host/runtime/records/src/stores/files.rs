@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use api::directory::parse_genesis;
-use net::disk_space;
-use net::files::{DAMAGED_EXTENSION, RECORDS_FILE};
+use local::disk_space;
+use local::files::{DAMAGED_EXTENSION, RECORDS_FILE};
 
 use super::open::{TRIES, WAIT};
 

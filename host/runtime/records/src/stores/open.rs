@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use api::directory::parse_genesis;
 use kernel::Genesis;
-use net::files::{DAMAGED_EXTENSION, RECORDS_FILE};
+use local::files::{DAMAGED_EXTENSION, RECORDS_FILE};
 use store::{Disk, Records, StoreError, segments_folder};
 
 /// Maximum number of retries while another process has locked the file. The previous run of this node may still be

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::LogIndex;
-use net::retry::RetryDelay;
+use local::retry::RetryDelay;
 use tokio::time::sleep;
 use wire::records::Wanted;
 

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
 use kernel::records::retention::deleted_by_all;
-use net::retry::RetryDelay;
+use local::retry::RetryDelay;
 use store::StoreError;
 use tokio::time::{Instant, sleep, sleep_until};
 use wire::records::Wanted;

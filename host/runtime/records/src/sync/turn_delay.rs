@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use net::retry::RetryDelay;
+use local::retry::RetryDelay;
 
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(60);

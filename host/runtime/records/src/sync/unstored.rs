@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kernel::Genesis;
 use kernel::records::sealed_batch::SealedBatch;
-use net::retry::RetryDelay;
+use local::retry::RetryDelay;
 use store::StoreError;
 use tokio::time::sleep;
 

@@ -13,7 +13,7 @@ use config::input::{Limited, is_too_large};
 use kernel::Digest;
 use kernel::base::format::hex;
 use kernel::base::text::decode;
-use net::files::{TOKEN_FILE, write_new};
+use local::files::{TOKEN_FILE, write_new};
 use parking_lot::RwLock;
 
 /// The admin token that requests are checked against. Clones share it, so all listeners see a replacement.

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use net::disk_space;
-use net::disk_space::Space;
+use local::disk_space;
+use local::disk_space::Space;
 
 use super::Series;
 

@@ -6,8 +6,8 @@ use config::Config;
 use futures_util::FutureExt as _;
 use kernel::policies::decide::LimitSettings;
 use kernel::{FeatureLevel, Settings, testing};
+use local::tasks::Tasks;
 use net::keys::NodeKey;
-use net::tasks::Tasks;
 use policy::Engine;
 use tokio::time::timeout;
 

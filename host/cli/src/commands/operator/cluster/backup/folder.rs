@@ -76,7 +76,7 @@ fn number_of(name: &str) -> Option<u64> {
     number.parse().ok()
 }
 
-/// Whether [`net::files::create_draft`] gives this name to the draft of a backup.
+/// Whether [`local::files::create_draft`] gives this name to the draft of a backup.
 fn is_draft(name: &str) -> bool {
     name.rsplit_once('.').is_some_and(|(backup, suffix)| {
         number_of(backup).is_some() && suffix.len() == 16 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -106,7 +106,7 @@ mod tests {
         for name in names {
             fs::write(dir.path().join(name), "").unwrap();
         }
-        net::files::create_draft(&dir.path().join("000003-20270102T000000Z.backup")).unwrap();
+        local::files::create_draft(&dir.path().join("000003-20270102T000000Z.backup")).unwrap();
 
         let open = || BackupFolder::open(dir.path(), NonZeroUsize::new(2).unwrap());
         let folder = open().unwrap();

@@ -148,9 +148,9 @@ fn open_draft(path: &Path, mode: u32) -> io::Result<(PathBuf, File)> {
 }
 
 /// Logs why an optional file is not used, unless it does not exist.
-pub(crate) fn warn_unreadable(path: &Path, error: &io::Error) {
+pub fn warn_unreadable(path: &Path, error: &io::Error) {
     if error.kind() != io::ErrorKind::NotFound {
-        tracing::warn!(file = %path.display(), %error, "ignoring unreadable file");
+        tracing::warn!(target: "net::files", file = %path.display(), %error, "ignoring unreadable file");
     }
 }
 

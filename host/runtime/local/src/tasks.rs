@@ -116,7 +116,7 @@ impl Tasks {
                 biased;
                 () = killed.cancelled() => {}
                 ended = catch_panic(task) => if let Err(panic) = ended {
-                    tracing::error!(task = name, panic, "a connection's task panicked");
+                    tracing::error!(target: "net::tasks", task = name, panic, "a connection's task panicked");
                 },
             }
         });
@@ -147,7 +147,7 @@ impl Tasks {
             failure.get_or_insert_with(|| why.clone());
             first
         });
-        tracing::error!(why, "stopping the node");
+        tracing::error!(target: "net::tasks", why, "stopping the node");
     }
 
     /// Like [`Self::fail`], for a node that must not be started again.

@@ -58,7 +58,10 @@ impl JsonFile {
             }
             Err(_) if self.is_failing => {}
             Err(error) => {
-                tracing::warn!(file = %path.display(), %error, "cannot write file; check its folder and the free disk space");
+                tracing::warn!(
+                    target: "net::json_file", file = %path.display(), %error,
+                    "cannot write file; check its folder and the free disk space"
+                );
                 self.is_failing = true;
             }
         }
