@@ -1,5 +1,5 @@
 //! Everything that a release offers must keep working. `.ci/generate release` freezes it in `tests/tidy/releases/VERSION`,
-//! and these tests compare today's product with each of those folders.
+//! and these tests compare today's product with that folder. A release contains all earlier ones, so only the last is kept.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test that fails may panic")]
 
 mod surface;
@@ -15,7 +15,7 @@ use crate::root;
 
 const FOLDER: &str = "tests/tidy/releases";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct Version(u32, u32, u32);
 
 impl Version {
@@ -43,14 +43,39 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn frozen_releases() -> BTreeMap<Version, Surface> {
-    let mut releases = BTreeMap::<Version, Surface>::new();
-    for file in test_support::files(&root().join(FOLDER), ".txt") {
-        let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
-        let surface = releases.entry(Version::parse(&name(file.parent().unwrap()))).or_default();
-        surface.insert(name(&file), read(&file).lines().map(String::from).collect());
+#[derive(Debug, PartialEq)]
+struct Release {
+    version: Version,
+    surface: Surface,
+}
+
+impl Release {
+    fn last() -> Self {
+        Self::read(&root().join(FOLDER))
     }
-    releases
+
+    /// Reads the only release in `releases`.
+    fn read(releases: &Path) -> Self {
+        let files = test_support::files(releases, ".txt");
+        let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
+        let versions: BTreeSet<String> = files.iter().map(|file| name(file.parent().unwrap())).collect();
+        assert!(
+            versions.len() == 1,
+            "{FOLDER} must have only the last release, but has {versions:?}: restore it with git"
+        );
+        Self {
+            version: Version::parse(versions.first().unwrap()),
+            surface: files.iter().map(|file| (name(file), read(file).lines().map(String::from).collect())).collect(),
+        }
+    }
+
+    fn write(&self, releases: &Path) {
+        let folder = releases.join(self.version.to_string());
+        fs::create_dir_all(&folder).unwrap();
+        for (file, lines) in &self.surface {
+            fs::write(folder.join(file), lines.join("\n") + "\n").unwrap();
+        }
+    }
 }
 
 /// The names of each level's features, in their order.
@@ -63,78 +88,79 @@ fn levels(surface: &Surface) -> BTreeMap<u32, Vec<&str>> {
     levels
 }
 
-/// Describes each way in which `today` breaks a release.
-fn breaches(releases: &BTreeMap<Version, Surface>, today: &Surface) -> Vec<String> {
+/// The error lists each way in which `today` breaks the last release.
+fn check_compatibility(last: &Release, today: &Surface) -> Result<(), String> {
     let mut found = Vec::new();
-    let levels_today = levels(today);
-    let mut first_open_level = 0;
-    for (version, frozen) in releases {
-        for (file, lines) in frozen {
-            let present: BTreeSet<&String> = today[file].iter().collect();
-            let lost = lines.iter().filter(|line| !present.contains(line));
-            found.extend(lost.map(|line| format!("{version}/{file}: `{line}` is gone; restore it")));
-        }
-        // Stored history replays, and the supers of two releases agree, only while a level keeps its meaning.
-        for (level, features) in levels(frozen) {
-            if levels_today.get(&level) != Some(&features) {
-                found.push(format!("{version}/{FEATURES}: level {level} has changed; a new feature needs a new level"));
-            }
-            first_open_level = first_open_level.max(level + 1);
+    for (file, lines) in &last.surface {
+        let present: BTreeSet<&String> = today[file].iter().collect();
+        let lost = lines.iter().filter(|line| !present.contains(line));
+        found.extend(lost.map(|line| format!("{file}: `{line}` is gone; restore it")));
+    }
+
+    // Stored history replays, and the supers of two releases agree, only while a level keeps its meaning.
+    let (frozen_levels, levels_today) = (levels(&last.surface), levels(today));
+    for (level, features) in &frozen_levels {
+        if levels_today.get(level) != Some(features) {
+            found.push(format!("{FEATURES}: level {level} has changed; a new feature needs a new level"));
         }
     }
-    for level in levels_today.keys().filter(|level| **level > first_open_level) {
-        found.push(format!("only one level can be open: move the features of level {level} to {first_open_level}"));
+    let open_level = frozen_levels.keys().max().unwrap() + 1;
+    for level in levels_today.keys().filter(|level| **level > open_level) {
+        found.push(format!("only one level can be open: move the features of level {level} to {open_level}"));
     }
-    found
+
+    if found.is_empty() {
+        return Ok(());
+    }
+    Err(format!("the product breaks the release in {FOLDER}/{}:\n{}", last.version, found.join("\n")))
 }
 
-/// Only the direct successor of the newest frozen release can be under development.
-fn may_follow(newest_frozen: Version, version: Version) -> bool {
-    let Version(major, minor, patch) = newest_frozen;
+/// Only the direct successor of the last release can be under development. Otherwise no list guards the skipped release.
+fn check_version(last: Version, version: Version) -> Result<(), String> {
+    let Version(major, minor, patch) = last;
     let successors = [Version(major, minor, patch + 1), Version(major, minor + 1, 0), Version(major + 1, 0, 0)];
-    version == newest_frozen || successors.contains(&version)
+    if version == last || successors.contains(&version) {
+        return Ok(());
+    }
+    Err(format!(
+        "{version} does not directly follow {last}, the frozen release: correct the version, or run `.ci/generate release` \
+         at the commit of the release between them, and take {FOLDER} from there"
+    ))
 }
 
-/// Whether `version` still has to be written. A frozen release is never replaced.
-fn needs_freezing(releases: &BTreeMap<Version, Surface>, version: Version, today: &Surface) -> Result<bool, String> {
-    match releases.get(&version) {
-        None => Ok(true),
-        Some(frozen) if frozen == today => Ok(false),
-        Some(_) => Err(format!(
-            "{version} is frozen with other lines: raise the version, or delete {FOLDER}/{version} if it was never published"
-        )),
+/// Replaces the last release in `releases` with `new`. A refusal changes no file.
+fn freeze(releases: &Path, new: &Release) -> Result<(), String> {
+    let last = Release::read(releases);
+    if *new == last {
+        return Ok(());
     }
-}
+    check_version(last.version, new.version)?;
+    check_compatibility(&last, &new.surface)?;
+    if new.version == last.version {
+        return Err(format!(
+            "{} is frozen with other lines: raise the version, or revert the commit that froze it if it was never published",
+            last.version
+        ));
+    }
 
-fn freeze(version: Version, today: &Surface) {
-    let folder = root().join(FOLDER).join(version.to_string());
-    fs::create_dir(&folder).unwrap();
-    for (file, lines) in today {
-        fs::write(folder.join(file), lines.join("\n") + "\n").unwrap();
-    }
+    // The old folder goes last, so that a failed write loses nothing.
+    new.write(releases);
+    fs::remove_dir_all(releases.join(last.version.to_string())).unwrap();
+    Ok(())
 }
 
 #[test]
 fn the_product_has_everything_that_was_released() {
-    let (releases, today) = (frozen_releases(), Sources::read().surface());
-    // The first release to be frozen has nothing to be compared with.
-    let found = if releases.is_empty() { Vec::new() } else { breaches(&releases, &today) };
-    assert!(found.is_empty(), "the product breaks a release in {FOLDER}:\n{}", found.join("\n"));
-    if std::env::var_os("PINGWARD_FREEZE").is_some() {
-        match needs_freezing(&releases, Version::current(), &today) {
-            Ok(true) => freeze(Version::current(), &today),
-            Ok(false) => {}
-            Err(why) => panic!("{why}"),
-        }
-    }
+    let today = Release { version: Version::current(), surface: Sources::read().surface() };
+    let result = if std::env::var_os("PINGWARD_FREEZE").is_some() {
+        freeze(&root().join(FOLDER), &today)
+    } else {
+        check_compatibility(&Release::last(), &today.surface)
+    };
+    result.unwrap_or_else(|why| panic!("{why}"));
 }
 
 #[test]
 fn the_version_before_this_one_is_frozen() {
-    let (newest, version) = (*frozen_releases().keys().last().unwrap(), Version::current());
-    assert!(
-        may_follow(newest, version),
-        "{version} does not directly follow {newest}, the newest frozen release: run `.ci/generate release` at the \
-         commit of the release between them, and add its folder to {FOLDER}"
-    );
+    check_version(Release::last().version, Version::current()).unwrap_or_else(|why| panic!("{why}"));
 }

@@ -1,18 +1,19 @@
 //! Breaks a copy of today's product, and expects the guards to notice.
 
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::*;
 
-fn breaches_after(change: impl FnOnce(&mut Sources)) -> String {
+fn check_after(change: impl FnOnce(&mut Sources)) -> Result<(), String> {
     let mut sources = Sources::read();
     change(&mut sources);
-    breaches(&frozen_releases(), &sources.surface()).join("\n")
+    check_compatibility(&Release::last(), &sources.surface())
 }
 
 #[track_caller]
 fn assert_breach(expected: &str, change: impl FnOnce(&mut Sources)) {
-    let found = breaches_after(change);
+    let found = check_after(change).unwrap_err();
     assert!(found.contains(expected), "expected {expected}, found: {found}");
 }
 
@@ -68,30 +69,64 @@ fn a_frozen_level_neither_gains_nor_loses_a_feature() {
 
 #[test]
 fn additions_are_allowed_but_only_one_open_level() {
-    let open_level = levels(frozen_releases().values().last().unwrap()).keys().last().unwrap() + 1;
-    let found = breaches_after(|sources| {
+    let open_level = levels(&Release::last().surface).keys().last().unwrap() + 1;
+    let result = check_after(|sources| {
         add_feature(sources, open_level);
         sources.commands.push_str("pingward added\n");
         sources.api["components"]["schemas"]["Submitted"]["properties"]["added"] = json!({ "type": "string" });
     });
-    assert_eq!(found, "");
+    assert_eq!(result, Ok(()));
     assert_breach("only one level can be open", |sources| add_feature(sources, open_level + 1));
 }
 
 #[test]
 fn a_version_cannot_skip_a_release() {
-    let follows = |version| may_follow(Version(0, 9, 0), Version::parse(version));
+    let follows = |version| check_version(Version(0, 9, 0), Version::parse(version)).is_ok();
     assert_eq!(["0.9.0", "0.9.1", "0.10.0", "0.10.0-rc.1", "1.0.0"].map(follows), [true; 5]);
     assert_eq!(["0.8.0", "0.9.2", "0.10.1", "0.11.0", "1.1.0"].map(follows), [false; 5]);
 }
 
+fn release(version: &str, keys: &[&str]) -> Release {
+    let keys = keys.iter().copied().map(String::from).collect();
+    let surface = Surface::from([("keys.txt".into(), keys), (FEATURES.into(), vec!["1 First".into()])]);
+    Release { version: Version::parse(version), surface }
+}
+
+fn folder_with(release: &Release) -> TempDir {
+    let folder = TempDir::new().unwrap();
+    release.write(folder.path());
+    folder
+}
+
 #[test]
-fn a_frozen_release_is_never_replaced() {
-    let (version, today) = (Version(0, 9, 0), Sources::read().surface());
-    let releases = BTreeMap::from([(version, today.clone())]);
-    assert_eq!(needs_freezing(&releases, version, &today), Ok(false));
-    assert_eq!(needs_freezing(&releases, Version(0, 10, 0), &today), Ok(true));
-    let mut less = today;
-    less.get_mut("keys.txt").unwrap().pop();
-    assert!(needs_freezing(&releases, version, &less).unwrap_err().contains("raise the version"));
+fn a_new_release_replaces_the_last() {
+    let folder = folder_with(&release("0.9.0", &["old"]));
+    let new = release("0.10.0", &["added", "old"]);
+    assert_eq!(freeze(folder.path(), &new), Ok(()));
+    assert!(!folder.path().join("0.9.0").exists());
+    assert_eq!(freeze(folder.path(), &new), Ok(()), "a second run has nothing to do");
+    assert_eq!(Release::read(folder.path()), new);
+}
+
+#[test]
+fn a_refused_release_leaves_the_last_unchanged() {
+    let last = release("0.9.0", &["first", "second"]);
+    let folder = folder_with(&last);
+    for (new, expected) in [
+        (release("0.10.0", &["added", "first"]), "keys.txt: `second` is gone"),
+        (release("0.9.0", &["added", "first", "second"]), "raise the version"),
+        (release("0.11.0", &["first", "second"]), "does not directly follow"),
+        (release("0.8.0", &["first", "second"]), "does not directly follow"),
+    ] {
+        let why = freeze(folder.path(), &new).unwrap_err();
+        assert!(why.contains(expected), "expected {expected}, found: {why}");
+        assert_eq!(Release::read(folder.path()), last);
+    }
+}
+
+#[test]
+#[should_panic(expected = "must have only the last release")]
+fn a_deleted_release_is_not_taken_for_an_empty_one() {
+    let folder = TempDir::new().unwrap();
+    freeze(folder.path(), &release("0.10.0", &["added"])).unwrap();
 }
