@@ -485,6 +485,22 @@ fn the_wasm_engine_has_all_security_fixes() {
     assert!(engine.contains(&format!("\"wasmtime {version}\"")), "`engine_name` does not contain wasmtime {version}");
 }
 
+/// Any update of utoipa may change these names. Clippy cannot ban them, because utoipa's own macros expand to them.
+#[test]
+fn the_code_uses_no_private_item_of_utoipa() {
+    let sources = ["host", "tests"].into_iter().flat_map(|folder| files(&root().join(folder), ".rs"));
+    for path in sources.filter(|path| !path.starts_with(root().join("tests/tidy"))) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        for name in ["__dev", "__path_"] {
+            assert!(
+                !text.contains(name),
+                "{}: `{name}` is private to utoipa; derive `OpenApi` instead",
+                path.display()
+            );
+        }
+    }
+}
+
 #[test]
 fn unsafe_code_is_forbidden_in_every_crate() {
     for (folder, manifest) in members() {

@@ -52,6 +52,4 @@ pub mod watch;
 
 pub use app::{App, ROUTES, Routers, store_failed};
 pub use context::{Answer, Context, Part, wrong_role};
-#[doc(hidden)]
-pub use pastey::paste;
 pub use route_table::{Route, RouteTable, Routes, describe};

@@ -8,9 +8,8 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, on};
 use futures_util::future::BoxFuture;
 use serde_json::json;
-use utoipa::__dev::{SchemaReferences, Tags};
 use utoipa::openapi::security::SecurityRequirement;
-use utoipa::openapi::{HttpMethod, OpenApi, RefOr, Schema, path};
+use utoipa::openapi::{OpenApi, RefOr, path};
 
 use crate::access::Right;
 use crate::tag::describe_if_match;
@@ -18,80 +17,74 @@ use crate::tag::describe_if_match;
 /// Declares the [`Route`] of a handler with `#[utoipa::path]`, and the [`Right`] that it needs: `route!(Read: bans::bans)`.
 #[macro_export]
 macro_rules! route {
-    ($right:ident: $($handler:ident)::+) => {
-        $crate::Route::new::<$crate::route!(@declaration [] $($handler)+)>(
+    ($right:ident: $($handler:ident)::+) => {{
+        // This derive is utoipa's only public way to the tags and schemas of a handler.
+        #[derive(::utoipa::OpenApi)]
+        #[openapi(paths($($handler)::+))]
+        struct Declaration;
+
+        $crate::Route::new::<Declaration>(
             $crate::access::Right::$right,
             |request, state| ::axum::handler::Handler::call($($handler)::+, request, state),
         )
-    };
-    // The attribute declares this type beside the handler.
-    (@declaration [$($module:ident)*] $name:ident) => { $crate::paste!($($module::)* [<__path_ $name>]) };
-    (@declaration [$($module:ident)*] $next:ident $($rest:ident)+) => {
-        $crate::route!(@declaration [$($module)* $next] $($rest)+)
-    };
+    }};
 }
 
 /// All handlers reach axum as this one type. Otherwise the compiler would build axum's services for each handler, and
 /// prove in each of their functions that the whole state of a super is `Sync`.
 type Handler<S> = fn(Request, S) -> BoxFuture<'static, Response>;
 
-type Schemas = Vec<(String, RefOr<Schema>)>;
-
 /// A handler with its right and its description.
 pub struct Route<S> {
     right: Right,
     handler: Handler<S>,
-    path: fn() -> String,
-    methods: fn() -> Vec<HttpMethod>,
-    description: fn() -> path::Operation,
-    tags: fn() -> Vec<&'static str>,
-    add_schemas: fn(&mut Schemas),
+    /// Builds a document with only this route and its schemas.
+    declaration: fn() -> OpenApi,
 }
 
 impl<S> Route<S> {
     /// Only for [`route!`].
-    pub const fn new<D: utoipa::Path + Tags<'static> + SchemaReferences>(right: Right, handler: Handler<S>) -> Self {
-        Self {
-            right,
-            handler,
-            path: D::path,
-            methods: D::methods,
-            description: D::operation,
-            tags: D::tags,
-            add_schemas: D::schemas,
-        }
+    pub const fn new<D: utoipa::OpenApi>(right: Right, handler: Handler<S>) -> Self {
+        Self { right, handler, declaration: D::openapi }
     }
 
-    /// Its description, with its right and its conditions.
-    fn describe(&self) -> path::Operation {
-        let mut described = (self.description)();
-        for tag in (self.tags)() {
-            described.tags.get_or_insert_default().push(tag.into());
+    /// Its declaration, with its right and its conditions.
+    fn describe(&self) -> OpenApi {
+        let mut api = (self.declaration)();
+        for (path, item) in &mut api.paths.paths {
+            for (method, _, operation) in declared_operations(item) {
+                describe_right(self.right, operation);
+                if method != Method::GET {
+                    describe_if_match(path, operation);
+                }
+            }
         }
-
-        described.extensions.get_or_insert_default().insert("x-right".into(), json!(self.right));
-        if self.right == Right::Own {
-            described.extensions.get_or_insert_default().insert("x-key-token".into(), json!(true));
-        }
-        if self.right.role(true).is_some() {
-            described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
-        }
-
-        if (self.methods)() != [HttpMethod::Get] {
-            describe_if_match(&(self.path)(), &mut described);
-        }
-
-        described
+        api
     }
 }
 
-/// The methods that the API uses.
-const METHODS: [(HttpMethod, Method, MethodFilter); 4] = [
-    (HttpMethod::Get, Method::GET, MethodFilter::GET),
-    (HttpMethod::Put, Method::PUT, MethodFilter::PUT),
-    (HttpMethod::Post, Method::POST, MethodFilter::POST),
-    (HttpMethod::Delete, Method::DELETE, MethodFilter::DELETE),
-];
+fn describe_right(right: Right, operation: &mut path::Operation) {
+    operation.extensions.get_or_insert_default().insert("x-right".into(), json!(right));
+    if right == Right::Own {
+        operation.extensions.get_or_insert_default().insert("x-key-token".into(), json!(true));
+    }
+    if right.role(true).is_some() {
+        operation.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
+    }
+}
+
+/// The operations of a path, for the methods that the API uses.
+fn declared_operations(
+    item: &mut path::PathItem,
+) -> impl Iterator<Item = (Method, MethodFilter, &mut path::Operation)> {
+    let methods = [
+        (Method::GET, MethodFilter::GET, item.get.as_mut()),
+        (Method::PUT, MethodFilter::PUT, item.put.as_mut()),
+        (Method::POST, MethodFilter::POST, item.post.as_mut()),
+        (Method::DELETE, MethodFilter::DELETE, item.delete.as_mut()),
+    ];
+    methods.into_iter().filter_map(|(method, filter, operation)| Some((method, filter, operation?)))
+}
 
 /// One method of one path, and who may call it.
 #[derive(Clone, Debug)]
@@ -113,14 +106,16 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn new(routes: &[Route<S>]) -> Self {
         let mut router = Router::new();
         let mut operations = Vec::new();
-        for &Route { right, handler, path, methods, description, .. } in routes {
-            let parameters = Some(query_parameters(description()));
-            for (_, method, filter) in METHODS.into_iter().filter(|(method, ..)| methods().contains(method)) {
-                router = router.route(
-                    &path(),
-                    on(filter, move |State(state): State<S>, request: Request| handler(request, state)),
-                );
-                operations.push(Operation { path: path(), method, right, parameters: parameters.clone() });
+        for &Route { right, handler, declaration } in routes {
+            for (path, mut item) in declaration().paths.paths {
+                for (method, filter, operation) in declared_operations(&mut item) {
+                    router = router.route(
+                        &path,
+                        on(filter, move |State(state): State<S>, request: Request| handler(request, state)),
+                    );
+                    let parameters = Some(query_parameters(operation));
+                    operations.push(Operation { path: path.clone(), method, right, parameters });
+                }
             }
         }
 
@@ -132,23 +127,22 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     }
 }
 
-fn query_parameters(operation: path::Operation) -> Vec<String> {
-    let name = |parameter: RefOr<path::Parameter>| match parameter {
-        RefOr::T(parameter) if parameter.parameter_in == path::ParameterIn::Query => Some(parameter.name),
+fn query_parameters(operation: &path::Operation) -> Vec<String> {
+    let name = |parameter: &RefOr<path::Parameter>| match parameter {
+        RefOr::T(parameter) if parameter.parameter_in == path::ParameterIn::Query => Some(parameter.name.clone()),
         RefOr::T(_) | RefOr::Ref(_) => None,
     };
-    operation.parameters.into_iter().flatten().filter_map(name).collect()
+    operation.parameters.iter().flatten().filter_map(name).collect()
 }
 
 /// The description of these routes, from which `openapi.json` is generated.
 pub fn describe<S>(routes: &[Route<S>]) -> OpenApi {
     let mut api = OpenApi::default();
-    let mut schemas = Schemas::new();
-    for route in routes {
-        api.paths.add_path_operation((route.path)(), (route.methods)(), route.describe());
-        (route.add_schemas)(&mut schemas);
+    for described in routes.iter().map(Route::describe) {
+        api.paths.merge(described.paths);
+        let schemas = described.components.into_iter().flat_map(|components| components.schemas);
+        api.components.get_or_insert_default().schemas.extend(schemas);
     }
-    api.components.get_or_insert_default().schemas.extend(schemas);
     api
 }
 
