@@ -94,8 +94,10 @@ fn the_only_follower_is_banned_and_is_not_told_to_start_once_it_runs_again() {
     let follower = home.start();
     wait_until_paid(&site.api, "home");
 
-    follower.kill();
+    kill_until(&site.api, &home, follower, |member| member["standing"] == "banned");
     wait_for_notification(&site.folder, "banned");
+    // If the follower had to be killed twice, its first return may have caused an `up`.
+    std::fs::remove_file(site.folder.join("seen")).unwrap();
     assert_contains(&site.run_ok(&["explain", "home"]), &["Start the node."]);
     assert_contains(&site.run_ok(&["nodes", "--state", "down"]), &["no nodes"]);
     assert_contains(&site.run_ok(&["nodes", "--state", "not_up"]), &["home"]);

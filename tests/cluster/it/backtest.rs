@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use cluster::kit::strikes::kill_until_missed;
 use cluster::kit::{
     Site, WebServer, get, last_round, repository_file, run, run_err, run_ok, start_super, until, wait_for_rounds,
     wait_for_standing, wait_until_paid,
@@ -50,13 +51,13 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     let (site, _super) = start_super(folder.path(), "");
     let (steady, validator) =
         (Site::of_follower(folder.path(), "steady", &site), Site::of_validator(folder.path(), "validator-1", &site));
-    let (_others, victim) =
-        ([steady.start(), validator.start()], Site::of_follower(folder.path(), "victim", &site).start());
+    let victim = Site::of_follower(folder.path(), "victim", &site);
+    let (_others, victim_process) = ([steady.start(), validator.start()], victim.start());
     site.add_validator(&validator);
     for name in ["steady", "victim"] {
         wait_until_paid(&site.api, name);
     }
-    victim.kill();
+    kill_until_missed(&site.api, &victim, victim_process);
     std::fs::write(steady.folder.join("note.txt"), "some text").unwrap();
     until("a sealed record", || {
         run(&steady.folder, &["record", "submit", "note.txt", "--config", "node.toml"]).status.success().then_some(())

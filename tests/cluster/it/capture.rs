@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use cluster::kit::ban_policy::{policy_config, set_policy};
+use cluster::kit::strikes::kill_until_missed;
 use cluster::kit::{
     Site, get, repository_file, run, run_err, run_ok, slot_of_round, until, wait_for_move, wait_for_round,
     wait_until_paid,
@@ -29,10 +30,11 @@ fn captured_round_gives_the_same_decisions() {
     let site = Site::of_super(folder.path(), "super-1", 1_000, policy);
     let _super = site.start();
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
-    let victim = Site::of_follower(folder.path(), "victim", &site).start();
+    let victim = Site::of_follower(folder.path(), "victim", &site);
+    let victim_process = victim.start();
     wait_until_paid(&site.api, "steady");
     wait_until_paid(&site.api, "victim");
-    victim.kill();
+    kill_until_missed(&site.api, &victim, victim_process);
     let last = wait_for_move(&site.api, "victim", "suspended");
     let called_round =
         (1..=last).rev().find(|number| slot_of_round(&site.api, *number, "ban")["called"] == true).unwrap();

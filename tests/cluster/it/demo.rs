@@ -1,7 +1,10 @@
 //! The command `demo`.
 
-use cluster::kit::strikes::assert_no_strike;
-use cluster::kit::{Process, get, run, run_err, run_ok, start_demo, try_get, until, wait_for_move, wait_for_round};
+use cluster::kit::strikes::{assert_no_strike, is_missed, wait_for_result_of_kill};
+use cluster::kit::{
+    Process, get, run, run_err, run_ok, start_demo, try_get, until, wait_for_move, wait_for_round,
+    wait_until_paid_again,
+};
 
 #[test]
 fn demo_shows_ban_return_and_penalty() {
@@ -43,7 +46,14 @@ fn console_commands_work() {
     demo.type_and_expect("dance", &["help"]);
     demo.type_and_expect("kill follower-9", &["follower-9"]);
     demo.type_and_expect("overclaim follower-2", &["shows the penalty"]);
-    demo.type_and_expect("kill follower-1", &["follower-1"]);
+    loop {
+        demo.type_and_expect("kill follower-1", &["follower-1"]);
+        if wait_for_result_of_kill(&api, "follower-1", is_missed).is_some() {
+            break;
+        }
+        demo.type_and_expect("restart follower-1", &["follower-1"]);
+        wait_until_paid_again(&api, "follower-1");
+    }
     wait_for_move(&api, "follower-1", "suspended");
     demo.type_and_expect("restart follower-1", &["follower-1"]);
     let before = get(&api, "/v1/policies")["slots"]["ban"]["active"]["digest"].clone();

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
-use cluster::kit::strikes::{LENIENT, LONG_BAN, assert_no_strike};
+use cluster::kit::strikes::{LENIENT, LONG_BAN, assert_no_strike, kill_until_missed};
 use cluster::kit::{
     Process, Site, TIMEOUT, find_member, get, last_round, run, run_err, run_ok, start_followers, start_super, try_get,
     until, wait_for_rounds,
@@ -63,8 +63,7 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     });
     wait_for_rounds(api, 2);
     let from = last_round(api);
-    follower.kill();
-    wait_until("mine", "/presence", "down");
+    kill_until_missed(api, &mine, follower);
     wait_for_rounds(api, 3);
     assert_no_strike(api, "mine", from..);
     assert!(site.run_ok(&["explain", "mine", "--api", api]).contains("has declared maintenance"));

@@ -1,5 +1,6 @@
 //! Rules for pay and bans that need only a config file.
 
+use cluster::kit::strikes::kill_until_missed;
 use cluster::kit::{
     Site, run, run_err, run_ok, start_super, until, wait_for_move, wait_for_rounds, wait_for_standing, wait_until_paid,
 };
@@ -21,10 +22,11 @@ fn rules_are_configured_reloaded_and_explained() {
     let folder = tempfile::tempdir().unwrap();
     let (site, running) = start_super(folder.path(), RULES);
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
-    let victim = Site::of_follower(folder.path(), "victim", &site).start();
+    let victim = Site::of_follower(folder.path(), "victim", &site);
+    let victim_process = victim.start();
     wait_until_paid(&site.api, "steady");
     wait_until_paid(&site.api, "victim");
-    victim.kill();
+    kill_until_missed(&site.api, &victim, victim_process);
     let explained = |name: &str, words: &str| {
         until(words, || run_ok(folder.path(), &["explain", name, "--api", &site.api]).contains(words).then_some(()));
     };

@@ -38,17 +38,36 @@ pub fn kill_until(api: &str, follower: &Site, mut process: Process, has_result: 
     let name = &follower.name;
     loop {
         process.kill();
-        let has_ended = |member: &Value| has_result(member) || member["queued"] == false;
-        let member =
-            until_event(api, &format!("the result of killing {name}"), || find_member(api, name).filter(has_ended));
-        if has_result(&member) {
+        if let Some(member) = wait_for_result_of_kill(api, name, &has_result) {
             return member;
         }
 
-        assert_ne!(member["standing"], "banned", "the result has passed unseen: {member}");
         process = follower.start();
         wait_until_paid_again(api, name);
     }
+}
+
+/// Kills a follower, and waits until it [`is_missed`].
+pub fn kill_until_missed(api: &str, follower: &Site, process: Process) {
+    kill_until(api, follower, process, is_missed);
+}
+
+/// Whether the absence of a killed follower counts. It then stays in the queue, also if the super pauses later.
+pub fn is_missed(member: &Value) -> bool {
+    member["presence"] == "down" || member["standing"] != "good"
+}
+
+/// Waits until the absence of a killed follower has a result. `None` if it has left the queue without a strike.
+pub fn wait_for_result_of_kill(api: &str, name: &str, has_result: impl Fn(&Value) -> bool) -> Option<Value> {
+    let has_ended = |member: &Value| has_result(member) || member["queued"] == false;
+    let member =
+        until_event(api, &format!("the result of killing {name}"), || find_member(api, name).filter(has_ended));
+    if has_result(&member) {
+        return Some(member);
+    }
+
+    assert_ne!(member["standing"], "banned", "the result has passed unseen: {member}");
+    None
 }
 
 fn key_of(api: &str, name: &str) -> String {
