@@ -3,7 +3,7 @@
 use cluster::kit::strikes::{LENIENT, assert_no_strike, kill_until};
 use cluster::kit::{
     Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_super, until,
-    wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
+    wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
 };
 use rustix::process::Signal;
 
@@ -77,13 +77,13 @@ fn duplicate_key_is_reported_and_one_machine_stays_connected() {
         .wait_for_line("that two machines use one key", |line| line.contains("two machines connect with the same key"));
     let shown = until("the other machine", || find_member(&site.api, "first").filter(|m| m["same_key"].is_string()));
     assert!(shown["same_key"] == "hidden" || shown["same_key"].as_str().unwrap().starts_with("127.0.0.1:"), "{shown}");
-    // One of the two keeps its stream and is paid in each round.
+    // One of the two keeps its stream and is paid. A pause of the machine can cost it several rounds, but no strike.
     wait_for_rounds(&site.api, 4);
-    let earned = || find_member(&site.api, "first").unwrap()["earned"].as_i64().unwrap();
-    let (before, from) = (earned(), last_round(&site.api));
+    let before = find_member(&site.api, "first").unwrap()["earned"].as_i64().unwrap();
+    let from = last_round(&site.api);
     wait_for_round(&site.api, from + 4);
-    assert!(earned() > before);
-    assert_no_strike(&site.api, "first", from + 1..=from + 4);
+    wait_for_more_than(&site.api, "first", before);
+    assert_no_strike(&site.api, "first", from + 1..);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use cluster::kit::strikes::{STRICT, assert_no_strike, first_strike};
 use cluster::kit::{
     Site, assert_accounts_balance, find_member, get, get_round, last_round, start_followers, stretched, until,
-    wait_for_more_than, wait_for_move, wait_for_round, wait_for_rounds,
+    wait_for_more_than, wait_for_move, wait_for_round, wait_for_rounds, wait_for_trusted_round,
 };
 
 #[test]
@@ -16,6 +16,7 @@ fn loss_of_a_third_does_not_affect_others_and_can_be_accepted() {
     let mut followers = start_followers(&site, folder.path(), 9);
     let names: Vec<_> = followers.iter().map(|(follower, _)| follower.name.clone()).collect();
     let (remaining, gone) = names.split_at(6);
+    wait_for_trusted_round(&site.api, names.len());
 
     let start = last_round(&site.api);
     followers.truncate(6);

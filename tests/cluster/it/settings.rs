@@ -33,8 +33,10 @@ fn setting_that_stops_payments_is_reported_and_can_be_undone() {
     wait_for_setting(&site, "guardrails.points_member", 0);
     // Three faults of a policy bring the previous one back. Faults that a lowered setting causes must not do so.
     wait_for_rounds(&site.api, 6);
-    let status = get(&site.api, "/v1/status");
-    assert_eq!(status["refused_by"], serde_json::json!(["guardrails.points_member"]), "{status}");
+    // After a pause, nobody is up for a round. The policy then pays nothing, so no limit refuses it.
+    until("the setting in the status", || {
+        (get(&site.api, "/v1/status")["refused_by"] == serde_json::json!(["guardrails.points_member"])).then_some(())
+    });
     until("the follower to show the reason", || {
         let status: Value = get(&followers[0].0.api, "/v1/status");
         status["warning"].as_str().filter(|text| text.contains("guardrails.points_member")).map(drop)

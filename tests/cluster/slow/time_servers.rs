@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, find_member, find_program, free_port, repository, request, run, start_group, until, until_event,
-    wait_for_rounds, wait_until_paid,
+    Process, Site, find_member, find_program, free_port, repository, request, run, run_with_leader, start_group, until,
+    until_event, wait_for_rounds, wait_until_paid,
 };
 use cluster::supers::FAKETIME;
 use serde_json::Value;
@@ -98,10 +98,18 @@ fn only_the_right_time_server_is_paid_and_listed() {
         assert_no_strike(api, name, ..);
     }
 
-    wait_for_preview(site, "2 of 3 nodes");
-    let enforced = run(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
-    let warning = String::from_utf8_lossy(&enforced.stderr);
-    assert!(enforced.status.success() && warning.contains("2 of 3 nodes"), "{warning}");
+    // A pause after the preview makes the last round suspect, and the command then counts other nodes.
+    until("the command to warn of 2 of 3 nodes", || {
+        wait_for_preview(site, "2 of 3 nodes");
+        let enforced = run_with_leader(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
+        let warning = String::from_utf8_lossy(&enforced.stderr);
+        assert!(enforced.status.success(), "{warning}");
+        if warning.contains("2 of 3 nodes") {
+            return Some(());
+        }
+        site.run_ok(&["cluster", "set", "checks.mode", "observe"]);
+        None
+    });
     let earned = |name| until(name, || find_member(api, name)?["earned"].as_i64());
     for name in ["wrong", "missing"] {
         until_event(api, &format!("the suspension of {name}"), || {

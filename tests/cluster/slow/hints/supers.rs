@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use api::text::format_utc;
 use api::view::AlertCode;
 use cluster::kit::{
-    Process, Site, get, get_round, last_round, program, start_followers, start_group, start_super, try_get, until,
-    wait_for_rounds, wait_until_paid_again,
+    Process, Site, get, program, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
+    wait_for_trusted_round, wait_until_paid_again,
 };
 use cluster::supers::FAKETIME;
 use net::cluster_time::system_time_ms;
@@ -143,11 +143,7 @@ pub fn nodes_that_fall_silent_together_are_accepted_as_gone() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _running) = start_super(folder.path(), "");
     let followers = start_followers(&site, folder.path(), 5);
-    // The super misses only members that were up in a trusted round, and a busy machine makes rounds suspect.
-    until("a trusted round with all followers", || {
-        let round = get_round(&site.api, last_round(&site.api));
-        (round["suspect"] == false && round["up"] == followers.len()).then_some(())
-    });
+    wait_for_trusted_round(&site.api, followers.len());
 
     // One command stops them all, so that no pause of the test falls between two signals.
     let ids = followers.iter().map(|(_, process)| process.id().to_string());

@@ -25,6 +25,15 @@ pub fn wait_for_rounds(api: &str, count: u64) {
     wait_for_round(api, last_round(api) + count);
 }
 
+/// Waits for a trusted round in which `count` members are up. The guard misses only members that were up in such a round,
+/// and a member is also paid in a suspect one.
+pub fn wait_for_trusted_round(api: &str, count: usize) {
+    until_event(api, &format!("a trusted round with {count} members"), || {
+        let round = get_round(api, last_round(api));
+        (round["suspect"] == false && round["up"] == count).then_some(())
+    });
+}
+
 /// The member with this name, from `/v1/nodes/{node}`.
 pub fn find_member(api: &str, name: &str) -> Option<Value> {
     let nodes = try_get(api, "/v1/nodes?limit=1000")?;
