@@ -8,6 +8,7 @@ pub mod ban_policy;
 pub mod browser;
 pub mod formats;
 mod http;
+mod pauses;
 mod process;
 mod programs;
 mod reads;
@@ -19,6 +20,7 @@ mod wait;
 mod web_server;
 
 pub use self::http::*;
+pub use self::pauses::*;
 pub use self::process::*;
 pub use self::programs::*;
 pub use self::reads::*;

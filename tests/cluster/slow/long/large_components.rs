@@ -4,19 +4,20 @@
 use std::fs;
 use std::path::Path;
 
+use anyhow::ensure;
 use cluster::kit::{
-    get, get_round, last_round, repository_file, run_ok, run_with_leader, start_demo, stretched, until, wait_for_round,
-    wait_for_rounds,
+    get, get_round, last_round, repeat_if_paused, repository_file, run_ok, run_with_leader, start_demo, stretched,
+    until, wait_for_round, wait_for_rounds,
 };
 use kernel::Digest;
 
 const PADDING_BYTES: u64 = 18 << 20;
 
-/// `sign-basic` with a custom section that cannot be compressed.
-fn padded_component() -> Vec<u8> {
+/// `sign-basic` with a custom section that cannot be compressed. Each variant needs an upload of its own.
+fn padded_component(variant: u8) -> Vec<u8> {
     let mut bytes = fs::read(repository_file("plugins/prebuilt/sign-basic.wasm")).unwrap();
     // The section's id, its size in LEB128, and its name.
-    bytes.extend([0, 0x82, 0x80, 0x80, (PADDING_BYTES >> 21) as u8, 1, b'x']);
+    bytes.extend([0, 0x82, 0x80, 0x80, (PADDING_BYTES >> 21) as u8, 1, b'a' + variant]);
 
     // Deflate finds no repetition at this distance.
     let noise: Vec<u8> = (0..4_096_u32).flat_map(|at| Digest::of(&at.to_le_bytes()).0).collect();
@@ -58,19 +59,25 @@ fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on()
         demo.type_and_expect(&format!("lag super-{number} 75ms"), &["delayed by 75 ms"]);
     }
 
-    fs::write(folder.join("large.wasm"), padded_component()).unwrap();
-    wait_for_rounds(&api, 1);
+    // A pause ends the leader's lease, and uses up most of the election timeout.
+    let mut variant = 0;
+    repeat_if_paused("an upload", || {
+        variant += 1;
+        fs::write(folder.join("large.wasm"), padded_component(variant)).unwrap();
+        wait_for_rounds(&api, 1);
 
-    let first = last_round(&api);
-    let notes = operate(&["policy", "stage", "signing", "large.wasm", "--wait"]);
-    let last = last_round(&api);
+        let first = last_round(&api);
+        let notes = operate(&["policy", "stage", "signing", "large.wasm", "--wait"]);
+        let last = last_round(&api);
 
-    // Only a round that is settled after an election has the new term. `.ci/run` runs this test alone, so that other
-    // work causes no election.
-    wait_for_round(&api, last + 1);
-    assert_eq!(get_round(&api, first)["term"], get_round(&api, last + 1)["term"], "the upload caused an election");
-    assert!(last > first + 1, "the upload stopped the rounds");
-    assert!(notes.contains("the supers have stored") && notes.contains("ready on 4 of 4"), "{notes}");
+        // Only a round that is settled after an election has the new term. `.ci/run` runs this test alone, so that other
+        // work causes no election.
+        wait_for_round(&api, last + 1);
+        ensure!(get_round(&api, first)["term"] == get_round(&api, last + 1)["term"], "the upload caused an election");
+        ensure!(last > first + 1, "the upload stopped the rounds");
+        ensure!(notes.contains("the supers have stored") && notes.contains("ready on 4 of 4"), "{notes}");
+        Ok(())
+    });
     demo.type_and_expect("heal", &["the network is whole again"]);
 
     let before = backup_size("before");
