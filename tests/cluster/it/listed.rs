@@ -8,8 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Content, Process, Site, WebServer, Website, find_member, get, program, run, try_get, until, wait_for_rounds,
-    wait_until_paid, wait_until_paid_again,
+    Content, Process, Site, WebServer, Website, find_member, get, member_key, program, run, try_get, until,
+    wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -138,7 +138,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
 
     let rows = [format!("mine,{secure}/pub/,DE"), format!("other,{plain},FR"), format!("broken,{broken},DE")];
     write_list(&rows);
-    assert!(ok("nodes sync list.csv --dry-run").contains("would have 3 nodes") && find_member(api, "mine").is_none());
+    assert!(ok("nodes sync list.csv --dry-run").contains("would have 3 nodes") && member_key(api, "mine").is_none());
     assert!(ok("nodes sync list.csv --yes").contains("has 3 nodes: 3 added"));
     wait_for_pool("", &["mine", "other"]);
     wait_for_pool("?label=country=DE", &["mine"]);

@@ -4,8 +4,8 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use cluster::kit::strikes::{LENIENT, assert_no_strike};
 use cluster::kit::{
-    Site, find_member, free_port, last_round, repository_file, run_err, run_ok, start_super, stretched, until,
-    wait_for_move, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    Site, find_member, free_port, last_round, member_key, repository_file, run_err, run_ok, start_super, stretched,
+    until, wait_for_move, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -31,7 +31,7 @@ fn follower_of_another_cluster_is_rejected_with_both_names() {
     follower.edit_config("[cluster]\n", "[cluster]\nid = \"prod\"\n");
     let stderr = run_until_rejected(&follower);
     assert!(stderr.contains("wrong_cluster") && stderr.contains("lab#") && stderr.contains("cluster.id"), "{stderr}");
-    assert!(find_member(&site.api, "stranger").is_none(), "a rejected follower became a member");
+    assert!(member_key(&site.api, "stranger").is_none(), "a rejected follower became a member");
 }
 
 /// Starts a proxy that forwards connections from another port, like a router with NAT. Returns its address.
@@ -63,7 +63,7 @@ fn follower_behind_nat_is_rejected_with_both_ports() {
         stderr.contains("port_mismatch") && stderr.contains(&format!("declared port {}", port(&follower))),
         "{stderr}"
     );
-    assert!(find_member(&site.api, "natted").is_none(), "a rejected follower became a member");
+    assert!(member_key(&site.api, "natted").is_none(), "a rejected follower became a member");
     // The operator can disable this check.
     site.run_ok(&["cluster", "set", "round.require_declared_port", "false"]);
     wait_for_rounds(&site.api, 3);
@@ -89,7 +89,7 @@ fn second_node_with_the_same_address_and_port_is_rejected() {
     second.edit_config(&site.grpc, &format!("127.0.0.2:{grpc_port}"));
     let stderr = run_until_rejected(&second);
     assert!(stderr.contains("port_taken") && stderr.contains("its own follower.connect_port"), "{stderr}");
-    assert!(find_member(&site.api, "second").is_none(), "a rejected follower became a member");
+    assert!(member_key(&site.api, "second").is_none(), "a rejected follower became a member");
     second.edit_config(&port(&second), &free_port().to_string());
     let _second = second.start();
     wait_until_paid(&site.api, "second");

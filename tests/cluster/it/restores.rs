@@ -4,8 +4,8 @@ use std::fs;
 use std::process::Command;
 
 use cluster::kit::{
-    Process, Site, get, run, run_err, seal_record, start_followers, start_group, start_super, try_get, until,
-    wait_for_rounds,
+    Process, Site, get, if_present, run, run_err, seal_record, start_followers, start_group, start_super, try_get,
+    until, wait_for_rounds,
 };
 
 fn words(line: &str) -> Vec<&str> {
@@ -15,8 +15,13 @@ fn words(line: &str) -> Vec<&str> {
 /// The names and contents of the files in a node's folder and in its data folder.
 fn files(site: &Site) -> Vec<(std::path::PathBuf, Option<Vec<u8>>)> {
     let folders = [site.folder.clone(), site.folder.join("data")];
-    let entries = folders.iter().flat_map(fs::read_dir).flatten().map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> = entries.map(|path| (path.clone(), fs::read(path).ok())).collect();
+    let entries = folders
+        .iter()
+        .filter_map(|folder| if_present(fs::read_dir(folder)))
+        .flatten()
+        .map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> =
+        entries.map(|path| (path.clone(), path.is_file().then(|| fs::read(&path).unwrap()))).collect();
     files.sort();
     files
 }

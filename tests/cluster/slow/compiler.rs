@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cluster::kit::{
-    Process, Site, get, program, repository_file, run_with_leader, seal_record, start_followers, start_group,
-    start_super, until, wait_for_rounds, wait_until_paid,
+    Process, Site, get, if_present, program, repository_file, run_with_leader, seal_record, start_followers,
+    start_group, start_super, until, wait_for_rounds, wait_until_paid,
 };
 use kernel::Digest;
 use kernel::base::format::hex;
@@ -54,7 +54,7 @@ impl PausedCompiler {
     }
 
     fn starts(&self) -> u64 {
-        self.0.metadata().map_or(0, |file| file.len())
+        if_present(self.0.metadata()).map_or(0, |file| file.len())
     }
 }
 

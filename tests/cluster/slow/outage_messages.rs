@@ -5,8 +5,8 @@ use std::path::Path;
 
 use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
-    Content, Process, Site, Website, find_member, get, start_super, stretched, until, wait_for_move, wait_for_rounds,
-    wait_for_standing,
+    Content, Process, Site, Website, find_member, get, if_present, start_super, stretched, until, wait_for_move,
+    wait_for_rounds, wait_for_standing,
 };
 use serde_json::Value;
 
@@ -29,7 +29,7 @@ fn start_follower(parent: &Path, name: &str, to: &Site, more: &str) -> (Site, Pr
 
 /// The texts of all messages that the hook in a folder has got.
 fn heard(folder: &Path) -> Vec<String> {
-    let all = std::fs::read_to_string(folder.join("heard")).unwrap_or_default();
+    let all = if_present(std::fs::read_to_string(folder.join("heard"))).unwrap_or_default();
     let messages = serde_json::Deserializer::from_str(&all).into_iter::<Value>().map_while(Result::ok);
     messages.map(|message| message["text"].as_str().unwrap().to_owned()).collect()
 }

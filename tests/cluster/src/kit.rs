@@ -6,6 +6,7 @@
 
 pub mod ban_policy;
 pub mod browser;
+mod files;
 pub mod formats;
 mod http;
 mod pauses;
@@ -19,6 +20,7 @@ pub mod strikes;
 mod wait;
 mod web_server;
 
+pub use self::files::*;
 pub use self::http::*;
 pub use self::pauses::*;
 pub use self::process::*;

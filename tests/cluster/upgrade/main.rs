@@ -14,8 +14,8 @@ use std::process::{Command, Stdio};
 
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, WebServer, find_member, get, program, run, run_err, stretched, try_get, until, until_event,
-    wait_for_rounds, wait_until_paid, wait_until_paid_again,
+    Process, Site, WebServer, find_member, get, member_key, program, run, run_err, stretched, try_get, until,
+    until_event, wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
 use kernel::FeatureLevel;
 
@@ -85,7 +85,7 @@ fn close_the_network(old: &Path, site: &Site) {
     let key = late.run_ok(&["key", "new"]);
     let refused = start(old, &late);
     refused.wait_for_line("the refusal", |line| line.contains("only invited nodes"));
-    assert!(find_member(&site.api, "late").is_none());
+    assert!(member_key(&site.api, "late").is_none());
     wait_for_points(&site.api);
 
     site.run_ok(&["nodes", "admit", key.trim(), "--class", "2"]);

@@ -98,7 +98,10 @@ impl Guard {
 
 /// The most memory that this process has had; 0 on other systems than Linux.
 fn peak_kib() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    if !cfg!(target_os = "linux") {
+        return 0;
+    }
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    line.map_or(0, |line| line.trim_end_matches("kB").trim().parse().unwrap())
+    line.unwrap().trim_end_matches("kB").trim().parse().unwrap()
 }

@@ -1,13 +1,13 @@
 //! The way of a large component through a cluster. A small policy with padding stands in for an interpreter, which only
 //! `.ci/interpreters` compiles.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
 use anyhow::ensure;
 use cluster::kit::{
-    get, get_round, last_round, repeat_if_paused, repository_file, run_ok, run_with_leader, start_demo, stretched,
-    until, wait_for_round, wait_for_rounds,
+    get, get_round, if_present, last_round, repeat_if_paused, repository_file, run_ok, run_with_leader, start_demo,
+    stretched, until, wait_for_round, wait_for_rounds,
 };
 use kernel::Digest;
 
@@ -25,11 +25,12 @@ fn padded_component(variant: u8) -> Vec<u8> {
     bytes
 }
 
-fn size_of_files(path: &Path) -> u64 {
-    match fs::read_dir(path) {
-        Ok(entries) => entries.map(|entry| size_of_files(&entry.unwrap().path())).sum(),
-        Err(_) => fs::metadata(path).map_or(0, |file| file.len()),
+fn size_of_files(path: &Path) -> io::Result<u64> {
+    let file = fs::metadata(path)?;
+    if !file.is_dir() {
+        return Ok(file.len());
     }
+    fs::read_dir(path)?.map(|entry| size_of_files(&entry?.path())).sum()
 }
 
 #[test]
@@ -51,7 +52,7 @@ fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on()
     };
     let backup_size = |name: &str| {
         operate(&["cluster", "backup", name]);
-        size_of_files(&folder.join(name))
+        size_of_files(&folder.join(name)).unwrap()
     };
 
     // Both ends delay both directions, so a round trip takes 300 ms.
@@ -88,6 +89,9 @@ fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on()
     wait_for_rounds(&api, 1);
 
     assert!(backup_size("after") < before + PADDING_BYTES / 10, "another config must not store the component again");
-    assert!((1..PADDING_BYTES).contains(&size_of_files(&folder.join("data/follower-1"))));
+    // The follower runs, so a temporary file can vanish during a reading.
+    let stored =
+        until("the size of the follower's files", || if_present(size_of_files(&folder.join("data/follower-1"))));
+    assert!((1..PADDING_BYTES).contains(&stored));
     run_ok(folder, &["audit", "after"]);
 }

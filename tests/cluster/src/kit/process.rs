@@ -97,18 +97,24 @@ impl Process {
 
     /// All lines so far, except those that [`Process::read_line`] has taken.
     pub fn printed(&self) -> Vec<String> {
+        self.try_printed().unwrap()
+    }
+
+    fn try_printed(&self) -> Result<Vec<String>> {
         if let Some(log) = &self.log {
-            return String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).lines().map(Into::into).collect();
+            let bytes = std::fs::read(log).with_context(|| format!("cannot read {}", log.display()))?;
+            return Ok(String::from_utf8_lossy(&bytes).lines().map(Into::into).collect());
         }
         let mut output = self.output.lock();
         let Lines { received, pending } = &mut *output;
         received.extend(pending.try_iter());
-        received.clone()
+        Ok(received.clone())
     }
 
     /// The end of the output, for the message of a failure.
     pub fn last_lines(&self) -> String {
-        let mut lines = self.printed();
+        // This runs while a test fails, and a second panic would abort all tests.
+        let mut lines = self.try_printed().unwrap_or_else(|error| vec![format!("{error:#}")]);
         if self.log.is_some() {
             // With thousands of followers, changes of standing would hide everything else.
             lines.retain(|line| !line.contains(": standing "));

@@ -34,7 +34,15 @@ pub fn wait_for_trusted_round(api: &str, count: usize) {
     });
 }
 
-/// The member with this name, from `/v1/nodes/{node}`.
+/// The key of the member with this name. Unlike [`find_member`], it gives `None` only if there is no such member.
+#[track_caller]
+pub fn member_key(api: &str, name: &str) -> Option<String> {
+    let nodes = get(api, "/v1/nodes?limit=1000");
+    let member = nodes["nodes"].as_array().unwrap().iter().find(|node| node["name"] == name)?;
+    Some(member["node"].as_str().unwrap().into())
+}
+
+/// The member with this name, from `/v1/nodes/{node}`. `None` also if the node does not answer, which suits a wait.
 pub fn find_member(api: &str, name: &str) -> Option<Value> {
     let nodes = try_get(api, "/v1/nodes?limit=1000")?;
     let node = nodes["nodes"].as_array()?.iter().find(|node| node["name"] == name)?["node"].as_str()?.to_string();

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use serde_json::Value;
 use test_support::strikes;
 
-use super::{Process, Site, find_member, get, until_event, wait_until_paid_again};
+use super::{Process, Site, find_member, get, member_key, until_event, wait_until_paid_again};
 
 /// A ban policy that warns after the first missed ping, so that every wrong strike is detected.
 pub const STRICT: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
@@ -71,9 +71,7 @@ pub fn wait_for_result_of_kill(api: &str, name: &str, has_result: impl Fn(&Value
 }
 
 fn key_of(api: &str, name: &str) -> String {
-    let nodes = get(api, "/v1/nodes?limit=1000");
-    let member = nodes["nodes"].as_array().unwrap().iter().find(|node| node["name"] == name);
-    member.unwrap_or_else(|| panic!("no member is named {name}"))["node"].as_str().unwrap().into()
+    member_key(api, name).unwrap_or_else(|| panic!("no member is named {name}"))
 }
 
 fn reader(api: &str) -> impl AsyncFn(&str) -> Value {
