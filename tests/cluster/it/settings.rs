@@ -1,10 +1,9 @@
 //! A mistyped setting causes a warning and no permanent damage, and can be undone.
 
-use anyhow::ensure;
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Site, find_member, get, get_round, last_round, repeat_if_paused, run, start_followers, start_super, stretched,
-    until, wait_for_round, wait_for_rounds, wait_until_paid, wait_until_paid_again,
+    Site, find_member, get, get_round, last_round, run, start_followers, start_super, stretched, until, wait_for_round,
+    wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
 use kernel::base::format::format_duration;
 use serde_json::Value;
@@ -53,26 +52,21 @@ fn round_of_an_hour_ends_when_the_interval_is_restored() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");
     let _followers = start_followers(&site, folder.path(), 2);
-    // A follower may reconnect after a pause, and in a round of an hour only a far longer pause begins a grace period.
-    repeat_if_paused("a shortened round", || {
-        let warning = change_setting(&site, "round.interval_ms", "3600000");
-        assert!(
-            warning.contains(&format!("A round takes 1 h instead of {}", format_duration(stretched(500)))),
-            "{warning}"
-        );
-        wait_for_setting(&site, "round.interval_ms", 3_600_000);
-        let long_round = last_round(&site.api) + 1;
+    let warning = change_setting(&site, "round.interval_ms", "3600000");
+    assert!(
+        warning.contains(&format!("A round takes 1 h instead of {}", format_duration(stretched(500)))),
+        "{warning}"
+    );
+    wait_for_setting(&site, "round.interval_ms", 3_600_000);
+    let long_round = last_round(&site.api) + 1;
 
-        change_setting(&site, "round.interval_ms", &stretched(500).to_string());
-        wait_for_round(&site.api, long_round + 3);
-        for name in ["f-1", "f-2"] {
-            wait_until_paid_again(&site.api, name);
-            assert_no_strike(&site.api, name, long_round..);
-        }
-        let round = get_round(&site.api, long_round);
-        ensure!(round["down"] == 0, "{round}");
-        Ok(())
-    });
+    change_setting(&site, "round.interval_ms", &stretched(500).to_string());
+    wait_for_round(&site.api, long_round + 3);
+    for name in ["f-1", "f-2"] {
+        wait_until_paid_again(&site.api, name);
+        assert_no_strike(&site.api, name, long_round..);
+    }
+    assert_eq!(get_round(&site.api, long_round)["down"], 0, "{}", get_round(&site.api, long_round));
 }
 
 #[test]
