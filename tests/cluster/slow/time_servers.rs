@@ -98,18 +98,10 @@ fn only_the_right_time_server_is_paid_and_listed() {
         assert_no_strike(api, name, ..);
     }
 
-    // A pause after the preview makes the last round suspect, and the command then counts other nodes.
-    until("the command to warn of 2 of 3 nodes", || {
-        wait_for_preview(site, "2 of 3 nodes");
-        let enforced = run_with_leader(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
-        let warning = String::from_utf8_lossy(&enforced.stderr);
-        assert!(enforced.status.success(), "{warning}");
-        if warning.contains("2 of 3 nodes") {
-            return Some(());
-        }
-        site.run_ok(&["cluster", "set", "checks.mode", "observe"]);
-        None
-    });
+    wait_for_preview(site, "2 of 3 nodes");
+    let enforced = run_with_leader(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
+    let warning = String::from_utf8_lossy(&enforced.stderr);
+    assert!(enforced.status.success() && warning.contains("2 of 3 nodes"), "{warning}");
     let earned = |name| until(name, || find_member(api, name)?["earned"].as_i64());
     for name in ["wrong", "missing"] {
         until_event(api, &format!("the suspension of {name}"), || {
