@@ -124,7 +124,7 @@ groups:
           description: "Start a majority again, and check the network between them. If they are lost for good, restore the group (in the manual: page \"production\")."
       - alert: PingwardSuperSilent
         expr: |-
-          max by (cluster, name) (pingward_alerts{code="super_silent"}) > 0
+          max by (cluster, name, node) (pingward_alerts{code="super_silent"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperSilent", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="super_silent"}
@@ -137,10 +137,10 @@ groups:
           severity: warning
         annotations:
           summary: "The super {{ $labels.name }} does not answer the leader."
-          description: "Start it again. If it is lost, replace it (in the manual: page \"operations\", section \"replace a super\")."
+          description: "Start it again. If it is lost, replace it (in the manual: page \"operations\", section \"replace a super\"); its key is {{ $labels.node }}."
       - alert: PingwardSuperBehind
         expr: |-
-          max by (cluster, name) (pingward_alerts{code="super_behind"}) > 0
+          max by (cluster, name, node) (pingward_alerts{code="super_behind"}) > 0
           or (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperBehind", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="super_behind"}
@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries, or is copying the leader's state."
-          description: "Check its disk and its network. `pingward cluster members` shows whether it catches up."
+          description: "Check its disk and its network. `pingward cluster members` shows whether it catches up; its key is {{ $labels.node }}."
       - alert: PingwardSuperDistant
         expr: |-
           max without (code) (pingward_alerts{code="super_distant"}) > 0

@@ -308,7 +308,7 @@ impl Health {
 }
 
 fn about_super(alert: Alert, member: &Member) -> Alert {
-    alert.about(member.replica).label("name", member.display_name())
+    alert.about(member.replica).label("node", member.key).label("name", member.display_name())
 }
 
 /// Every new super copies a snapshot, so only a voter causes an alert: the group lacks its vote meanwhile.
