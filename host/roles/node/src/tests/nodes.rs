@@ -99,14 +99,14 @@ impl Lab {
 }
 
 fn earned(state: &State, node: NodeId) -> i64 {
-    state.members.get(&node).map_or(0, |member| member.hot.earned.0)
+    state.members.get(&node).unwrap().hot.earned.0
 }
 
 /// Waits until each follower has earned more than this number of points.
 async fn all_earn(super_1: &Node, followers: &[Node], more_than: i64) {
     let nodes: Vec<NodeId> = followers.iter().map(|node| node.context().node).collect();
     until(super_1, "the points of all followers", |state| {
-        nodes.iter().all(|node| earned(state, *node) > more_than).then_some(())
+        nodes.iter().all(|node| state.members.contains_key(node) && earned(state, *node) > more_than).then_some(())
     })
     .await;
 }
