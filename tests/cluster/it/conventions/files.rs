@@ -147,7 +147,7 @@ pub(super) fn without_privileges(folder: &Path, command: &mut Command) {
         return;
     }
     for entry in fs::read_dir(folder).unwrap().flatten().map(|entry| entry.path()).chain([folder.to_owned()]) {
-        std::os::unix::fs::chown(entry, Some(NOBODY), Some(NOBODY)).unwrap();
+        std::os::unix::fs::lchown(entry, Some(NOBODY), Some(NOBODY)).unwrap();
     }
 
     // That user may be unable to reach the build folder, but can run a file that is open already.

@@ -9,7 +9,7 @@ use raft::{Exclusion, GroupError};
 use rest::access::AdminAuth;
 use tower::ServiceExt as _;
 
-use super::alerts::wait_for_alerts;
+use super::alerts::{wait_for_alert, wait_for_alerts};
 use super::*;
 
 const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";
@@ -63,7 +63,8 @@ async fn assert_excluded(node: &Node) {
         assert_eq!(get(node, route).await.0, StatusCode::SERVICE_UNAVAILABLE, "{route}");
     }
 
-    wait_for_alerts(node, &["state_diverged"]).await;
+    // An excluded super cannot see the end of its earlier alerts, so it keeps them.
+    wait_for_alert(node, |alert| alert.code == "state_diverged").await;
     for route in ["/readyz", "/v1/status"] {
         let (_, text) = get(node, route).await;
         assert!(text.contains("pingward cluster remove"), "{route}: {text}");
