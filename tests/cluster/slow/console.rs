@@ -120,7 +120,7 @@ fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
     tab.wait_for("(document.querySelector('.strip button + button:last-of-type').focus(), true)");
     tab.press("ArrowLeft", "");
     tab.press("Enter", "\r");
-    let first_round = find_member(api, "follower-2").unwrap()["joined_round"].as_u64().unwrap_or(0) + 1;
+    let first_round = find_member(api, "follower-2").unwrap()["joined_round"].as_u64().unwrap() + 1;
     tab.wait_for(&format!("Number(location.hash.split('round=')[1]) >= {first_round}"));
     tab.see("h3", "Explanation of round");
 }

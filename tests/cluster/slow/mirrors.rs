@@ -86,10 +86,10 @@ fn assert_no_stale_answer_after_two_rounds(shell: &mut Shell, broken: &str) {
     until("four rounds after the break", || {
         let pool = get(shell, "8080/v1/pool");
         for round in seen + 1..=pool["round"].as_u64()? {
-            let is_trusted = !get(shell, &format!("8080/v1/rounds/{round}"))["suspect"].as_bool().unwrap();
+            let is_trusted = !get(shell, &format!("8080/v1/rounds/{round}"))["suspect"].as_bool()?;
             let members = get(shell, &format!("8080/v1/rounds/{round}/members"));
             let has_result = |member: &Value| member["node"] == key && member["checks"]["outcome"] != "unknown";
-            counted += u32::from(is_trusted && members["members"].as_array().unwrap().iter().any(has_result));
+            counted += u32::from(is_trusted && members["members"].as_array()?.iter().any(has_result));
             seen = round;
         }
         let is_listed = texts(&pool["entries"], "/name").contains(&broken.into());

@@ -30,8 +30,10 @@ fn start_follower(parent: &Path, name: &str, to: &Site, more: &str) -> (Site, Pr
 /// The texts of all messages that the hook in a folder has got.
 fn heard(folder: &Path) -> Vec<String> {
     let all = if_present(std::fs::read_to_string(folder.join("heard"))).unwrap_or_default();
-    let messages = serde_json::Deserializer::from_str(&all).into_iter::<Value>().map_while(Result::ok);
-    messages.map(|message| message["text"].as_str().unwrap().to_owned()).collect()
+    let messages = serde_json::Deserializer::from_str(&all).into_iter::<Value>();
+    // The hook may still be writing the last one.
+    let complete = messages.take_while(|message| !message.as_ref().is_err_and(serde_json::Error::is_eof));
+    complete.map(|message| message.unwrap()["text"].as_str().unwrap().to_owned()).collect()
 }
 
 #[test]
