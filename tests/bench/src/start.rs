@@ -66,7 +66,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 /// Starts a super on a copy of the file. Returns the times until it is ready: at first, after stops and after kills.
 fn start_super(state: &Path) -> Result<[Samples; 3]> {
     let dir = tempfile::tempdir()?;
-    net::keys::create_data_dir(&dir.path().join("data"))?;
+    local::data_dir::create_data_dir(&dir.path().join("data"))?;
     std::fs::copy(state, dir.path().join("data").join(STATE_FILE))?;
     founder().save(&dir.path().join("node.key"))?;
     let [mut first, mut stopped, mut killed] = <[Samples; 3]>::default();

@@ -181,7 +181,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "check-dns",
         ],
     ),
-    ("host/runtime/local", &["store"]),
+    ("host/runtime/local", &["store", "config"]),
     ("host/runtime/net", &["kernel", "wire", "config", "api", "local"]),
     ("host/runtime/rest", &["kernel", "wire", "store", "profile", "config", "api", "local", "net"]),
     ("host/runtime/notify", &["kernel", "config", "api", "local", "net", "rest"]),

@@ -11,12 +11,12 @@ use follower::role::messages::explain_admission;
 use kernel::ProtocolVersion;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
+use local::data_dir;
 use local::files;
 use net::dial::host_port;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::joining::token::{JoinToken, TOKEN_BYTES, TokenError, read_invitation};
-use net::keys;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use server::Options;
@@ -275,8 +275,8 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
     }
 
     // A node deletes its token when the cluster has accepted it.
-    let has_joined =
-        keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
+    let has_joined = data_dir::has_node_data(&config.data_dir)
+        && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
     let has_moved = change_cluster(&config, token).await?;
 
     // A container stores its token at each start, and must answer pings with a full disk too.
@@ -410,7 +410,7 @@ fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failu
     }
 
     let config = config::load(file, &config::environment())?;
-    if !keys::has_node_data(&config.data_dir) && !token_file(&config.data_dir).exists() {
+    if !data_dir::has_node_data(&config.data_dir) && !token_file(&config.data_dir).exists() {
         return Err(failure);
     }
 
@@ -419,7 +419,7 @@ fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failu
 }
 
 fn store_token(config: &Config, token: &JoinToken) -> anyhow::Result<()> {
-    keys::create_data_dir(&config.data_dir)?;
+    data_dir::create_data_dir(&config.data_dir)?;
     let known = KnownPeers::open(&config.data_dir)?;
 
     // A node that knows its cluster may have followed it through a restore. A super has the cluster in its state.

@@ -1,5 +1,5 @@
-//! Compiles policies to machine code. A child process, which runs this same program, does the work. A super caches the
-//! result in its data folder for the next start.
+//! Sets up the sandbox of policies for a node. A child process, which runs this same program, compiles them. A super
+//! caches the machine code in its data folder for the next start.
 //!
 //! Every component that is not built into the binary is compiled in the child, even one that the config file names: it
 //! may be somebody else's code.

@@ -19,9 +19,9 @@ use kernel::{
     AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Restore, RoundId, State,
     Super,
 };
+use local::data_dir;
 use local::files;
 use local::files::{LOG_FILE, STATE_FILE};
-use net::keys;
 use net::keys::NodeKey;
 use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError, checksums_file};
 
@@ -143,7 +143,7 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
         return Err(RestoreError::Occupied { file: file.clone() });
     }
 
-    keys::create_data_dir(&config.data_dir)?;
+    data_dir::create_data_dir(&config.data_dir)?;
     let (key, _) = NodeKey::load_or_create(&config.key_file)?;
     let address = SuperAddresses::of(config, key.id(), config.grpc).await.address;
     let founder = Super { node: key.id(), name: config.name.clone(), address };

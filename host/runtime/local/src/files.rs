@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use config::paths::FORBIDDEN_HINT;
 use store::FileKind;
 
 /// Name of the state's file in the data folder.
@@ -24,6 +25,8 @@ pub const NOTIFIED_PREFIX: &str = "notified";
 pub const INCIDENT_FILE: &str = "incident.json";
 /// The file in a super's data folder that names its cluster and its key.
 pub const IDENTITY_FILE: &str = "identity";
+/// The file in the data folder with the cluster and the supers that the node knows.
+pub const KNOWN_FILE: &str = "known.json";
 /// Name of the token's file in the data folder.
 pub const TOKEN_FILE: &str = "admin.token";
 /// Name of the socket in the data folder.
@@ -31,6 +34,15 @@ pub const SOCKET_FILE: &str = "admin.sock";
 
 /// The mode of a file that only its owner may read.
 pub const PRIVATE: u32 = 0o600;
+
+/// What a user can do about this error of a file or folder.
+pub fn io_hint(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => FORBIDDEN_HINT,
+        io::ErrorKind::InvalidFilename => "correct the path",
+        _ => "check the path and the free disk space",
+    }
+}
 
 /// Creates a folder that only its owner may access. An existing folder keeps its mode.
 pub fn create_private_dir(dir: &Path) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! A node's private key, and the data folder that only its owner may access.
+//! A node's private key.
 //!
 //! The key is 32 random bytes, stored as PKCS#8 PEM in a file that only its owner may read. It is used for TLS and for
 //! signatures. Each signature also covers the type of its payload, so a signature for one purpose is invalid for any
@@ -8,9 +8,9 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::{self, Read as _};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use api::directory::Directory;
@@ -19,14 +19,15 @@ use api::view::to_json_text;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use config::input::{Limited, is_too_large};
-use config::paths::{FORBIDDEN_HINT, check_expanded, may_exist};
+use config::paths::{check_expanded, may_exist};
 use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
 use kernel::base::text::decode;
 use kernel::round::SignedPartialReport;
 use kernel::{NodeId, Signature};
-use local::files::{LOG_FILE, STATE_FILE, create_private_dir, write_new};
+use local::data_dir::has_node_data;
+use local::files::{io_hint, write_new};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use sha2::Sha256;
@@ -34,8 +35,6 @@ use zeroize::Zeroizing;
 
 /// PKCS#8 header of an ed25519 key; the 32 bytes of the seed follow.
 pub const PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
-/// The data folder of a node that has joined a cluster contains at least one of these files.
-const JOINED_NODE_FILES: [&str; 4] = [crate::known_peers::FILE, local::files::RECORDS_FILE, STATE_FILE, LOG_FILE];
 /// Maximum size of a key file, which may have comments or certificates after the key.
 const FILE_BYTES: u64 = 64 << 10;
 
@@ -51,7 +50,7 @@ impl fmt::Debug for NodeKey {
     }
 }
 
-/// Why a key file or the data folder cannot be used.
+/// Why a key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// Other users may access the key file.
@@ -91,19 +90,8 @@ pub enum KeyError {
         /// The file.
         path: String,
     },
-    /// Other users may access the data folder.
-    #[error(
-        "other users can access the data folder {path} (mode {mode:04o}); run `chmod 700 {path}`, or set \
-         node.data_dir to a folder that does not exist yet"
-    )]
-    FolderNotPrivate {
-        /// The folder.
-        path: String,
-        /// Its permission bits.
-        mode: u32,
-    },
     /// An I/O error.
-    #[error("cannot {what} {path}; {}", io_hint(.source))]
+    #[error("cannot {what} {path}; {}", key_hint(.source))]
     Disk {
         /// The verb in the message: read, write or create.
         what: &'static str,
@@ -260,11 +248,6 @@ impl NodeKey {
     }
 }
 
-/// Whether a folder has the data of a node that has joined a cluster.
-pub fn has_node_data(data_dir: &Path) -> bool {
-    JOINED_NODE_FILES.iter().any(|file| data_dir.join(file).exists())
-}
-
 /// Whether a key file is private enough. Kubernetes and systemd provide secrets as files of root, which the service
 /// reads through its group.
 const fn is_private(mode: u32, owner: u32, user: u32) -> bool {
@@ -272,82 +255,9 @@ const fn is_private(mode: u32, owner: u32, user: u32) -> bool {
     mode & forbidden == 0
 }
 
-fn io_hint(error: &io::Error) -> &'static str {
-    let kind = error.kind();
-    if kind == io::ErrorKind::NotFound {
-        "check the path, or create a key with `pingward key new`"
-    } else if kind == io::ErrorKind::PermissionDenied {
-        FORBIDDEN_HINT
-    } else if kind == io::ErrorKind::InvalidFilename {
-        "correct the path"
-    } else {
-        "check the path and the free disk space"
-    }
-}
-
-/// Creates a node's data folder, which only its owner may access. If an empty folder exists, other users lose their
-/// access to it. If only its group has access and it has a node's files, the group loses that access: some volumes of
-/// Kubernetes grant it at each mount. Any other folder keeps its mode, which may be intended, and is rejected.
-pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
-    let disk = |source| KeyError::Disk { what: "create", path: path_text(dir), source };
-    check_expanded(dir).and_then(|()| create_private_dir(dir)).map_err(disk)?;
-    let metadata = std::fs::metadata(dir).map_err(disk)?;
-    let mode = metadata.mode() & 0o777;
-    if mode & 0o077 == 0 {
-        return Ok(());
-    }
-
-    let is_empty = std::fs::read_dir(dir).map_err(disk)?.next().is_none();
-    if is_empty && std::fs::set_permissions(dir, Permissions::from_mode(0o700)).is_ok() {
-        return Ok(());
-    }
-
-    let has_our_files = has_node_data(dir) || dir.join(local::files::TOKEN_FILE).exists();
-    let is_ours = has_our_files && metadata.uid() == rustix::process::geteuid().as_raw();
-    if is_ours && mode & 0o007 == 0 && remove_group_access(dir).is_ok() {
-        tracing::warn!(folder = %dir.display(), "removed the group's access to the data folder");
-        return Ok(());
-    }
-
-    Err(KeyError::FolderNotPrivate { path: path_text(dir), mode })
-}
-
-/// Refuses a data folder that [`create_data_dir`] would not make private, whichever user calls it.
-pub fn check_data_dir(dir: &Path) -> Result<(), KeyError> {
-    check_expanded(dir).map_err(|source| KeyError::Disk { what: "create", path: path_text(dir), source })?;
-
-    let mode = dir.metadata().map_or(0, |metadata| metadata.mode() & 0o777);
-    let has_files = dir.read_dir().is_ok_and(|mut entries| entries.next().is_some());
-    if mode & 0o007 != 0 && has_files { Err(KeyError::FolderNotPrivate { path: path_text(dir), mode }) } else { Ok(()) }
-}
-
-/// Fails if this user may not open a data folder. Its files would otherwise seem to be missing.
-pub fn check_data_access(dir: &Path) -> Result<(), KeyError> {
-    match dir.read_dir() {
-        Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
-            Err(KeyError::Disk { what: "read", path: path_text(dir), source })
-        }
-        Ok(_) | Err(_) => Ok(()),
-    }
-}
-
-/// Changes the contents before their folder, so that the next start continues an interrupted change.
-fn remove_group_access(path: &Path) -> io::Result<()> {
-    let metadata = std::fs::metadata(path)?;
-    if metadata.uid() != rustix::process::geteuid().as_raw() {
-        return Ok(());
-    }
-
-    if metadata.is_dir() {
-        for entry in std::fs::read_dir(path)? {
-            let entry = entry?;
-            if !entry.file_type()?.is_symlink() {
-                remove_group_access(&entry.path())?;
-            }
-        }
-    }
-
-    std::fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o707))
+fn key_hint(error: &io::Error) -> &'static str {
+    let is_missing = error.kind() == io::ErrorKind::NotFound;
+    if is_missing { "check the path, or create a key with `pingward key new`" } else { io_hint(error) }
 }
 
 fn path_text(path: &Path) -> String {
@@ -356,7 +266,12 @@ fn path_text(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt as _;
+
     use kernel::base::envelope::{CLAIM_TYPE, verify};
+    use local::data_dir::JOINED_NODE_FILES;
+    use local::files::create_private_dir;
 
     use super::*;
 
@@ -432,39 +347,6 @@ mod tests {
             let error = NodeKey::load_or_create(&path).unwrap_err();
             assert!(error.to_string().contains("chmod 600"), "{error}");
         }
-    }
-
-    #[test]
-    fn a_data_folder_is_private_or_rejected_with_a_hint() {
-        let dir = tempfile::tempdir().unwrap();
-        let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        let data = dir.path().join("deep/data");
-        create_data_dir(&data).unwrap();
-        assert_eq!(mode(&data), 0o700);
-
-        for open in [0o755, 0o750, 0o701] {
-            std::fs::set_permissions(&data, Permissions::from_mode(open)).unwrap();
-            create_data_dir(&data).unwrap();
-            assert_eq!(mode(&data), 0o700, "other users lose their access to an empty folder");
-        }
-
-        std::fs::write(data.join("notes.txt"), "").unwrap();
-        create_data_dir(&data).unwrap();
-        std::fs::set_permissions(&data, Permissions::from_mode(0o750)).unwrap();
-        let error = create_data_dir(&data).unwrap_err().to_string();
-        assert!(error.contains("mode 0750") && error.contains("chmod 700"), "{error}");
-        assert_eq!(mode(&data), 0o750, "a folder with other files keeps its mode");
-
-        let state = data.join("super.redb");
-        std::fs::write(&state, "").unwrap();
-        for (path, open) in [(&data, 0o2770), (&state, 0o660)] {
-            std::fs::set_permissions(path, Permissions::from_mode(open)).unwrap();
-        }
-        create_data_dir(&data).unwrap();
-        assert_eq!((mode(&data), mode(&state)), (0o700, 0o600), "the group loses its access to a node's folder");
-
-        std::fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
-        assert!(create_data_dir(&data).is_err(), "an operator must learn that everybody could read it");
     }
 
     #[test]

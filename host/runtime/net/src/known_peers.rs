@@ -17,6 +17,7 @@ use std::sync::Arc;
 use config::PeerAddress;
 use kernel::{ClusterId, Digest, NodeId, ParseIdError};
 use local::files;
+use local::files::KNOWN_FILE;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -27,8 +28,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster_time::ClusterTime;
 
-/// Name of the file in the data folder.
-pub const FILE: &str = "known.json";
 /// The name to which an invalid file is renamed.
 const UNREADABLE: &str = "known.json.unreadable";
 /// The field with the digest of all other fields. A damaged key or cluster is usually still a valid one, and would lock
@@ -202,7 +201,7 @@ impl KnownPeers {
 
     /// Opens the file in a data folder. An invalid file is renamed, and the node starts with an empty one.
     pub fn open(data_dir: &Path) -> Result<Self, KnownPeersError> {
-        let path = data_dir.join(FILE);
+        let path = data_dir.join(KNOWN_FILE);
         let disk = |source| KnownPeersError::Disk { path: path.display().to_string(), source };
         let data = match std::fs::read(&path).map(|bytes| KnownData::parse(&bytes)) {
             Ok(Ok(data)) => data,
@@ -231,7 +230,7 @@ impl KnownPeers {
 
     /// A copy in memory of the file in a data folder; empty if the file is missing or cannot be used.
     pub fn read_only(data_dir: &Path) -> Self {
-        let path = data_dir.join(FILE);
+        let path = data_dir.join(KNOWN_FILE);
         let read = std::fs::read(&path).and_then(|bytes| KnownData::parse(&bytes).map_err(io::Error::other));
         let data = read.unwrap_or_else(|error| {
             files::warn_unreadable(&path, &error);
@@ -422,7 +421,7 @@ mod tests {
     fn an_invalid_file_is_renamed() {
         for text in ["", "{", r#"{"keys":{"a:1":"00"}}"#, r#"{"cluster":"lab"}"#] {
             let dir = tempfile::tempdir().unwrap();
-            std::fs::write(dir.path().join(FILE), text).unwrap();
+            std::fs::write(dir.path().join(KNOWN_FILE), text).unwrap();
             let known = KnownPeers::open(dir.path()).unwrap();
             assert_eq!((known.cluster(), known.key("a:1")), (None, None));
             assert_eq!(std::fs::read_to_string(dir.path().join(UNREADABLE)).unwrap(), text);
@@ -469,14 +468,14 @@ mod tests {
         let known = KnownPeers::open(folder.path()).unwrap().with_restart(Some(restart.clone()));
         let [old, new] = [1, 2].map(|number| ClusterId { id: "lab".into(), genesis: Genesis([number; 16]) });
 
-        std::fs::create_dir(folder.path().join(FILE)).unwrap();
+        std::fs::create_dir(folder.path().join(KNOWN_FILE)).unwrap();
         known.pin_cluster(&old).unwrap_err();
 
         let known = known.without_need_to_save();
         known.pin_cluster(&old).unwrap();
         assert!(known.follow_restored(&new, &[old.genesis]).unwrap() && !restart.is_cancelled());
 
-        std::fs::remove_dir(folder.path().join(FILE)).unwrap();
+        std::fs::remove_dir(folder.path().join(KNOWN_FILE)).unwrap();
         known.learn_ancestors(&new, &[old.genesis]);
         assert!(restart.is_cancelled());
     }

@@ -7,9 +7,10 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use config::{Config, Role, Storage};
+use local::data_dir::{self, DataDirError};
 use local::files::is_unwritable;
 use local::tasks::{Tasks, infallible, run_until};
-use net::keys::{self, KeyError, NodeKey};
+use net::keys::NodeKey;
 use net::listen::Limits;
 use net::listen::capacity::{peer_descriptors, rest_descriptors, rest_limits};
 use net::listen::certificate::ServedCertificate;
@@ -103,8 +104,8 @@ impl Base {
             let is_unusable = |error: &std::io::Error| {
                 is_unwritable(error) || error.kind() == std::io::ErrorKind::InvalidFilename && has_key_elsewhere
             };
-            match keys::create_data_dir(&config.data_dir) {
-                Err(KeyError::Disk { source, .. }) if config.role == Role::Follower && is_unusable(&source) => {
+            match data_dir::create_data_dir(&config.data_dir) {
+                Err(DataDirError::Disk { source, .. }) if config.role == Role::Follower && is_unusable(&source) => {
                     tracing::warn!(folder = %config.data_dir.display(), error = %source, "running without a data folder");
                 }
                 created => created?,

@@ -8,9 +8,10 @@ use anyhow::bail;
 use config::{Config, Role, Storage};
 use futures_util::future::BoxFuture;
 use kernel::{ClusterId, NodeId};
+use local::data_dir;
 use local::files::{self, IDENTITY_FILE, STATE_FILE, TOKEN_FILE};
 use net::addresses::is_own_address;
-use net::keys::{self, KeyError, NodeKey};
+use net::keys::{KeyError, NodeKey};
 use rest::access::{AdminAuth, TokenError};
 
 use crate::ClusterMarker;
@@ -21,7 +22,7 @@ pub fn check_start(config: &Config) -> BoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
         check_role(config)?;
         rest::admin_socket::check_length(&config.data_dir)?;
-        keys::check_data_dir(&config.data_dir)?;
+        data_dir::check_data_dir(&config.data_dir)?;
         let node = match NodeKey::load_for(&config.key_file, &config.data_dir) {
             Err(KeyError::Disk { source, .. }) if source.kind() == ErrorKind::PermissionDenied => None,
             key => key?.map(|key| key.id()),
@@ -29,11 +30,11 @@ pub fn check_start(config: &Config) -> BoxFuture<'_, anyhow::Result<()>> {
 
         // Only the node's own user can read its key, and that user needs the folder too.
         if node.is_some() {
-            keys::check_data_access(&config.data_dir)?;
+            data_dir::check_data_access(&config.data_dir)?;
         }
 
         // A node that has never run here may be meant for another machine.
-        if keys::has_node_data(&config.data_dir) {
+        if data_dir::has_node_data(&config.data_dir) {
             check_listen_addresses(config)?;
         }
 

@@ -5,9 +5,9 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use config::{Config, Role, SecretFileError, read_secret};
+use local::data_dir;
 use local::files::TOKEN_FILE;
 use net::cluster_time::system_time_ms;
-use net::keys;
 use net::keys::{KeyError, NodeKey};
 use net::listen::certificate::{Certificate, ServedCertificate};
 use rest::access::{AdminAuth, TokenError};
@@ -60,7 +60,7 @@ fn check_key(config: &Config) -> Finding {
     match NodeKey::load(file) {
         Ok(key) => Finding::ok("key", key.id().to_string()),
         Err(KeyError::FileNotPrivate { mode, .. }) => not_private("key", file, mode, 0o600),
-        Err(_) if matches!(file.try_exists(), Ok(false)) && !keys::has_node_data(&config.data_dir) => {
+        Err(_) if matches!(file.try_exists(), Ok(false)) && !data_dir::has_node_data(&config.data_dir) => {
             Finding::ok("key", "the first start creates it")
         }
         Err(error) => Finding { hint: None, ..Finding::problem("key", error.to_string(), "") },
@@ -89,7 +89,7 @@ fn check_data(folder: &Path) -> Finding {
     {
         let finding = not_private("data", folder, mode, 0o700);
         // A folder such as /tmp must keep its mode.
-        let is_ours = keys::has_node_data(folder) || folder.join(TOKEN_FILE).exists();
+        let is_ours = data_dir::has_node_data(folder) || folder.join(TOKEN_FILE).exists();
         let hint = Some("set node.data_dir to a folder that does not exist yet".into());
         return if is_ours { finding } else { Finding { repair: None, hint, ..finding } };
     }

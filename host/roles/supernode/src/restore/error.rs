@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use api::problem::ProblemView;
 use kernel::ClusterId;
+use local::data_dir::DataDirError;
 use net::keys::KeyError;
 use store::StoreError;
 
@@ -80,6 +81,8 @@ pub enum RestoreError {
     /// The node's key or data folder cannot be used.
     #[error(transparent)]
     Key(#[from] KeyError),
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
     /// The system has no random bytes for the new genesis.
     #[error("cannot get random bytes from the system: {0}")]
     Random(getrandom::Error),
@@ -132,7 +135,7 @@ impl RestoreError {
             | Self::Memory { config }
             | Self::Cluster { config, .. }
             | Self::Refused { config, .. } => Some(config),
-            Self::Key(_) | Self::Random(_) | Self::Rename { .. } | Self::GroupWorks { .. } => None,
+            Self::Key(_) | Self::DataDir(_) | Self::Random(_) | Self::Rename { .. } | Self::GroupWorks { .. } => None,
         }
     }
 
@@ -164,7 +167,7 @@ impl RestoreError {
             Self::Write { draft, .. } => format!("check the disk; remove {} before you try again", draft.display()),
             Self::Refused { problem, .. } => problem.hint.clone(),
             Self::Rename { .. } => "check the folder and the disk".into(),
-            Self::Key(_) | Self::Random(_) | Self::Read { .. } => return None,
+            Self::Key(_) | Self::DataDir(_) | Self::Random(_) | Self::Read { .. } => return None,
         })
     }
 }

@@ -222,7 +222,7 @@ mod tests {
 
     use super::*;
     use crate::keys::NodeKey;
-    use crate::known_peers::{CHECKSUM, FILE};
+    use crate::known_peers::{CHECKSUM, KNOWN_FILE};
 
     fn id(seed: u8) -> NodeId {
         NodeKey::from_seed(&[seed; 32]).id()
@@ -266,7 +266,7 @@ mod tests {
         let known = start(dir.path(), &[]);
         known.learn_supers(&list(9, &[1, 2]));
         let text = serde_json::to_string(&*known.lock()).unwrap();
-        std::fs::write(dir.path().join(FILE), text.replace("\"listed", "\"liqted")).unwrap();
+        std::fs::write(dir.path().join(KNOWN_FILE), text.replace("\"listed", "\"liqted")).unwrap();
 
         let known = start(dir.path(), &[]);
         known.set_directory_supers(vec![at(1)]);
@@ -344,7 +344,7 @@ mod tests {
     fn the_list_is_forgotten_with_its_cluster() {
         let dir = tempfile::tempdir().unwrap();
         start(dir.path(), &[]).learn_supers(&list(5, &[1, 2]));
-        let file = dir.path().join(FILE);
+        let file = dir.path().join(KNOWN_FILE);
         let mut json: serde_json::Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
         json.as_object_mut().unwrap().retain(|field, _| field != "cluster" && field != CHECKSUM);
         std::fs::write(&file, json.to_string()).unwrap();
@@ -355,7 +355,7 @@ mod tests {
     fn a_list_that_cannot_be_written_applies_and_is_written_later() {
         let dir = tempfile::tempdir().unwrap();
         let known = start(dir.path(), &[]);
-        let file = dir.path().join(FILE);
+        let file = dir.path().join(KNOWN_FILE);
         std::fs::remove_file(&file).unwrap();
         std::fs::create_dir(&file).unwrap();
         known.learn_supers(&list(5, &[1]));
