@@ -8,6 +8,7 @@ pub mod find;
 mod readiness;
 mod shadow;
 mod stage;
+mod status;
 
 use api::kinds::PolicyState;
 use api::problem::Code;
@@ -30,7 +31,8 @@ use self::activate::{Activate, confirm_swap, handover_text};
 use self::approve::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use self::approvers::Approvers;
 use self::shadow::ShadowPolicy;
-use self::stage::{Stage, Status, policies_of_slot};
+use self::stage::Stage;
+use self::status::{Status, policies_of_slot};
 use super::change::diff_lines;
 use crate::commands::author::backtest::Backtest;
 use crate::commands::author::bench::Bench;

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::approve::{signers_line, with_approve_hint};
 use super::find::find_policy;
 use super::readiness::Progress;
-use super::stage::policies_of_slot;
+use super::status::policies_of_slot;
 use crate::commands::author::check::warnings_text;
 use crate::commands::operator::change::diff_lines;
 use crate::commands::operator::units::{rounds_for, settled_round};

@@ -15,7 +15,7 @@ use commands::text::{NONE, field, note};
 use kernel::policies::decide::Slot;
 use kernel::{Digest, IdPrefix};
 
-use super::stage::policies_of_slot;
+use super::status::policies_of_slot;
 use crate::commands::author::component::{read_component, read_config, take_policy_config};
 
 /// Approve a staged policy with an approver's key

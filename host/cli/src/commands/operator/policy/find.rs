@@ -13,7 +13,7 @@ use kernel::IdPrefix;
 use kernel::base::text::trim_copied;
 use kernel::policies::decide::Slot;
 
-use super::stage::policies_of_slot;
+use super::status::policies_of_slot;
 
 /// Most pages of the change log that are searched for a name.
 const MAX_PAGES: usize = 100;

@@ -11,7 +11,7 @@ use commands::text::{name_or_key, note, pluralize};
 use kernel::base::limits::STAGE_S;
 use kernel::policies::decide::Slot;
 
-use super::stage::policies_of_slot;
+use super::status::policies_of_slot;
 
 /// Interval between two checks of the nodes' progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

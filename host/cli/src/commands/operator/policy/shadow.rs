@@ -13,7 +13,7 @@ use serde::de::IgnoredAny;
 
 use super::activate::handover_text;
 use super::find::find_policy;
-use super::stage::policies_of_slot;
+use super::status::policies_of_slot;
 
 /// Number of nodes in the table of differences. More would push the totals off the screen.
 const SHOWN_NODES: usize = 20;

@@ -1,4 +1,4 @@
-//! Stages a policy on a live network, and shows its state on the supers.
+//! `policy stage`: stages a policy on a live network.
 
 mod kept_config;
 mod upload;
@@ -7,15 +7,14 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
-use api::view::{Difference, DryRunView, PoliciesView, PolicyView, StagedView, to_json};
+use api::view::{Difference, DryRunView, PoliciesView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
-use commands::options::source::ReadOptions;
 use commands::options::values::{require_round_slot, slot};
-use commands::text::{Columns, field, note, pairs, pluralize, sentences, short};
+use commands::text::{field, note, pairs, pluralize, sentences, short};
 use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::decide::Slot;
@@ -24,7 +23,7 @@ use serde_json::Value;
 use self::kept_config::{DEFAULT_CONFIG, config_for};
 use super::activate::{ActivationOptions, describe_handover};
 use super::approve::{approve_command, current_approvals, signers_line, signers_text};
-use super::readiness::{Progress, node_name, nodes};
+use super::readiness::Progress;
 use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
 use crate::commands::author::check::warnings_text;
@@ -264,13 +263,6 @@ fn changes_text(diff: &[Difference]) -> String {
     }
 }
 
-/// All policies of a slot in an answer of `/v1/policies`. The same policy may occur twice, such as staged and shadow.
-pub fn policies_of_slot(answer: &PoliciesView, slot: Slot) -> Vec<&PolicyView> {
-    let row = answer.slots.get(slot);
-    let scheduled = row.scheduled.iter().flat_map(|scheduled| &scheduled.policy);
-    [&row.active, &row.previous, &row.shadow].into_iter().flatten().chain(scheduled).chain(&row.staged).collect()
-}
-
 fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
     let signers = signers_line(answer.approvals.as_ref());
     let policy = format!("{} {} ({}){signers}\n", field(&answer.name), field(&answer.version), field(&answer.digest));
@@ -292,42 +284,5 @@ fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
     format!("{policy}{differences}{memory}nothing was staged\n")
 }
 
-/// Show each policy's state on every super, and on every validator for signing policies
-#[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward policy status")]
-pub struct Status {
-    #[command(flatten)]
-    source: ReadOptions,
-}
-
-impl Status {
-    pub async fn run(self) -> Result<(), Failure> {
-        let answer = self.source.api()?.get("/v1/policies").await?;
-        self.source.output().show(&answer, status_text)
-    }
-}
-
-fn status_text(answer: &PoliciesView) -> String {
-    let mut columns = Columns::new(&["slot", "place", "name", "version", "digest", "node", "state", "why"]);
-    for slot in Slot::ALL {
-        for policy in policies_of_slot(answer, slot) {
-            for node in nodes(policy) {
-                columns.row([
-                    slot.name().into(),
-                    field(&policy.state),
-                    field(&policy.name),
-                    field(&policy.version),
-                    short(&policy.digest),
-                    node_name(node),
-                    field(&node.state),
-                    field(&node.why),
-                ]);
-            }
-        }
-    }
-    columns.text("no slot has a policy: nobody is paid or banned, and nothing is signed")
-}
-
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

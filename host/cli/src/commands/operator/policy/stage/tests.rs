@@ -1,4 +1,4 @@
-use api::view::{RemovedView, ReplicaView};
+use api::view::{PolicyView, RemovedView, ReplicaView};
 
 use super::*;
 use crate::commands::operator::policy::approve::tests::approvals;
@@ -13,11 +13,11 @@ fn whole_text(answer: &StagedView) -> String {
     staged_text(answer) + &next_steps(answer, "")
 }
 
-fn node(key: &str, name: Option<&str>, state: &'static str, why: Option<&str>) -> ReplicaView {
+pub fn node(key: &str, name: Option<&str>, state: &'static str, why: Option<&str>) -> ReplicaView {
     ReplicaView { node: key.into(), name: name.map(Into::into), state: state.into(), why: why.map(Into::into) }
 }
 
-fn policy(digest: &str, state: &'static str) -> PolicyView {
+pub fn policy(digest: &str, state: &'static str) -> PolicyView {
     let replicas = vec![
         node("8a88e3dd00", Some("super-1"), "ready", None),
         node("9b99e3dd00", None, "failed", Some("compile: no memory")),
@@ -25,43 +25,6 @@ fn policy(digest: &str, state: &'static str) -> PolicyView {
     let name = Some("strict".into());
     let version = Some("0.2.0".into());
     PolicyView { digest: digest.into(), name, version, state: state.into(), replicas, ..PolicyView::default() }
-}
-
-fn policies() -> PoliciesView {
-    let mut policies = PoliciesView::default();
-    policies.slots.ban.active = Some(policy("sha256:aaaaaaaa11", "active"));
-    policies.slots.ban.staged.push(policy("sha256:bbbbbbbb22", "staged"));
-    policies
-}
-
-#[test]
-fn the_status_has_a_row_for_each_super_and_policy() {
-    assert_eq!(
-        status_text(&policies()),
-        "slot  place   name    version  digest    node      state   why\n\
-         ban   active  strict  0.2.0    aaaaaaaa  super-1   ready   -\n\
-         ban   active  strict  0.2.0    aaaaaaaa  9b99e3dd  failed  compile: no memory\n\
-         ban   staged  strict  0.2.0    bbbbbbbb  super-1   ready   -\n\
-         ban   staged  strict  0.2.0    bbbbbbbb  9b99e3dd  failed  compile: no memory\n"
-    );
-}
-
-#[test]
-fn the_status_of_a_signing_policy_includes_validators() {
-    let mut answer = PoliciesView::default();
-    answer.slots.signing.active = Some(PolicyView {
-        name: Some("basic".into()),
-        version: Some("0.1.0".into()),
-        replicas: vec![node("8a88e3dd00", Some("super-1"), "ready", None)],
-        validators: vec![node("8a88e3dd00", Some("validator-1"), "waiting", None)],
-        ..policy("sha256:aaaaaaaa11", "active")
-    });
-    assert_eq!(
-        status_text(&answer),
-        "slot     place   name   version  digest    node         state    why\n\
-         signing  active  basic  0.1.0    aaaaaaaa  super-1      ready    -\n\
-         signing  active  basic  0.1.0    aaaaaaaa  validator-1  waiting  -\n"
-    );
 }
 
 #[test]
