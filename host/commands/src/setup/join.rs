@@ -291,7 +291,9 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
     let known = KnownPeers::read_only(&config.data_dir);
     let is_own_cluster = config.role != Role::Super && known.cluster().as_ref() == Some(&token.cluster);
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
-    let mut keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
+    // A move has pinned the keys of the token's supers.
+    let pinned = |address: &PeerAddress| known.key(&host_port(address)).filter(|_| has_moved);
+    let mut keys: Vec<_> = config.supers.iter().map(|address| address.key.or_else(|| pinned(address))).collect();
     if config.role != Role::Super {
         keys.extend(known.listed_keys().into_iter().map(Some));
     }
@@ -373,6 +375,13 @@ async fn change_cluster(config: &Config, token: &JoinToken) -> Result<bool, Fail
     listed.extend(supers);
     known.join_cluster(&token.cluster, &listed).map_err(anyhow::Error::new)?;
     note(&format!("this node moves from {own} to {}; if it is running, restart it", token.cluster));
+    if config.data_dir.join(files::RECORDS_FILE).exists() {
+        note(&format!(
+            "note: it keeps its records. If the new cluster was not restored from the old one, they do not verify with its \
+             keys: stop the node, and move `records*` out of {}",
+            config.data_dir.display()
+        ));
+    }
     Ok(true)
 }
 

@@ -155,7 +155,8 @@ pub enum KnownPeersError {
     /// The node at an address has another key than before.
     #[error(
         "{address} has the key {presented}, but {remembered} was seen there before; if that super really has a new \
-         key, write it into cluster.supers as {presented}@{address} and restart"
+         key, write it into cluster.supers as {presented}@{address} and restart. If the cluster was created again, run \
+         `pingward join NEW_TOKEN --no-run` instead"
     )]
     OtherKey {
         /// The address, as `host:port`.

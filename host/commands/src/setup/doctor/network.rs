@@ -37,8 +37,8 @@ const CLOCK_TOLERANCE_MS: u64 = 2_000;
 /// Time for the node on this machine to answer. It is shorter than the client's time to connect, which also runs out if
 /// the node hangs.
 const NODE_TIMEOUT: Duration = Duration::from_secs(4);
-const NEW_TOKEN_HINT: &str = "check this machine's network. If the supers have moved, ask the operator for a new token, \
-                              run `pingward join NEW_TOKEN --no-run` in the node's folder, and restart the node";
+const NEW_TOKEN_HINT: &str = "check this machine's network. If the supers have moved or the cluster was created again, \
+                              ask the operator for a new token, run `pingward join NEW_TOKEN --no-run` in the node's folder, and restart the node";
 
 pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     let own_key = NodeKey::load(&config.key_file).ok();
