@@ -101,7 +101,9 @@ impl Add {
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("token".into(), token.as_str().into());
         }
-        connection.output.print(&answer, |_| format!("{token}\n"))
+        let hint = "the token is lost; on a super's machine, revoke the name and add it again, with --config";
+        let printed = connection.output.print(&answer, |_| format!("{token}\n"));
+        printed.map_err(|failure| Failure { hint: Some(hint.into()), ..failure })
     }
 }
 

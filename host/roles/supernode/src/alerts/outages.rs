@@ -222,12 +222,14 @@ impl LargeOutage {
             texts.push(format!("and {}", pluralize(&unnamed, "other group", "other groups")));
         }
 
+        // Both alerts of a part that has doubled show its present figures.
+        let again = if self.about.ends_with(AGAIN) { AGAIN } else { "" };
         let summary = if texts.is_empty() {
             let about = self.about.trim_end_matches(AGAIN);
             let part = if about == NETWORK { "the network" } else { about };
-            format!("the large outage of {part} is over, unless its nodes fail again in the next rounds")
+            format!("the large outage{again} of {part} is over, unless its nodes fail again in the next rounds")
         } else {
-            format!("large outage: {}", texts.join("; "))
+            format!("large outage{again}: {}", texts.join("; "))
         };
 
         // The bans outlast the repair, so the hint still names the group then.

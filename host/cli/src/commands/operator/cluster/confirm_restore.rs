@@ -23,8 +23,8 @@ const WITHOUT_FILES: [&str; 6] = [
 ];
 
 /// The files of an old disk end when it was stopped, so their time does not show this loss.
-const HISTORY_WARNING: &str = "the validators under `history` have seen rounds or records that these files lack. A payout \
-    among them would be paid again, so compare `pingward payout list` with your exports, or restore a backup that has it";
+const HISTORY_WARNING: &str = "the validators under `history` have seen rounds or records that the old disk lacks. Unless \
+    a backup has brought them back, a payout among them would be paid again: compare `pingward payout list` with your exports";
 
 /// List what a restore has lost, and let the cluster close payouts again
 ///

@@ -81,7 +81,7 @@ fn a_long_outage_does_not_hide_that_a_recovered_part_fails_again() {
         Vec::from_iter(watch.alerts.iter().map(|alert| &alert.about)),
         ["provider=host0", "provider=host0 (again)"]
     );
-    assert_eq!(watch.alerts[1].summary, "large outage: provider host0: 0 of 500 up");
+    assert_eq!(watch.alerts[1].summary, "large outage (again): provider host0: 0 of 500 up");
 }
 
 #[test]
@@ -223,13 +223,13 @@ fn an_outage_that_doubles_gets_a_further_alert_that_ends_with_the_first() {
 
     let watch = &mut restart(watch);
     assert_eq!(play(watch, &network(22), 6), "122222");
-    assert_eq!(watch.alerts[1].summary, "large outage: 22 of 100 nodes are down");
+    assert_eq!(watch.alerts[1].summary, "large outage (again): 22 of 100 nodes are down");
     assert_ne!(watch.alerts[0].about, watch.alerts[1].about);
     assert_eq!(watch.alerts[1].labels, [("rank", "2".to_owned())]);
 
     assert_eq!(play(watch, &network(43), 3), "222");
     assert_eq!(play(watch, &network(11), 11), "22222222222");
-    assert_eq!(watch.alerts[1].summary, "large outage: 11 of 100 nodes are down");
+    assert_eq!(watch.alerts[1].summary, "large outage (again): 11 of 100 nodes are down");
     assert_eq!(play(watch, &network(0), 10), "2222222220");
 }
 
