@@ -173,6 +173,14 @@ fn a_validator_of_a_trial_holds_no_payout_and_is_told_how_to_join() {
     refused.wait_for_line("the advice", |line| line.contains("pingward join TOKEN"));
     assert!(validator.doctor().contains("--no-run"), "{}", validator.doctor());
     assert!(!alerts(&site).contains("restore_unconfirmed"), "{}", alerts(&site));
+
+    // The advice works although this config names the super without its key.
+    refused.stop();
+    let token = site.run_ok(&words("token create validator"));
+    let joined = run(&validator.folder, &["join", token.trim(), "--dir", ".", "--no-run"]);
+    assert!(joined.status.success() && String::from_utf8_lossy(&joined.stderr).contains("`records*`"), "{joined:?}");
+    let _signing = validator.start();
+    seal_record(&validator, "in the new cluster");
 }
 
 #[test]
