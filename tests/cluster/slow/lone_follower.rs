@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use cluster::kit::strikes::assert_no_strike;
-use cluster::kit::{Process, Site, program, until, wait_for_move, wait_for_rounds, wait_until_paid};
+use cluster::kit::{Process, Site, program, until, wait_for_move, wait_for_rounds, wait_for_trusted_round};
 
 use crate::manual::in_own_network;
 
@@ -37,7 +37,7 @@ fn the_only_follower_is_banned_for_its_silence_but_not_for_a_lost_route_or_cable
         let home = Site::of_follower(folder.path(), "home", &site);
         let mut nsenter = Command::new("nsenter");
         let _home = Process::run_node(&home.folder, nsenter.arg("--net=/run/netns/home").arg(program())).unwrap();
-        wait_until_paid(&site.api, "home");
+        wait_for_trusted_round(&site.api, 1);
 
         ip("route add unreachable 10.1.0.2");
         wait_for_rounds(&site.api, 6);
