@@ -41,7 +41,7 @@ impl FollowerView {
 
         let precedes_exclusion = self.outdated_round.is_some_and(|outdated| round <= outdated);
         // An operator decides after the settlement of the incident's round. An incident that has ended may be from
-        // before a restore, so its round says nothing about a status from the present connection.
+        // before a restore, so its round cannot be compared with that of a status from the present connection.
         let precedes_incident = self.last_incident.as_ref().is_some_and(|incident| {
             let is_comparable = incident.ended_ms.is_none() || self.is_status_old;
             is_comparable && round.0 < incident.round.saturating_add(incident.by_operator.into())
