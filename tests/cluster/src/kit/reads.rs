@@ -28,6 +28,7 @@ pub fn wait_for_rounds(api: &str, count: u64) {
 /// Waits for a trusted round in which `count` members are up. The guard misses only members that were up in such a round,
 /// and a member is also paid in a suspect one.
 pub fn wait_for_trusted_round(api: &str, count: usize) {
+    wait_for_round(api, 1);
     until_event(api, &format!("a trusted round with {count} members"), || {
         let round = get_round(api, last_round(api));
         (round["suspect"] == false && round["up"] == count).then_some(())
