@@ -214,7 +214,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The super {{ $labels.instance }} does not export its alerts, so many rules cannot fire. Its release is older than these rules."
+          summary: "The super {{ $labels.instance }} does not export its alerts. The rules that read them cannot fire. Its release is older than these rules."
           description: "Finish the upgrade (in the manual: page \"upgrade\"), or load the rules of its release."
       - alert: PingwardLeaderFlapping
         expr: |-
