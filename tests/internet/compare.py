@@ -13,7 +13,7 @@ import oracle
 from mirrors import CDN, LISTS, PRIVATE, SECRET, Curl, Mirror
 from supers import Result, Super
 
-MANUAL = Path(__file__).parents[2] / "host/docs/internals/checks.md"
+MANUAL = Path(__file__).parents[2] / "host/docs/reference/checks.md"
 HEADING = "Differences from curl"
 TABLE = f'the table "{HEADING}" in {MANUAL.name}'
 MIRRORS = {mirror.id: mirror for listed in LISTS for mirror in listed.mirrors}

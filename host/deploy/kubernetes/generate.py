@@ -27,7 +27,7 @@ def run(*command, **options):
 def config_keys(role):
     """Yields section and name of each key that a user of the chart may set, and whether it needs a restart."""
     # A test keeps this page equal to the program's table of keys.
-    page = (FOLDER / "../../docs/settings.md").read_text()
+    page = (FOLDER / "../../docs/reference/settings.md").read_text()
     for section, key, readers in re.findall(r"^\| `([\w.]+)\.(\w+)` \| ([a-z, ]+) \|", page, re.M):
         roles = ["super"] if readers == "cluster" else readers.split(", ")
         if (readers != "all" and role not in roles) or SET_BY_CHART.fullmatch(f"{section}.{key}"):

@@ -16,14 +16,14 @@ from typing import Any
 Alert = dict[str, Any]
 
 FOLDER = Path(__file__).resolve().parent
-MANUAL = FOLDER.parent.parent / "docs/alerts.md"
+MANUAL = FOLDER.parent.parent / "docs/reference/alerts.md"
 CODE_TABLE = FOLDER.parent.parent / "api/src/view/alert_codes.rs"
 INTRODUCTION = """\
 <!-- Generated from monitoring.toml and alert_codes.rs by: .ci/generate monitoring -->
 
 # Alerts
 
-These are the rules for Prometheus; [Watch a network](monitoring.md#prometheus-and-grafana) says how to install them. A name in brackets is the
+These are the rules for Prometheus; [Watch a network](../monitoring.md#prometheus-and-grafana) says how to install them. A name in brackets is the
 alert that the supers themselves raise for that problem, in `pingward status` and in notifications. It needs no
 Prometheus, and comes after a few seconds or rounds. The rule reads it from the metric `pingward_alerts`.
 
@@ -34,7 +34,7 @@ seen to end, so it continues while its node is unreachable or the cluster has no
 A failing follower gets one of the alerts `PingwardFollower…`, which lasts until the node works again.
 Only a more severe one can join it.
 
-Only the leader sends [notifications](monitoring.md#get-notifications) about the supers' own alerts, with these exceptions.
+Only the leader sends [notifications](../monitoring.md#get-notifications) about the supers' own alerts, with these exceptions.
 Each super sends {of_each_super} itself.
 """
 WITHOUT_RULE = """
@@ -187,7 +187,7 @@ def annotations(alert):
     """The texts of a notification. A relative link would not work there, so the text names the page."""
 
     def reference(link: re.Match[str]) -> str:
-        text, page, heading = link[1], link[2], (link[3] or "").replace("-", " ")
+        text, page, heading = link[1], Path(link[2]).name, (link[3] or "").replace("-", " ")
         section = f', section "{heading}"' if heading and heading != text.lower() else ""
         return f'{text} (in the manual: page "{page}"{section})'
 

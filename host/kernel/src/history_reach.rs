@@ -1,5 +1,5 @@
 //! How far back a super's history reaches, and whether that is enough.
-//! See `internals/storage.md#how-far-history-reaches`.
+//! See `reference/storage.md#how-far-history-reaches`.
 //!
 //! Balances, payouts and earnings do not need old rounds. Replays do: of the latest statement, and of the rounds that a
 //! payout pays for. A replay begins at a stored state, so it also needs the rounds between two of those.

@@ -28,15 +28,15 @@ use crate::manual::{STOLEN_SECRETS, Shell, blocks, in_network_namespace};
 const PAGES: &[&str] = &[
     "host/docs/first-cluster.md",
     "host/docs/security.md",
-    "host/docs/internals/excuses.md",
+    "host/docs/reference/excuses.md",
     "host/docs/policies.md",
     "host/docs/records.md",
     "host/docs/api.md",
-    "host/docs/internals/api-rules.md",
+    "host/docs/reference/api-rules.md",
     "host/docs/owners.md",
     "host/docs/payouts.md",
     "host/docs/monitoring.md",
-    "host/docs/internals/performance.md",
+    "host/docs/reference/performance.md",
     "host/docs/internals/contributing.md",
     "host/docs/operations.md",
 ];

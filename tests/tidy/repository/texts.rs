@@ -76,7 +76,7 @@ fn the_code_refers_to_existing_sections_of_the_manual() {
         let lines = text.lines().filter(|line| line.contains(".md#"));
         let words = lines.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"-/.#".contains(c)));
         for (name, section) in words.filter_map(|word| word.trim_end_matches('.').split_once(".md#")) {
-            let pages = ["host/docs", "host/docs/internals", "host", ""]
+            let pages = ["host/docs", "host/docs/reference", "host/docs/internals", "host", ""]
                 .map(|folder| root().join(folder).join(format!("{name}.md")));
             let is_there = pages.iter().any(|page| page.exists() && anchors(page).iter().any(|known| known == section));
             assert!(is_there, "{}: {name}.md has no section `{section}`", path.display());

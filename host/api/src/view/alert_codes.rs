@@ -1,6 +1,6 @@
 //! The table of the alerts that supers raise.
 //!
-//! `deploy/monitoring/generate.py` reads it for `docs/alerts.md` and the rules, and takes the meaning and the cure of each
+//! `deploy/monitoring/generate.py` reads it for `docs/reference/alerts.md` and the rules, and takes the meaning and the cure of each
 //! code from `monitoring.toml`.
 
 use super::Alert;
@@ -113,7 +113,8 @@ mod tests {
     #[test]
     fn the_manual_agrees_with_the_table() {
         const CURE: &str = "run: .ci/generate monitoring";
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/alerts.md")).unwrap();
+        let page =
+            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/alerts.md")).unwrap();
         let first_cells = page.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
         let listed: BTreeSet<_> = first_cells.flat_map(codes_in).collect();
         assert_eq!(listed, AlertCode::ALL.iter().map(|code| code.name()).collect::<BTreeSet<_>>(), "{CURE}");

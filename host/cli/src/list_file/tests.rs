@@ -217,7 +217,7 @@ fn a_file_of_another_form_is_refused() {
 #[test]
 fn the_recipes_give_lists_and_are_in_the_manual() {
     let folder = tempfile::tempdir().unwrap();
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/lists.md")).unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/lists.md")).unwrap();
     let debian = ["2 http://a.example/debian/ country=DE", "3 http://b.example/pub/debian/"];
 
     for (recipe, (input, text), output, expected) in [

@@ -14,7 +14,7 @@ These are all keys of `node.toml`. Add a key to its section, or append the secti
 | kind | where it applies | how to change it |
 |---|---|---|
 | a key of some roles, or of `all` | on one node | edit its file and restart it. For a few keys, a reload (`SIGHUP`) is enough; the log then says which changes apply |
-| a key of the `cluster` | on all supers; the first super's file sets the initial value | [`pingward cluster set KEY VALUE`](operations.md#change-a-setting), or edit the file and reload |
+| a key of the `cluster` | on all supers; the first super's file sets the initial value | [`pingward cluster set KEY VALUE`](../operations.md#change-a-setting), or edit the file and reload |
 
 A variable such as `PINGWARD_ROUND__INTERVAL_MS` overrides a key of the file. Keep the keys of the cluster in the file, because a start without their variables resets them.
 A variable that nearly names a key, and a key that the role does not read, get a warning. Nothing replaces `~` or `${…}`, and no new key or folder is created under them.
@@ -69,7 +69,7 @@ fn page() -> String {
 
 #[test]
 fn the_page_of_settings_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/settings.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/settings.md");
     test_support::assert_snapshot("manual", &path, &page());
 }
 

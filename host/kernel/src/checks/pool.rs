@@ -1,4 +1,4 @@
-//! The pool: the checked endpoints that get traffic. See `internals/pool-rules.md#who-is-in-the-pool`.
+//! The pool: the checked endpoints that get traffic. See `reference/pool-rules.md#who-is-in-the-pool`.
 //!
 //! Operators give the pool to a load balancer, or publish it as a mirror list. Removing every service that fails would
 //! be dangerous. If the origin of all mirrors stops, they all fall behind, and the pool would be empty. So a single

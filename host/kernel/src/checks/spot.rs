@@ -1,5 +1,5 @@
 //! Spot checks: checks by one super outside of the rounds, so that people do not wait for one. See
-//! `internals/pool-rules.md#spot-checks`.
+//! `reference/pool-rules.md#spot-checks`.
 //!
 //! A spot check decides a member's place in the [pool](super::pool), and the state that people read, until a round that
 //! opened after it has a result. An earlier round may have checked the member before or after it. If such a round

@@ -1,4 +1,4 @@
-//! Re-execution of a cluster's log, for `pingward audit` and for validators. See `host/docs/internals/audit.md`.
+//! Re-execution of a cluster's log, for `pingward audit` and for validators. See `host/docs/reference/audit.md`.
 //!
 //! Replicas apply a settlement as the leader proposed it. An [`Auditor`] first derives the settlement itself: it
 //! verifies the signed partial reports, merges them, evaluates the guard and runs the policies.

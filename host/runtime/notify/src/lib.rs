@@ -1,5 +1,5 @@
 //! Notifications: the changes that a person should learn of, each with a sentence.
-//! See `docs/internals/notifications.md`.
+//! See `docs/reference/notifications.md`.
 //!
 //! Each of the three [`senders`] turns what it sees into [`reading`]s of nodes. From these, [`outages`] decides when people
 //! hear of an outage, of a ban and of the return, and [`symptoms`] keeps everything else about that failure out of their

@@ -27,7 +27,7 @@ impl Sources {
         Self {
             commands: text("cli/snapshots/commands.txt") + &text("follower-cli/snapshots/commands.txt"),
             api: serde_json::from_str(&text("runtime/rest/assets/openapi.json")).unwrap(),
-            settings_page: text("docs/settings.md"),
+            settings_page: text("docs/reference/settings.md"),
             features: text("kernel/src/machine/features/table.rs"),
         }
     }

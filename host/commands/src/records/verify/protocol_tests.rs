@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::tests::sample_at;
 
 fn page() -> String {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/protocol.md")).unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md")).unwrap();
     page.split("### Verify a record").nth(1).unwrap().split("\n#").next().unwrap().into()
 }
 

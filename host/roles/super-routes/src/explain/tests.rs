@@ -393,7 +393,7 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
 #[test]
 fn the_table_of_excuses_is_up_to_date() {
     const HEAD: &str = "| excuse | it applies when | it ends |\n|---|---|---|\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/excuses.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/excuses.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (before, table) = page.split_once(HEAD).unwrap();
     let (_, after) = table.split_once("\n\n").unwrap();
