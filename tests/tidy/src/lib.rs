@@ -1,10 +1,14 @@
-//! Checks the code: `rules.rs` the crates, `gates.rs` the use of feature levels, `plain_code.rs` the style of the
-//! kernel's hardest rules, and `releases.rs` the compatibility with earlier releases. The checks of all other files and
-//! of the history are in `../repository`.
+//! Checks the code and the manifests. The checks of all other files and of the history are in `../repository`.
 #![forbid(unsafe_code)]
 
 #[cfg(test)]
 mod gates;
+#[cfg(test)]
+mod imports;
+#[cfg(test)]
+mod libraries;
+#[cfg(test)]
+mod manifests;
 #[cfg(test)]
 mod plain_code;
 #[cfg(test)]
