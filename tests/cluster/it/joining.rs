@@ -70,11 +70,26 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
 }
 
 #[test]
+fn health_waits_for_a_node_that_does_not_exist_yet() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let mut health = Process::start("health", folder, &["health", "--wait=1h", "--config", "super-1/node.toml"]);
+    health.wait_for_line("the reason", |line| line.contains("super-1/node.toml: cannot be read"));
+
+    run_ok(folder, &["init", "--dir", "super-1", "--grpc", &address(), "--rest", &address()]);
+    let _super = Process::start("super-1", &folder.join("super-1"), &["run"]);
+
+    assert!(health.wait_for_exit().success());
+    assert_eq!(health.printed().last().unwrap(), "ready");
+}
+
+#[test]
 fn init_asks_a_super_and_doctor_repairs_modes_after_showing_them() {
     let folder = tempfile::tempdir().unwrap();
     let (folder, grpc) = (folder.path(), address());
     run_ok(folder, &["init", "--dir", "super-1", "--cluster", "north", "--grpc", &grpc, "--rest", &address()]);
     assert_eq!(run_err(&folder.join("super-1"), &["health", "live"]).0, 1);
+    assert_eq!(run_err(&folder.join("super-1"), &["health", "live", "--wait=1s"]).0, 1);
     let _super = Process::start("super-1", &folder.join("super-1"), &["run"]);
     until("the start", || run(&folder.join("super-1"), &["health", "started"]).status.success().then_some(()));
     until("the limit of the running node", || {

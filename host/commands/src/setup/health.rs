@@ -1,4 +1,6 @@
-//! `health`: a probe for containers, which have no curl.
+//! `health`: a probe for containers, which have no curl, and for scripts that wait for a node.
+
+use std::time::Duration;
 
 use api::view::Status;
 use clap::{Args, ValueEnum};
@@ -7,12 +9,17 @@ use local::files::SOCKET_FILE;
 use net::keys::NodeKey;
 use serde_json::json;
 use tokio::net::UnixStream;
+use tokio::time::{Instant, sleep};
 
 use crate::block_on;
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::connection::{ConnectionOptions, admin_socket, own_port};
-use crate::text::name_or_key;
+use crate::options::duration::duration_ms;
+use crate::text::{format_duration, name_or_key, note};
+
+/// The pause between two questions of `--wait`.
+const PAUSE: Duration = Duration::from_millis(250);
 
 /// Ask a node whether it is healthy
 ///
@@ -20,11 +27,16 @@ use crate::text::name_or_key;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward health --config follower-1/node.toml
+  pingward health --wait
   pingward health live --api 127.0.0.1:8081")]
 pub struct Health {
     /// The question
     #[arg(value_enum, default_value = "ready")]
     probe: Probe,
+    /// Ask again until the node is healthy, for at most 1m; write --wait=5m for another limit
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "1m")]
+    #[arg(value_parser = duration_ms)]
+    wait: Option<u64>,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -45,6 +57,34 @@ impl Health {
     }
 
     async fn execute(self) -> Result<(), Failure> {
+        let word = match self.wait {
+            Some(limit_ms) => self.wait_until_healthy(limit_ms).await?,
+            None => self.ask().await?,
+        };
+        self.connection.output.print(&json!({ word: true }), |_| format!("{word}\n"))
+    }
+
+    /// Repeats the question after any failure, because even the config is missing until `join` has written it.
+    async fn wait_until_healthy(&self, limit_ms: u64) -> Result<&'static str, Failure> {
+        let deadline = Instant::now() + Duration::from_millis(limit_ms);
+        let mut is_announced = false;
+        loop {
+            let failure = match self.ask().await {
+                Err(failure) if Instant::now() < deadline => failure,
+                result => return result,
+            };
+
+            // The reason shows a mistyped path at once.
+            if !is_announced {
+                note(&format!("waiting for up to {}: {}", format_duration(limit_ms), failure.message));
+                is_announced = true;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Asks the node once. Returns the word for its health.
+    async fn ask(&self) -> Result<&'static str, Failure> {
         let api = match self.connection.selected_config()? {
             Some(config) => {
                 // The admin socket does not exist during a start.
@@ -72,7 +112,7 @@ impl Health {
             let hint = "check the address: the API is the node's `listen.rest`, or a proxy's URL with its path";
             return Err(Failure::new("a web page answers, and not a node", hint).at(api.address()));
         }
-        self.connection.output.print(&json!({ word: true }), |_| format!("{word}\n"))
+        Ok(word)
     }
 }
 
