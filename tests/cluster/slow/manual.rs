@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use cluster::kit::Process;
+use cluster::kit::{Process, TIMEOUT, try_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -47,6 +47,23 @@ pub fn blocks(page: &str) -> Vec<Block> {
     }
     assert!(!open, "a fenced block is not closed");
     blocks
+}
+
+/// Whether `printed` has the lines of an `output` block, in their order. In these, `…` stands for any text.
+pub fn shows(printed: &str, lines: &[String]) -> bool {
+    let mut parts = lines.iter().flat_map(|line| line.split('…'));
+    parts.try_fold(printed, |rest, part| Some(rest.split_once(part.trim())?.1)).is_some()
+}
+
+/// Whether a command of the manual only reads something that the next rounds can change, so that a reader may repeat it.
+pub fn is_read(line: &str) -> bool {
+    let words: Vec<&str> = line.split(' ').take_while(|word| !word.starts_with("--")).collect();
+    match words[..] {
+        ["curl", ..] => !line.contains(" -d") && !line.contains(" --data") && !line.contains(" -X"),
+        ["pingward", "explain" | "status" | "rewards" | "outages" | "earnings", ..] | ["pingward", "nodes"] => true,
+        ["pingward", "nodes", node] => node.starts_with("follower-"),
+        _ => false,
+    }
 }
 
 /// A command that runs `program` in a new network namespace, which has only loopback; `None` if the machine does not
@@ -140,12 +157,32 @@ impl Shell {
         serde_json::from_str(&self.run_ok(&format!("{line} --output json"))).unwrap()
     }
 
+    /// Checks what a command has printed against the lines of an `output` block. A read is repeated until they appear.
+    pub fn expect_output(&mut self, command: &str, printed: &str, lines: &[String]) {
+        let mut printed = printed.to_owned();
+        let waited = try_until(TIMEOUT, "the output", || {
+            if !shows(&printed, lines) && is_read(command) {
+                printed = self.run_line(command).1;
+                return Ok(false);
+            }
+            Ok(true)
+        });
+        assert!(waited.is_ok() && shows(&printed, lines), "`{command}` did not print {lines:?}:\n{printed}");
+    }
+
     /// Starts a command line in the background.
     pub fn start_background(&mut self, line: &str) {
         let log = format!("log-{}", self.background.len());
-        let pid = self.run_ok(&format!("{line} >{log} 2>&1 & echo $!; disown"));
-        let pid = Pid::from_raw(pid.trim().parse().unwrap()).unwrap();
-        self.background.insert(line.to_string(), pid);
+        self.start_job(&format!("{line} >{log} 2>&1 &"));
+        self.run_ok("disown");
+    }
+
+    /// Runs a command line that ends with `&`. The job ends with the shell.
+    pub fn start_job(&mut self, line: &str) {
+        // The job may print something too.
+        let printed = self.run_ok(&format!("{line} echo \"__job $!\""));
+        let pid = printed.split("__job ").nth(1).unwrap().split_whitespace().next().unwrap();
+        self.background.insert(line.to_string(), Pid::from_raw(pid.parse().unwrap()).unwrap());
     }
 
     /// Sends a signal to the background process whose command line contains `part`. Returns its process ID.

@@ -99,12 +99,6 @@ fn check_ci_runs(line: &str) {
     assert!(checks.contains(&words), "`.ci/run` does not run `{words}`");
 }
 
-/// Whether `printed` has the lines of an `output` block, in their order. In these, `…` stands for any text.
-fn shows(printed: &str, lines: &[String]) -> bool {
-    let mut parts = lines.iter().flat_map(|line| line.split('…'));
-    parts.try_fold(printed, |rest, part| Some(rest.split_once(part.trim())?.1)).is_some()
-}
-
 /// Runs a demo until its policy suspends a follower. Returns its exit code and its output. The duration on the page
 /// is replaced, because a busy machine may need longer.
 fn run_demo(shell: &mut Shell, line: &str) -> (i32, String) {
@@ -305,7 +299,7 @@ fn all_commands_in_the_docs_work() {
             }
             "output" => {
                 if let Some((line, printed)) = &last {
-                    assert!(shows(printed, &block.lines), "`{line}` did not print {:?}:\n{printed}", block.lines);
+                    shell.expect_output(line, printed, &block.lines);
                 }
                 continue;
             }

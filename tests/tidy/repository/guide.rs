@@ -10,13 +10,12 @@ use crate::read;
 fn pages_for_users() -> Vec<PathBuf> {
     let mut pages = files(&root().join("host/docs"), ".md");
     pages.retain(|page| !page.starts_with(root().join("host/docs/internals")));
-    pages.extend(
-        ["README.md", "plugins/README.md", "plugins/reference.md", "wit/README.md"].map(|page| root().join(page)),
-    );
+    pages.extend(["plugins/README.md", "plugins/reference.md", "wit/README.md"].map(|page| root().join(page)));
     pages
 }
 
-/// The shell empties a file before the command runs, so a failure would destroy the previous one.
+/// The shell empties a file before the command runs, so a failure would destroy the previous one. The README's tour is
+/// left out, because it works in an empty folder.
 #[test]
 fn a_recipe_redirects_a_command_only_into_a_new_file() {
     for page in pages_for_users() {

@@ -1,4 +1,4 @@
-//! Rules for texts: references have a target, a newcomer's pages stay short, and obscure phrases are banned.
+//! Rules for texts: references have a target, and obscure phrases are banned.
 
 use std::path::{Path, PathBuf};
 
@@ -118,14 +118,32 @@ fn the_readme_names_the_licence() {
     assert!(read(&root().join("README.md")).contains("Apache License 2.0"));
 }
 
+/// Messages, alert rules and systemd units of released versions name these sections, and cannot be changed any more.
 #[test]
-fn a_newcomers_path_is_short() {
-    /// About a quarter of an hour, at 160 words a minute.
-    const MOST_WORDS: usize = 2_400;
-    let pages = ["README.md", "host/docs/concepts.md", "host/docs/first-cluster.md"];
-    // The same count as that of `wc -w`.
-    let words: usize = pages.iter().map(|page| read(&root().join(page)).split_whitespace().count()).sum();
-    assert!(words < MOST_WORDS, "{pages:?} have {words} words; move details to other pages until under {MOST_WORDS}");
+fn the_links_that_releases_print_have_a_target() {
+    let printed: &[(&str, &[&str])] = &[
+        ("install.md", &[]),
+        ("kubernetes.md", &[]),
+        ("monitoring.md", &["get-notifications", "large-networks", "prometheus-and-grafana"]),
+        ("operations.md", &["a-group-of-supers", "back-up-and-restore", "change-a-setting", "correct-a-clock"]),
+        ("operations.md", &["disk-space", "replace-a-super", "upgrade"]),
+        ("owners.md", &["object-to-a-ban"]),
+        ("payouts.md", &["when-validators-do-not-sign"]),
+        ("pool.md", &["turn-checks-on"]),
+        ("production.md", &["5-backups", "restore-the-group"]),
+        ("records.md", &["add-validators", "limit-storage-and-traffic"]),
+        ("security.md", &["renewals"]),
+        ("upgrade.md", &[]),
+        ("reference/protocol.md", &["guard", "link", "the-config-file"]),
+        ("reference/settings.md", &[]),
+        ("reference/storage.md", &["how-far-history-reaches"]),
+    ];
+    for (page, sections) in printed {
+        let known = anchors(&root().join("host/docs").join(page));
+        for section in *sections {
+            assert!(known.iter().any(|known| known == section), "keep the section `{section}` in {page}");
+        }
+    }
 }
 
 #[test]

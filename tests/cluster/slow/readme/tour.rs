@@ -1,76 +1,94 @@
-//! Runs the tour of the README as one script, like a reader who pastes it at once. The test adds no waits of its own.
+//! Types the tour of the README, step by step. Like a reader, the test repeats a read until it shows the printed output.
 
 use cluster::kit::{repository, until};
 
-use super::{Sandbox, check_ci_runs, is_repository_command, shows, without_comment};
-use crate::manual::{Block, blocks};
+use super::{Sandbox, check_ci_runs, is_repository_command, without_comment};
+use crate::manual::{Block, blocks, is_read, shows};
 
-/// The script prints this after each block of commands.
-const END_OF_BLOCK: &str = "__end_of_block";
+fn readme() -> Vec<Block> {
+    blocks(&std::fs::read_to_string(repository().join("README.md")).unwrap())
+}
 
-fn script(blocks: &[Block]) -> String {
-    let mut script = String::from("trap 'kill $(jobs -p) || true; wait' EXIT\n");
-    for block in blocks.iter().filter(|block| block.language == "sh") {
-        for line in block.lines.iter().map(|line| without_comment(line)) {
-            let is_in_loop = line.starts_with("until ") || line.ends_with("|| break");
-            assert!(!line.contains("sleep") || is_in_loop, "`{line}` must wait for a condition");
-            if is_repository_command(line) {
-                check_ci_runs(line);
-            } else {
-                script.extend([line, "\n"]);
-            }
-        }
-        script.extend(["echo ", END_OF_BLOCK, "\n"]);
-    }
-    script
+/// The commands of the tour. The two commands above it work on the repository.
+fn steps(blocks: &[Block]) -> impl Iterator<Item = &String> {
+    let lines = blocks.iter().filter(|block| block.language == "sh").flat_map(|block| &block.lines);
+    lines.filter(|line| !is_repository_command(line))
 }
 
 #[test]
-fn the_tour_of_the_readme_works() {
-    let blocks = blocks(&std::fs::read_to_string(repository().join("README.md")).unwrap());
-    let mut sandbox = Sandbox::start();
-    let (folder, shell) = (sandbox.folder.path(), &mut sandbox.shell);
-    if shell.run_line("type curl").0 != 0 {
-        return test_support::skip("the README's tour needs curl; run .ci/install");
+fn each_step_of_the_tour_is_one_plain_command() {
+    let blocks = readme();
+    for block in blocks.iter().filter(|block| block.language == "sh") {
+        assert!(is_repository_command(&block.lines[0]) || block.lines.len() == 1, "split {:?}", block.lines);
     }
-    std::fs::write(folder.join("tour.sh"), script(&blocks)).unwrap();
-    // The time limit only ends a wait for something that never happens.
-    let (code, printed) = shell.run_line("timeout 15m bash -e ../tour.sh");
-    if code != 0 && printed.contains("rustup target add") {
-        return test_support::skip("the README's own policy needs Rust's WebAssembly target; run .ci/install");
-    }
-    assert_eq!(code, 0, "{printed}");
 
-    let source = std::fs::read_to_string(folder.join("tour/my-pay/src/lib.rs")).unwrap();
-    let config = std::fs::read_to_string(folder.join("tour/node.toml")).unwrap();
-    let (mut outputs, mut last) = (printed.split(END_OF_BLOCK), "");
-    for Block { language, lines } in &blocks {
-        match language.as_str() {
-            "sh" => last = outputs.next().unwrap(),
-            "output" => assert!(shows(last, lines), "the tour did not print {lines:?}:\n{last}"),
-            "rust" => assert!(shows(&source, lines), "the new project does not contain {lines:?}"),
-            "toml" => assert!(shows(&config, lines), "the super's config does not contain {lines:?}"),
-            other => panic!("unknown language `{other}` of a fenced block: handle it here"),
-        }
+    for step in steps(&blocks) {
+        let is_script = ["until ", "while ", ";", "|", ".new"].iter().any(|sign| step.contains(sign));
+        assert!(!is_script, "`{step}` is for a script, and not for a person who types");
     }
     assert!(blocks.iter().filter(|block| block.language == "output").count() >= 5, "the tour shows too few results");
 }
 
 #[test]
-fn the_tour_shows_that_its_port_is_taken_and_stops_waiting() {
-    let blocks = blocks(&std::fs::read_to_string(repository().join("README.md")).unwrap());
-    let start =
-        blocks.iter().position(|block| block.lines.iter().any(|line| line.starts_with("pingward run"))).unwrap();
+fn the_tour_of_the_readme_works() {
     let mut sandbox = Sandbox::start();
-    std::fs::write(sandbox.folder.path().join("tour.sh"), script(&blocks[..=start])).unwrap();
+    let (folder, shell) = (sandbox.folder.path(), &mut sandbox.shell);
+    if shell.run_line("type curl").0 != 0 {
+        return test_support::skip("the README's tour needs curl; run .ci/install");
+    }
 
+    let (mut command, mut printed) = (String::new(), String::new());
+    for Block { language, lines } in readme() {
+        match language.as_str() {
+            "sh" if is_repository_command(&lines[0]) => {
+                lines.iter().for_each(|line| check_ci_runs(without_comment(line)));
+            }
+            "sh" if lines[0].starts_with("pingward health --wait") => {
+                // Its own limit would need a quick machine.
+                until("a ready node", || (shell.run_line(&lines[0]).0 == 0).then_some(()));
+            }
+            "sh" if lines[0].ends_with('&') => shell.start_job(&lines[0]),
+            "sh" => {
+                let code;
+                command.clone_from(&lines[0]);
+                (code, printed) = shell.run_line(&command);
+                if printed.contains("rustup target add") {
+                    return test_support::skip("the tour's policy needs Rust's WebAssembly target; run .ci/install");
+                }
+                assert!(code == 0 || is_read(&command), "`{command}` ended with {code}:\n{printed}");
+            }
+            "output" => shell.expect_output(&command, &printed, &lines),
+            "rust" => {
+                let source = std::fs::read_to_string(folder.join("tour/my-pay/src/lib.rs")).unwrap();
+                assert!(shows(&source, &lines), "the new project does not contain {lines:?}");
+            }
+            other => panic!("unknown language `{other}` of a fenced block: handle it here"),
+        }
+    }
+
+    // The last step must have ended all nodes.
+    until("the end of the tour's nodes", || shell.run_ok("jobs -rp").lines().all(is_no_job).then_some(()));
+}
+
+/// The shell also prints notices about the jobs that have ended.
+fn is_no_job(line: &str) -> bool {
+    line.parse::<u32>().is_err()
+}
+
+#[test]
+fn the_tour_shows_that_its_port_is_taken() {
+    let mut sandbox = Sandbox::start();
     let shell = &mut sandbox.shell;
     shell.run_ok("pingward init --role follower --dir ../other --set listen.rest=127.0.0.1:8080");
     shell.start_background("pingward run --config ../other/node.toml");
-    until("the other node", || {
-        (shell.run_line("pingward health live --api http://127.0.0.1:8080").0 == 0).then_some(())
-    });
+    shell.run_ok("pingward health live --wait=10m --config ../other/node.toml");
 
-    let (_, printed) = shell.run_line("timeout 5m bash ../tour.sh");
-    assert!(printed.contains("in use") && printed.contains("No such process"), "{printed}");
+    let blocks = readme();
+    let start = steps(&blocks).take_while(|step| !step.starts_with("pingward health"));
+    let script: String = start.map(|step| format!("{step}\n")).collect();
+    let printed = shell.run_ok(&format!("{script}wait"));
+    assert!(printed.contains("in use"), "{printed}");
+
+    let (code, printed) = shell.run_line("pingward health --wait=1s");
+    assert!(code == 1 && printed.contains("another node"), "{printed}");
 }
