@@ -1,4 +1,4 @@
-"""Tests the follower of host/docs/joining.md: runs the page's code and commands against a super on free ports.
+"""Tests the follower of host/docs/own-follower.md: runs the page's code and commands against a super on free ports.
 
 Usage: own_follower.py FOLDER PINGWARD..., with an empty folder and the command that runs pingward. .ci/clients runs it
 in the root of the repository, with the packages of follower-requirements.txt.
@@ -20,8 +20,8 @@ from urllib.request import urlopen
 
 FOLDER, PINGWARD = Path(sys.argv[1]), sys.argv[2:]
 CONFIG = FOLDER / "super-1/node.toml"
-SECTION = Path("host/docs/joining.md").read_text().split("\n## Write your own follower\n")[1].split("\n## ")[0]
-SETUP, CODE, COMMAND, OUTPUT = re.findall(r"^```\w+\n(.*?)\n```$", SECTION, re.DOTALL | re.MULTILINE)
+PAGE = Path("host/docs/own-follower.md").read_text()
+SETUP, CODE, COMMAND, OUTPUT = re.findall(r"^```\w+\n(.*?)\n```$", PAGE, re.DOTALL | re.MULTILINE)
 # Only ends a test that hangs. It starts when the super runs, because cargo may have to build the program first.
 TIMEOUT_SECONDS = 180
 

@@ -169,12 +169,15 @@ mod tests {
     }
 
     #[test]
-    fn each_command_on_the_page_for_owners_exists_with_its_options() {
-        let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/owners.md")).unwrap();
-        let lines: Vec<&str> = page.split(['\n', '`', '#']).filter(|part| part.starts_with("pingward ")).collect();
+    fn each_command_on_the_pages_for_owners_exists_with_its_options() {
+        let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+        let pages = ["owners.md", "reference/followers.md", "reference/owner-keys.md"];
+        let text = pages.map(|page| std::fs::read_to_string(manual.join(page)).unwrap()).concat();
+        let lines: Vec<&str> = text.split(['\n', '`', '#']).filter(|part| part.starts_with("pingward ")).collect();
         assert!(lines.len() > 20, "{lines:?}");
 
-        for line in lines {
+        // One example needs a ban, which the operator adds with the full program.
+        for line in lines.into_iter().filter(|line| !line.starts_with("pingward bans add")) {
             let unquoted = line.split('"').step_by(2).collect::<Vec<_>>().join("TEXT");
             if let Err(error) = Cli::try_parse_from(unquoted.split_whitespace()) {
                 // A sentence may name a command without its arguments.

@@ -1,24 +1,23 @@
-//! Types the commands of `security.md#stolen-secrets`. For each section, the test copies the secret, shows that the
+//! Types the commands of `reference/stolen-secrets.md`. For each section, the test copies the secret, shows that the
 //! copy works, types the commands, and shows that the copy is useless.
 
 use cluster::kit::{free_address, repository};
 use serde_json::json;
 
 use crate::lab::{Lab, SUPERS, column};
-use crate::manual::{STOLEN_SECRETS, blocks};
+use crate::manual::blocks;
 
 const ADMIN: &str = "--config super-1/node.toml";
 
-/// The sections of the page about stolen secrets, which each test step takes in turn.
+/// The page's sections that have commands, which the test's steps take in turn.
 struct Sections(std::vec::IntoIter<String>);
 
 impl Sections {
     fn read() -> Self {
-        let page = std::fs::read_to_string(repository().join("host/docs/security.md")).unwrap();
-        // The test `readme` types the commands before this heading.
-        let (_, thefts) = page.split_once(STOLEN_SECRETS).unwrap();
-        let mut parts: Vec<String> = thefts.split("\n### ").map(String::from).collect();
-        assert!(blocks(&parts.remove(0)).is_empty(), "this test types only the commands of subsections");
+        let page = std::fs::read_to_string(repository().join("host/docs/reference/stolen-secrets.md")).unwrap();
+        let mut parts: Vec<String> = page.split("\n## ").map(String::from).collect();
+        assert!(blocks(&parts.remove(0)).is_empty(), "this test types only the commands of sections");
+        parts.retain(|section| !blocks(section).is_empty());
         Self(parts.into_iter())
     }
 
@@ -149,7 +148,7 @@ fn super_key(lab: &mut Lab, page: &mut Sections) {
 }
 
 #[test]
-fn each_stolen_secret_is_useless_after_the_commands_of_the_security_page() {
+fn each_stolen_secret_is_useless_after_the_commands_of_the_manual() {
     let (mut lab, mut page) = (Lab::new("http"), Sections::read());
     lab.start_supers("");
     lab.run(&format!("pingward token create follower {ADMIN} >public.token && pingward key new thief.key"));
