@@ -1,16 +1,26 @@
-# Runs the commands of the production page, with stand-ins for the machines and services that the page names.
+# Runs the commands of the production page and of a restore, with stand-ins for the machines and services that they name.
 # shellcheck shell=bash
 
-page=$PWD/host/docs/production.md
+manual=$PWD/host/docs
+page=$manual/production.md
 tests=$PWD/host/deploy/debian/tests
 declare -A blocks_run
 
-# Usage: on MACHINE HEADING [BLOCK]
-# Runs an `sh` block of a section in the shell of machine 1, 2, 3 or 4. The machines share the files of this one, and have a network
-# namespace each. Nothing but the names is replaced, as the page asks.
-on() {
-    local machine=$1 heading=$2 block=${3:-1} commands network=/run/netns/super-$1
+# Usage: run_in_shell MACHINE COMMANDS
+# Runs commands in the shell of machine 1, 2, 3 or 4. The machines share the files of this one, and have a network
+# namespace each.
+run_in_shell() {
+    local machine=$1 commands=$2 network=/run/netns/super-$1
     [ "$machine" != 4 ] || network=/proc/self/ns/net
+    nsenter --net="$network" env --chdir /tmp bash -euo pipefail -c "source /tmp/shell-$machine
+        $commands
+        echo \"cd \$PWD; NODE=\${NODE:-} HOST=\${HOST:-}\" >/tmp/shell-$machine" </dev/null >/tmp/page.log 2>&1
+}
+
+# Usage: on MACHINE HEADING [BLOCK]
+# Runs an `sh` block of a section of the production page. Nothing but the names is replaced, as the page asks.
+on() {
+    local machine=$1 heading=$2 block=${3:-1} commands
     commands=$(awk -v heading="## $heading" -v block="$block" '
         /^## / { in_section = $0 == heading }
         /^```/ { in_block = in_section && $0 == "```sh" && ++count == block; next }
@@ -18,10 +28,17 @@ on() {
     [ -n "$commands" ]
     commands=${commands//NODE=super-2 HOST=ward2/NODE=super-$machine HOST=ward$machine}
     echo "$SECONDS s, machine $machine: $heading"
-    nsenter --net="$network" env --chdir /tmp bash -euo pipefail -c "source /tmp/shell-$machine
-        $commands
-        echo \"cd \$PWD; NODE=\${NODE:-} HOST=\${HOST:-}\" >/tmp/shell-$machine" </dev/null >/tmp/page.log 2>&1
+    run_in_shell "$machine" "$commands"
     blocks_run[$heading $block]=1
+}
+
+# Usage: restore_step MACHINE COMMAND
+# Runs a command that the pages about restores give, as a line of a block or within a sentence.
+restore_step() {
+    local machine=$1 command=$2 pages=("$manual/restore.md" "$manual/reference/restores.md")
+    grep -qxF "$command" "${pages[@]}" || grep -qF "\`$command\`" "${pages[@]}" || return
+    echo "$SECONDS s, machine $machine: $command"
+    run_in_shell "$machine" "$command"
 }
 
 has_run_all_blocks() { [ ${#blocks_run[@]} = "$(grep -c '^```.' "$page")" ]; }
