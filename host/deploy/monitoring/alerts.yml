@@ -30,7 +30,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Too many rounds in a row are suspect, so nobody is judged."
+          summary: "The supers distrust their own results for too many rounds in a row, so nobody is judged."
           description: "The log of a super names the cause. If the missing nodes are really gone: `pingward rounds accept --reason TEXT`."
       - alert: PingwardLargeOutage
         expr: |-
@@ -45,7 +45,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Over a tenth of the network is down, or over a quarter of a group, and at least ten nodes. This is open outage number {{ $labels.rank }}; an outage that has doubled counts again."
+          summary: "At least ten nodes are down: over a tenth of the network, or over a quarter of a group. This is open outage number {{ $labels.rank }}; one that doubles gets a further number."
           description: "`pingward status` names the groups. See Large networks (in the manual: page \"monitoring\")."
       - alert: PingwardNetworkDegraded
         expr: |-
@@ -60,7 +60,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The network is degraded: over a tenth of the nodes are down or banned, also by an operator, the pool is old, or pay or records have stopped."
+          summary: "Over a tenth of the nodes are down or banned, even by an operator. Or the pool is old, or pay or records have stopped."
           description: "`pingward status` says why, and `pingward nodes --state not_up` lists the nodes."
       - alert: PingwardNetworkDown
         expr: |-
@@ -291,7 +291,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Members earn nothing, because they find no place at any super, or because their routers change ports."
+          summary: "Some nodes earn nothing, because the supers or the network are full, or because their routers change ports."
           description: "`pingward status` names them, the reason and the cure."
       - alert: PingwardRestoreUnconfirmed
         expr: |-
@@ -382,7 +382,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Nodes are up, but the pay that used to flow has stopped for six rounds, and for twice its usual pause."
+          summary: "Nodes are up, but none has earned points for six rounds or more. That is over twice as long as any recent pause."
           description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
@@ -413,7 +413,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.slot }} policy wants to suspend or ban more members than the guardrails allow."
+          summary: "The {{ $labels.slot }} policy wants to suspend or ban more nodes than the guardrails allow."
           description: "`pingward policy accept {{ $labels.slot }}` if the policy is right, otherwise `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPolicyUnapproved
         expr: |-
@@ -443,7 +443,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "An edit of a policy or a cluster setting in a super's config file has not applied, or all supers have joined with a value that the cluster never had."
+          summary: "A super's config file has a policy or a cluster setting that the cluster has not applied."
           description: "`pingward status` says why, and what applies it; see Change a setting (in the manual: page \"operations\")."
       - alert: PingwardConfigNotLoaded
         expr: |-
@@ -490,7 +490,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A quarter or more of a super's checks do not count, because of its own trouble or because the replies permit no judgement. Or a node is out of the pool, and no super can judge it."
+          summary: "A quarter or more of a super's checks give no result, because of its own trouble or inconclusive replies. Or a node is out of the pool, and no super can judge it."
           description: "`pingward status` names the super or the nodes, the reason and the cure."
       - alert: PingwardChecksDisagree
         expr: |-
@@ -505,7 +505,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A super fails most of the services that other supers pass."
+          summary: "Most services that pass at other supers fail at one super."
           description: "`pingward status` names it. The cause is its clock or firewall, or services that lack IPv4 or IPv6."
       - alert: PingwardChecksExcused
         expr: |-
@@ -535,7 +535,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The check component fails on the replies of some members, so these are not judged."
+          summary: "The check component fails on the replies of some nodes, so those nodes are not judged."
           description: "The logs of the supers have the fault. Correct the component."
       - alert: PingwardPoolEmpty
         expr: |-
@@ -550,8 +550,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The cluster has members and checks them, but the pool is empty."
-          description: "`pingward nodes` lists the members, and `pingward explain` with one of their names shows why it is not in the pool."
+          summary: "The cluster has nodes and checks them, but the pool is empty."
+          description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows why it is not in the pool."
       - alert: PingwardPoolOld
         expr: |-
           max by (cluster) (pingward_alerts{code="pool_old"}) > 0
@@ -565,7 +565,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The pool lists services without a current pass: they fail together, as when their origin stops, or were not checked lately."
+          summary: "The pool lists services that have not passed a recent check. They all fail, as when their origin stops, or nobody has checked them."
           description: "`pingward pool` shows since when and why, and marks the old entries."
   - name: pingward-validators-and-statements
     rules:
@@ -644,7 +644,7 @@ groups:
           severity: warning
         annotations:
           summary: "Fewer validators than a quorum store some sealed records."
-          description: "`pingward validators list` shows which validators lack records. Remove and stop none until they have copied them."
+          description: "`pingward validators list` shows which validators lack records. Do not stop or remove any validator until the records are copied."
       - alert: PingwardRecordsLost
         expr: |-
           max by (cluster) (pingward_alerts{code="records_few_copies", copies="none"}) > 0
@@ -1105,7 +1105,7 @@ groups:
           severity: warning
         annotations:
           summary: "The node {{ $labels.instance }} restarted three times or more in 30 minutes."
-          description: "Read its log before a restart, and check whether the system ended it for lack of memory."
+          description: "Read what it logged before each restart, and check whether the system ended it for lack of memory."
       - alert: PingwardVersionSkew
         expr: |-
           count by (cluster) (group by (cluster, version) (pingward_build_info)) > 1

@@ -23,16 +23,16 @@ INTRODUCTION = """\
 
 # Alerts
 
-These are the rules for Prometheus; [Watch a network](../monitoring.md#prometheus-and-grafana) says how to install them. A name in brackets is the
-alert that the supers themselves raise for that problem, in `pingward status` and in notifications. It needs no
-Prometheus, and comes after a few seconds or rounds. The rule reads it from the metric `pingward_alerts`.
+Each row is a rule for Prometheus; [Watch a network](../monitoring.md#prometheus-and-grafana) says how to install the rules.
+A code in brackets means that the supers also raise the alert themselves, without Prometheus, after a few seconds or
+rounds. You then see it in `pingward status` and in notifications.
 
-A rule fires when its problem has lasted for the time in the column *after*. It resolves a minute after the problem is
-seen to end, so it continues while its node is unreachable or the cluster has no leader.
+A rule fires when its problem has lasted for the time in the column *after*. It resolves a minute after Prometheus sees
+the problem end. So an unreachable node or a lost leader resolves nothing.
 `critical` needs action at once, `warning` on the same day, and `info` can wait.
 
 A failing follower gets one of the alerts `PingwardFollower…`, which lasts until the node works again.
-Only a more severe one can join it.
+A second one fires only if it is more severe.
 
 Only the leader sends [notifications](../monitoring.md#get-notifications) about the supers' own alerts, with these exceptions.
 Each super sends {of_each_super} itself.
