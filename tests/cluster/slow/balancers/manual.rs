@@ -44,7 +44,7 @@ fn nginx_takes_a_large_pool_and_a_failed_reload_is_reported() {
         program().display(),
         api.address
     );
-    let pages = ["pool.md", "mirrors.md"].map(page);
+    let pages = ["reference/pool-rules.md", "mirrors.md"].map(page);
 
     configure("upstream pool { zone pool 64k; include pool.conf; }");
     let reload = pages[0].lines().find_map(|line| line.split_once(" -- ")).unwrap().1.replace("nginx", &nginx);
