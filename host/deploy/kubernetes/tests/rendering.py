@@ -63,7 +63,7 @@ class Chart(unittest.TestCase):
         self.assertEqual((endpoint["scheme"], endpoint["authorization"]["credentials"]["name"]), ("https", "auditor"))
 
     def test_the_manuals_dns_option_reaches_the_supers(self) -> None:
-        section = (FOLDER / "../../docs/kubernetes.md").read_text().split("## DNS queries")[1]
+        section = (FOLDER / "../../docs/reference/helm-chart.md").read_text().split("## DNS queries")[1]
         values = yaml.safe_load(section.split("```")[1].removeprefix("yaml"))
         options = super_pod(**values["supers"])["spec"]["dnsConfig"]["options"]
         self.assertEqual(options, [{"name": "ndots", "value": "2"}])
