@@ -121,7 +121,7 @@ groups:
           severity: critical
         annotations:
           summary: "No super has a leader with a majority, so nothing is settled or changed."
-          description: "Start a majority again, and check the network between them. If they are lost for good, restore the group (in the manual: page \"production\")."
+          description: "Start a majority again, and check the network between them. If they are lost for good, restore the cluster (in the manual: page \"restore\")."
       - alert: PingwardSuperSilent
         expr: |-
           max by (cluster, name, node) (pingward_alerts{code="super_silent"}) > 0
@@ -322,7 +322,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has created a new cluster, and the nodes expect the old one."
-          description: "Stop it, and mount its disk or restore a backup (in the manual: page \"operations\", section \"back up and restore\")."
+          description: "Stop it, and mount its disk or restore a backup (in the manual: page \"restore\", section \"restore the cluster\")."
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82

@@ -8,9 +8,6 @@ use cluster::kit::{Process, TIMEOUT, try_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// The last section of `security.md`, whose commands need a cluster of their own.
-pub const STOLEN_SECRETS: &str = "\n## Stolen secrets\n";
-
 /// A fenced block: its language and its lines. A line that ends with `\` is joined with the next one, and a
 /// here-document is part of its command.
 pub struct Block {

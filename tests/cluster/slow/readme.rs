@@ -22,29 +22,41 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::manual::{STOLEN_SECRETS, Shell, blocks, in_network_namespace};
+use crate::manual::{Shell, blocks, in_network_namespace};
 
 /// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[
-    "host/docs/first-cluster.md",
-    "host/docs/security.md",
-    "host/docs/reference/excuses.md",
-    "host/docs/policies.md",
-    "host/docs/records.md",
-    "host/docs/api.md",
-    "host/docs/reference/api-rules.md",
-    "host/docs/owners.md",
-    "host/docs/payouts.md",
-    "host/docs/monitoring.md",
-    "host/docs/reference/performance.md",
-    "host/docs/internals/contributing.md",
-    "host/docs/operations.md",
+    "first-cluster.md",
+    "security.md",
+    "reference/excuses.md",
+    "policies.md",
+    "reference/policy-changes.md",
+    "reference/backtests.md",
+    "records.md",
+    "reference/record-rules.md",
+    "reference/record-storage.md",
+    "api.md",
+    "reference/api-rules.md",
+    "owners.md",
+    "reference/followers.md",
+    "reference/owner-keys.md",
+    "payouts.md",
+    "reference/payout-rules.md",
+    "reference/audit.md",
+    "monitoring.md",
+    "reference/notifications.md",
+    "reference/performance.md",
+    "internals/contributing.md",
+    "operations.md",
+    "restore.md",
 ];
 
-/// All pages as one text, without the section that the test `stolen_secrets` types.
+/// The pages whose commands other tests type, because they need a cluster or a machine of their own.
+const TYPED_ELSEWHERE: &[&str] = &["mirrors.md", "own-follower.md", "production.md", "reference/stolen-secrets.md"];
+
+/// All pages as one text.
 fn pages(repository: &Path) -> String {
-    let texts = PAGES.iter().map(|page| std::fs::read_to_string(repository.join(page)).unwrap());
-    texts.map(|text| text.split(STOLEN_SECRETS).next().unwrap().to_string()).collect()
+    PAGES.iter().map(|page| std::fs::read_to_string(repository.join("host/docs").join(page)).unwrap()).collect()
 }
 
 /// A shell in a folder that looks like a checkout of the repository, with `pingward` in its `PATH`.
@@ -160,6 +172,9 @@ fn prepare_for(shell: &mut Shell, line: &str) {
         let pid = shell.send_signal("super-1", Signal::TERM);
         until("the super to stop", || (shell.run_line(&format!("kill -0 {pid}")).0 != 0).then_some(()));
     }
+    if line.starts_with("pingward cluster confirm-restore --dry-run") {
+        until("the restored super", || (shell.run_line(line).0 == 0).then_some(()));
+    }
     if line.starts_with("pingward record submit") {
         until("the follower to know all validators", || {
             let status = shell.json("pingward status --api http://127.0.0.1:8081");
@@ -242,6 +257,16 @@ fn check_output(line: &str, printed: &str) {
     };
     for words in expected {
         assert!(printed.contains(words), "the output of `{line}` does not contain {words}:\n{printed}");
+    }
+}
+
+#[test]
+fn no_page_with_commands_is_left_out() {
+    let folder = repository().join("host/docs");
+    for path in test_support::files(&folder, ".md") {
+        let page = path.strip_prefix(&folder).unwrap().to_str().unwrap();
+        let has_commands = blocks(&std::fs::read_to_string(&path).unwrap()).iter().any(|block| block.language == "sh");
+        assert!(!has_commands || PAGES.contains(&page) || TYPED_ELSEWHERE.contains(&page), "add {page} to PAGES");
     }
 }
 

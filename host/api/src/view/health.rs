@@ -102,7 +102,7 @@ pub struct PoolHealth {
 /// Work that the network does not do, however many of its nodes are up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stoppage {
-    /// The reward policy fails, or the pay that used to flow has stopped.
+    /// The reward policy fails, or no node earns any more.
     Pay,
     /// Nobody is paid, which the operator may intend. This does not lower the verdict.
     IdlePay,

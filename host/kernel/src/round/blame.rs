@@ -1,5 +1,5 @@
 //! Whether a member is to blame for a round in which it did not serve.
-//! See `reference/excuses.md#why-was-there-no-strike`.
+//! See `reference/excuses.md#list-of-excuses`.
 //!
 //! The default ban policy gives a *strike* for a round in which a member is `down`, and strikes lead to a ban. But a
 //! working member also looks dead while its super restarts. An *excuse* is a reason not to count such a round. The

@@ -1,4 +1,4 @@
-//! The health command, with which a follower tests its own service. See `docs/owners.md#health-command`.
+//! The health command, with which a follower tests its own service. See `reference/followers.md#health-command`.
 //!
 //! A task runs the command and publishes the latest [`Health`]. The role only reads that value, so no ping waits for a
 //! command, and the simulation starts no process.

@@ -130,7 +130,7 @@ impl FailingPolicy {
     }
 }
 
-/// Pay that used to flow, and has stopped although nodes are up.
+/// Nodes are up, but none earns any more.
 #[derive(Clone, Debug)]
 pub struct StoppedPay {
     rounds: u64,

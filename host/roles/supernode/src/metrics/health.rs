@@ -129,7 +129,7 @@ impl Health {
         }
         series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
 
-        let help = "1 while nodes are up, and the pay that used to flow has stopped";
+        let help = "1 while nodes are up, but none earns any more";
         series.add_gauge("pay_stopped", help, Some(u32::from(self.stopped_pay.is_some())));
     }
 
