@@ -174,12 +174,14 @@ impl SuperProcess {
                 after = number("round")?;
                 if after <= last {
                     let suspect = item["suspect"].as_bool().context("no `suspect` in a round")?;
+                    let has_checks = !item["checks"].is_null();
+                    let passed = if has_checks { item["checks"]["passed"].as_u64() } else { Some(0) };
                     rounds.push(Round {
                         suspect,
                         up: number("up")?,
                         down: number("down")?,
                         unknown: number("unknown")?,
-                        passed: item.pointer("/checks/passed").and_then(Value::as_u64).unwrap_or(0),
+                        passed: passed.context("no `passed` in the checks of a round")?,
                     });
                 }
             }
