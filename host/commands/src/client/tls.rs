@@ -68,9 +68,10 @@ impl Tls {
     }
 }
 
-/// The signature is wrong if an authority was created again with the same name.
+/// The signature is wrong, or for another kind of key, if a trusted authority has the same name as the issuer.
 const fn is_untrusted(error: &Error) -> bool {
-    matches!(error, Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature))
+    use CertificateError::{BadSignature, UnknownIssuer, UnsupportedSignatureAlgorithmForPublicKeyContext as OtherKey};
+    matches!(error, Error::InvalidCertificate(UnknownIssuer | BadSignature | OtherKey { .. }))
 }
 
 fn authorities_failure(error: &AuthoritiesError) -> Failure {

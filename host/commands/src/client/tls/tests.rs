@@ -13,10 +13,14 @@ use crate::client::ApiClient;
 
 /// A private certificate authority.
 fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
+    authority_with_key(name, KeyPair::generate().unwrap())
+}
+
+fn authority_with_key(name: &str, key: KeyPair) -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(params, key).unwrap()
 }
 
 fn valid_for(name: &str) -> CertificateParams {
@@ -90,7 +94,10 @@ async fn an_invalid_certificate_is_rejected_with_its_cause() {
         params
     };
 
+    let with_other_algorithm = authority_with_key("ours", KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap());
+
     for (certificate, issuer, message, hint) in [
+        (valid_for("localhost"), &with_other_algorithm, "that this machine does not trust", "SSL_CERT_FILE"),
         (valid_for("localhost"), &authority("other"), "an authority that this machine does not trust", "SSL_CERT_FILE"),
         (valid_for("localhost"), &authority("ours"), "an authority that this machine does not trust", "SSL_CERT_FILE"),
         (valid_for("ward.example"), &trusted, "valid for ward.example, but not for localhost", "in the URL"),
