@@ -99,13 +99,13 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
         columns.row([name.into(), field(&sums.points)].into_iter().chain(counts.iter().map(field)));
     }
 
+    let first = shadow.first_difference.map(|round| format!(", first in round {round}")).unwrap_or_default();
     let mut text = format!(
-        "{} ({} to {}): {} with different decisions, first in round {}\n{}",
+        "{} ({} to {}): {} with different decisions{first}\n{}",
         pluralize(&shadow.rounds, "round", "rounds"),
         shadow.since_round + 1,
         field(&shadow.round),
         field(&shadow.rounds_otherwise),
-        field(&shadow.first_difference),
         columns.text("")
     );
 
@@ -209,6 +209,10 @@ mod tests {
              8a88e3dd  follower-1  11           warned    banned           20      0              too many misses\n\
              and 1 more\n"
         );
+
+        let mut same = shadow.clone();
+        (same["rounds_otherwise"], same["first_difference"]) = (json!(0), json!(null));
+        assert!(shadow_text(Slot::Ban, Some(&decode(&same).unwrap())).contains(": 0 with different decisions\n"));
 
         let mut long = shadow.clone();
         long["members"] = vec![shadow["members"][0].clone(); 800].into();
