@@ -73,7 +73,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
 fn health_waits_for_a_node_that_does_not_exist_yet() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let mut health = Process::start("health", folder, &["health", "--wait=1h", "--config", "super-1/node.toml"]);
+    let mut health = Process::start("health", folder, &["health", "--wait", "1h", "--config", "super-1/node.toml"]);
     health.wait_for_line("the reason", |line| line.contains("super-1/node.toml: cannot be read"));
 
     run_ok(folder, &["init", "--dir", "super-1", "--grpc", &address(), "--rest", &address()]);

@@ -20,6 +20,8 @@ use crate::text::{format_duration, name_or_key, note};
 
 /// The pause between two questions of `--wait`.
 const PAUSE: Duration = Duration::from_millis(250);
+/// An ordinary start is over by then, so its failures alarm nobody. A mistyped path still shows soon.
+const QUIET_TIME: Duration = Duration::from_secs(5);
 
 /// Ask a node whether it is healthy
 ///
@@ -33,9 +35,8 @@ pub struct Health {
     /// The question
     #[arg(value_enum, default_value = "ready")]
     probe: Probe,
-    /// Ask again until the node is healthy, for at most 1m; write --wait=5m for another limit
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "1m")]
-    #[arg(value_parser = duration_ms)]
+    /// Ask again until the node is healthy, for at most 1m or the given time
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "1m", value_parser = duration_ms)]
     wait: Option<u64>,
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -66,16 +67,15 @@ impl Health {
 
     /// Repeats the question after any failure, because even the config is missing until `join` has written it.
     async fn wait_until_healthy(&self, limit_ms: u64) -> Result<&'static str, Failure> {
-        let deadline = Instant::now() + Duration::from_millis(limit_ms);
+        let (start, limit) = (Instant::now(), Duration::from_millis(limit_ms));
         let mut is_announced = false;
         loop {
             let failure = match self.ask().await {
-                Err(failure) if Instant::now() < deadline => failure,
+                Err(failure) if start.elapsed() < limit => failure,
                 result => return result,
             };
 
-            // The reason shows a mistyped path at once.
-            if !is_announced {
+            if !is_announced && start.elapsed() >= QUIET_TIME {
                 note(&format!("waiting for up to {}: {}", format_duration(limit_ms), failure.message));
                 is_announced = true;
             }
