@@ -157,14 +157,16 @@ impl Shell {
     /// Checks what a command has printed against the lines of an `output` block. A read is repeated until they appear.
     pub fn expect_output(&mut self, command: &str, printed: &str, lines: &[String]) {
         let mut printed = printed.to_owned();
-        let waited = try_until(TIMEOUT, "the output", || {
-            if !shows(&printed, lines) && is_read(command) {
-                printed = self.run_line(command).1;
-                return Ok(false);
-            }
-            Ok(true)
-        });
-        assert!(waited.is_ok() && shows(&printed, lines), "`{command}` did not print {lines:?}:\n{printed}");
+        if is_read(command) {
+            // A reader has a terminal, where pingward prints less than into a pipe.
+            let on_terminal = format!("script -qec 'stty cols 200 rows 24; {command}' /dev/null");
+            let typed = if command.starts_with("pingward ") { &on_terminal } else { command };
+            let _shown_below = try_until(TIMEOUT, "the output", || {
+                printed = self.run_line(typed).1;
+                Ok(shows(&printed, lines))
+            });
+        }
+        assert!(shows(&printed, lines), "`{command}` did not print {lines:?}:\n{printed}");
     }
 
     /// Starts a command line in the background.
