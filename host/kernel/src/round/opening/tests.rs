@@ -134,6 +134,21 @@ fn a_lag_is_repeated_until_a_settled_report_contains_it() {
 }
 
 #[test]
+fn one_delay_is_repeated_only_once_if_each_round_is_settled_after_the_next_has_opened() {
+    let mut availability = Availability::default();
+    availability.note_lag(900_000);
+
+    let mut lags = Vec::new();
+    for round in 1..=4 {
+        let lag_us = availability.pending_lag_us();
+        availability.note_settlement(RoundId(round - 1), Some(&row(1)));
+        availability.note_report(RoundId(round), lag_us);
+        lags.push(lag_us);
+    }
+    assert_eq!(lags, [900_000, 900_000, 0, 0]);
+}
+
+#[test]
 fn queues_of_the_last_settlements_are_kept() {
     let mut queues = Queues::default();
     let mut latest = state(1, 1);

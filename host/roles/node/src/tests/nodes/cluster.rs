@@ -34,7 +34,8 @@ async fn until(group: &Group, condition: impl Fn(&State) -> bool) {
             let presence: Vec<_> = state.queued().map(|(_, member)| member.hot.presence).collect();
             let ban = &state.slot(Slot::Ban).row;
             let meta = &state.meta;
-            format!("{:?} {:?}\n{policies:?}\n{presence:?}\n{:?}\n{ban:?}", meta.settled, meta.term, meta.seats)
+            let rounds = format!("round {:?}, last trusted {:?}, term {:?}", meta.settled, meta.trusted, meta.term);
+            format!("{rounds}\n{policies:?}\n{presence:?}\n{:?}\n{ban:?}", meta.seats)
         });
         panic!("the condition was never met: {status}");
     }
