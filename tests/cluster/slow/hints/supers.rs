@@ -5,17 +5,18 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use anyhow::anyhow;
 use api::text::format_utc;
 use api::view::AlertCode;
 use cluster::kit::{
-    Process, Site, get, program, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
-    wait_for_trusted_round, wait_until_paid_again,
+    Process, Site, get, program, repeat_if_paused, start_followers, start_group, start_super, try_get, until,
+    wait_for_rounds, wait_for_trusted_round, wait_until_paid_again,
 };
 use cluster::supers::FAKETIME;
 use net::cluster_time::system_time_ms;
 
 use super::relay::Relay;
-use super::{command, operate, wait_for, wait_for_end, wait_for_hint, wait_for_voters};
+use super::{alerts, command, operate, wait_for, wait_for_end, wait_for_hint, wait_for_voters};
 
 #[test]
 pub fn a_lost_super_is_removed() {
@@ -143,17 +144,31 @@ pub fn nodes_that_fall_silent_together_are_accepted_as_gone() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _running) = start_super(folder.path(), "");
     let followers = start_followers(&site, folder.path(), 5);
-    wait_for_trusted_round(&site.api, followers.len());
+    // One command signals them all, so that no pause of the test falls between two signals.
+    let signal_all = |signal: &str| {
+        let ids = followers.iter().map(|(_, process)| process.id().to_string());
+        assert!(Command::new("sh").args(["-c", "kill $@", "sh", signal]).args(ids).status().unwrap().success());
+    };
+    let connected = || Some(try_get(&site.api, "/v1/nodes?role=follower&connected=true")?["nodes"].as_array()?.len());
 
-    // One command stops them all, so that no pause of the test falls between two signals.
-    let ids = followers.iter().map(|(_, process)| process.id().to_string());
-    assert!(Command::new("sh").args(["-c", "kill -STOP $@", "sh"]).args(ids).status().unwrap().success());
+    // After a pause, the super disconnects its followers, and then has no pings to doubt.
+    let doubt = repeat_if_paused("the silence", || {
+        signal_all("-CONT");
+        until("all followers", || (connected()? == followers.len()).then_some(()));
+        wait_for_trusted_round(&site.api, followers.len());
 
-    let codes = [AlertCode::LinkDoubted, AlertCode::RoundsSuspect];
-    for alert in codes.map(|code| wait_for_hint(&site, code, "accept")) {
+        signal_all("-STOP");
+        until("a doubt, or the end of the connections", || match alerts(&site, AlertCode::LinkDoubted)?.pop() {
+            Some(alert) => Some(Ok(alert)),
+            None => (connected()? == 0).then(|| Err(anyhow!("the super has not doubted its link"))),
+        })
+    });
+
+    for alert in [doubt, wait_for_hint(&site, AlertCode::RoundsSuspect, "accept")] {
         operate(&site, &command(&alert, "rounds accept", &[]));
     }
-    codes.into_iter().for_each(|code| wait_for_end(&site, code));
+    wait_for_end(&site, AlertCode::LinkDoubted);
+    wait_for_end(&site, AlertCode::RoundsSuspect);
 }
 
 #[test]
