@@ -174,8 +174,8 @@ impl SuperProcess {
                 after = number("round")?;
                 if after <= last {
                     let suspect = item["suspect"].as_bool().context("no `suspect` in a round")?;
-                    let has_checks = !item["checks"].is_null();
-                    let passed = if has_checks { item["checks"]["passed"].as_u64() } else { Some(0) };
+                    let checks = item.get("checks").filter(|checks| !checks.is_null());
+                    let passed = checks.map_or(Some(0), |checks| checks.get("passed")?.as_u64());
                     rounds.push(Round {
                         suspect,
                         up: number("up")?,
