@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.13.0
   annotations:
-    checksum/pod: "83df40295006d7a8c839d4e4cc6bd99eded8476a8c2a29c8ac94e2031b47acc4"
+    checksum/pod: "af0fbe6998247ffdab385c6000e31cb0e703f97269c1f93aa4d82aeb217bfa94"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
