@@ -212,8 +212,10 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     });
     wait_until_paid_again(api, "mine");
     // The endpoint of a follower is public only while it is in the pool.
-    let after = until("a public endpoint", || find_member(api, "mine").filter(|node| node["endpoint"].is_string()));
-    assert!(after["list"].is_null() && after["connected"] == true, "{after}");
+    let after = until("a connected follower with a public endpoint", || {
+        find_member(api, "mine").filter(|node| node["endpoint"].is_string() && node["connected"] == true)
+    });
+    assert!(after["list"].is_null(), "{after}");
     for kept in ["joined_round", "owner", "payout_address", "paid_out", "endpoint"] {
         assert_eq!(after[kept], before[kept], "{kept}");
     }
