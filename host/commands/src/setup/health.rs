@@ -67,7 +67,8 @@ impl Health {
 
     /// Repeats the question after any failure, because even the config is missing until `join` has written it.
     async fn wait_until_healthy(&self, limit_ms: u64) -> Result<&'static str, Failure> {
-        let (start, limit) = (Instant::now(), Duration::from_millis(limit_ms));
+        let start = Instant::now();
+        let limit = Duration::from_millis(limit_ms);
         let mut is_announced = false;
         loop {
             let failure = match self.ask().await {
