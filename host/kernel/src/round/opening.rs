@@ -141,8 +141,6 @@ pub struct Availability {
     /// Partial reports that were sent, of rounds that are not settled yet: the round, and the lag that would be lost
     /// with the report.
     unsettled_reports: VecDeque<(RoundId, u64)>,
-    /// The lag in the last report that was sent, µs.
-    last_reported_lag_us: u64,
     /// Whether this super sent a report and the round was settled without it. True until a settlement includes a report
     /// of this super.
     is_report_lost: bool,
@@ -165,25 +163,23 @@ impl Availability {
         self.last_round_us = self.last_round_us.map(|last_us| last_us.max(now_us));
     }
 
-    /// Notes that a partial report with this lag was sent.
+    /// Notes that a partial report with this lag was sent. Pass its walk's own lag to [`Availability::note_lag`] first.
+    ///
+    /// A lag stays pending only with the first report that contains it. While a super is down, each walk begins before
+    /// the last round is settled. If a repetition renewed the lag, all further rounds would be suspect.
     pub fn note_report(&mut self, round: RoundId, lag_us: u64) {
         // The report contains all of the lag if it is equal in ms, because reports have no smaller unit.
         let mut new_lag_us = 0;
         if lag_us / 1_000 >= self.unreported_lag_us / 1_000 {
             new_lag_us = core::mem::take(&mut self.unreported_lag_us);
         }
-
-        // A report may only repeat the lag of the one before it. While a super is down, each walk begins before the
-        // last round is settled, so a repeated lag that counted as new would make all further rounds suspect.
-        if lag_us > self.last_reported_lag_us {
-            new_lag_us = new_lag_us.max(lag_us);
-        }
-        self.last_reported_lag_us = lag_us;
-
         self.unsettled_reports.push_back((round, new_lag_us));
+
         // At most two rounds are open, but a new leader may open the same rounds again, which adds reports.
-        while self.unsettled_reports.len() > STORED_QUEUES {
-            self.unsettled_reports.pop_front();
+        if self.unsettled_reports.len() > STORED_QUEUES
+            && let Some((_, lost_lag_us)) = self.unsettled_reports.pop_front()
+        {
+            self.note_lag(lost_lag_us);
         }
     }
 

@@ -178,6 +178,7 @@ pub struct Walk {
     return_requests: Bits,
     refused: u32,
     worst_lag_us: u64,
+    repeated_lag_us: u64,
     /// When the next [`Walk::tick`] is due.
     due_us: u64,
     /// Number of unsolicited messages from each key that is not in this queue.
@@ -261,6 +262,7 @@ impl Walk {
             return_requests: returns,
             refused: start.carry.refused,
             worst_lag_us: start.initial_lag_us,
+            repeated_lag_us: start.repeated_lag_us,
             due_us: now_us,
             strangers: BTreeMap::new(),
             is_reported: false,
@@ -407,6 +409,11 @@ impl Walk {
     pub const fn next_ping_within_ms(&self, now_us: u64) -> u64 {
         let next_start_us = self.start_us.saturating_add(self.timing.interval_us);
         next_start_us.saturating_add(self.timing.span_us()).saturating_sub(now_us) / 1_000
+    }
+
+    /// The worst delay of this walk itself, without the one that it only repeats, µs.
+    pub const fn own_lag_us(&self) -> u64 {
+        self.worst_lag_us
     }
 
     /// Handles a delay of this super that lasted `late_us` and ends now. Pings that it may have affected become void.

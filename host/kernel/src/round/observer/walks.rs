@@ -129,7 +129,8 @@ impl<C: RoundChecks> Observer<C> {
             timing,
             secret,
             now_us,
-            initial_lag_us: waited_us.max(self.availability.pending_lag_us()),
+            initial_lag_us: waited_us,
+            repeated_lag_us: self.availability.pending_lag_us(),
             open_since_ms: self.open_since_ms,
             was_open_at_start: self.availability.open_since_us().is_some_and(|since_us| since_us < now_us),
             was_cut_off: self.availability.lost_followers(),
@@ -188,6 +189,7 @@ impl<C: RoundChecks> Observer<C> {
         // The pings and the checks each test this super's link, and the report has the results of both.
         let mut partial = machine.read(|state| walk.build_partial(|node, address| has_address(state, node, address)));
         let mut doubts = walk.doubts().clone();
+        let own_lag_us = walk.own_lag_us();
         if let Some(checks) = checks.take() {
             let (results, doubts_of_checks) = machine.finish_checks(checks);
             partial.checks = Some(results);
@@ -213,6 +215,7 @@ impl<C: RoundChecks> Observer<C> {
         }
         partial.open_since_ms = self.open_since_ms;
 
+        self.availability.note_lag(own_lag_us);
         self.availability.note_report(partial.open.round, partial.lag_ms.saturating_mul(1_000));
         let finished = FinishedWalk { leader, partial, doubts, void_pings, has_reconnected };
         self.actions.push_back(Action::Report(Box::new(finished)));

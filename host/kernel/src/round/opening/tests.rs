@@ -108,12 +108,14 @@ fn a_lag_is_repeated_until_a_settled_report_contains_it() {
     let included = row(1);
     let lost = SeatRow { reported: false, ..row(1) };
     let mut availability = Availability::default();
+    availability.note_lag(70_000);
     availability.note_report(RoundId(1), 70_000);
     availability.note_settlement(RoundId(1), Some(&lost));
     assert_eq!(availability.pending_lag_us(), 70_000, "that report was lost");
 
     availability.note_report(RoundId(2), 70_000);
     availability.note_report(RoundId(2), 70_000);
+    availability.note_lag(90_000);
     availability.note_report(RoundId(3), 90_000);
     availability.note_settlement(RoundId(2), Some(&included));
     assert_eq!(availability.pending_lag_us(), 90_000, "a later report is in flight");
@@ -146,6 +148,31 @@ fn one_delay_is_repeated_only_once_if_each_round_is_settled_after_the_next_has_o
         lags.push(lag_us);
     }
     assert_eq!(lags, [900_000, 900_000, 0, 0]);
+}
+
+#[test]
+fn a_smaller_delay_after_a_larger_one_is_pending_too() {
+    let mut availability = Availability::default();
+    availability.note_lag(900_000);
+    availability.note_report(RoundId(1), 900_000);
+    availability.note_lag(800_000);
+    availability.note_report(RoundId(2), 900_000);
+
+    availability.note_settlement(RoundId(1), Some(&row(1)));
+    assert_eq!(availability.pending_lag_us(), 800_000);
+    availability.note_settlement(RoundId(2), Some(&row(1)));
+    assert_eq!(availability.pending_lag_us(), 0);
+}
+
+#[test]
+fn a_delay_stays_pending_while_one_leader_after_another_opens_the_same_round() {
+    let mut availability = Availability::default();
+    availability.note_lag(900_000);
+
+    for _ in 0..3 * STORED_QUEUES {
+        availability.note_report(RoundId(1), availability.pending_lag_us());
+        assert_eq!(availability.pending_lag_us(), 900_000);
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ impl Walk {
             data: Vec::new(),
             addresses: Vec::new(),
             return_requests: self.return_requests.clone(),
-            lag_ms: self.worst_lag_us / 1_000,
+            lag_ms: self.worst_lag_us.max(self.repeated_lag_us) / 1_000,
             open_since_ms: self.open_since_ms,
             open_all_round: self.was_open_at_start,
             refused: self.refused,

@@ -62,10 +62,11 @@ pub struct WalkStart {
     pub secret: [u8; 16],
     /// Start of the walk, µs.
     pub now_us: u64,
-    /// Lag with which the walk starts, µs: the larger of the delay in opening the round (leader only) and the lag that
-    /// no settled report contains yet
-    /// ([`Availability::pending_lag_us`](crate::round::opening::Availability::pending_lag_us)).
+    /// The delay in opening the round, µs; 0 unless this super is the leader.
     pub initial_lag_us: u64,
+    /// The earlier lag that the report must repeat, µs
+    /// ([`Availability::pending_lag_us`](crate::round::opening::Availability::pending_lag_us)).
+    pub repeated_lag_us: u64,
     /// When this super began to accept followers, ms since 1970.
     pub open_since_ms: u64,
     /// Whether this super already accepted followers before the walk started. If it stops accepting them during the

@@ -30,6 +30,7 @@ fn start(len: u8, secret: u8, second_ping_bp: u64) -> WalkStart {
         secret: [secret; 16],
         now_us: START_US,
         initial_lag_us: 0,
+        repeated_lag_us: 0,
         open_since_ms: 1,
         was_open_at_start: true,
         was_cut_off: false,

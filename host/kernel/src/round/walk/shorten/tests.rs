@@ -23,6 +23,7 @@ fn walk(timing: Timing) -> Walk {
         secret: [3; 16],
         now_us: 0,
         initial_lag_us: 0,
+        repeated_lag_us: 0,
         open_since_ms: 1,
         was_open_at_start: true,
         was_cut_off: false,
