@@ -49,16 +49,19 @@ pub(super) fn rebuild(view: &RecordView) -> Result<RecordWithProof, String> {
 
 /// The record of a view, if its content has the digest that the view names.
 pub(super) fn with_body(view: &RecordView) -> Result<Record, String> {
+    matching_record(view)?.ok_or_else(|| "its author, header and body do not match its digest".into())
+}
+
+/// Like [`with_body`], but `None` if the view is well-formed and only its digest differs.
+pub(super) fn matching_record(view: &RecordView) -> Result<Option<Record>, String> {
     let (header, body) = view.header.as_ref().zip(view.body.as_ref()).ok_or("its header or body is missing")?;
     let body = decode_exact(body).ok_or("body: this is not base64")?;
     let signature = view.signature.as_deref().map(parse_signature).transpose()?;
 
     let record =
         Record::new(parse_exact("author", &view.author)?, [header.as_bytes(), b"\n", &body].concat(), signature);
-    if record.digest() != parse_exact("digest", &view.digest)? {
-        return Err("its author, header and body do not match its digest".into());
-    }
-    Ok(record)
+    let digest: Digest = parse_exact("digest", &view.digest)?;
+    Ok((record.digest() == digest).then_some(record))
 }
 
 fn check_whole(record: &Record, header: &str, cluster: &str) -> Result<(), String> {

@@ -14,7 +14,7 @@ use summary::{ProvenFacts, Summary};
 
 use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::{check_signatures, read_keys};
-use super::saved::rebuild;
+use super::saved::{matching_record, rebuild};
 use super::statement::holding_text;
 use super::submit::read_body;
 use crate::failure::Failure;
@@ -219,9 +219,16 @@ fn add_body(record: &mut RecordView, body: Option<&str>) -> Result<(), Failure> 
             format!("INVALID {digest}: its body is not the content of --file"),
             "`pingward record list --file FILE` finds the records of a file",
         )),
-        (Some(body), _, _) => {
+        (Some(_), _, Some(_)) => Ok(()),
+        (Some(body), _, None) => {
             record.body = Some(body.into());
-            Ok(())
+            match matching_record(record).map_err(|why| invalid(&digest, &why))? {
+                Some(_) => Ok(()),
+                None => Err(Failure::new(
+                    format!("INVALID {digest}: the receipt does not match the content of --file"),
+                    "name the file that was submitted; if you did, that file or the receipt has changed since",
+                )),
+            }
         }
     }
 }

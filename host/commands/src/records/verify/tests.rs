@@ -260,7 +260,8 @@ fn a_receipt_is_valid_only_with_its_file() {
 
     for json in [&receipt, &serde_json::json!(record)] {
         check(json, Some(b"hello")).unwrap();
-        assert!(check(json, Some(b"hello\n")).unwrap_err().message.starts_with("INVALID"));
+        let message = check(json, Some(b"hello\n")).unwrap_err().message;
+        assert!(message.starts_with("INVALID") && message.ends_with("the content of --file"), "{message}");
     }
 
     assert!(check(&receipt, None).unwrap_err().hint.unwrap().contains("--file"));
