@@ -24,7 +24,12 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     let token = |arguments: &[&str]| site.run_ok(&[&["token", "create"], arguments].concat());
     let refusal = |token: &str| run_err(folder, &["join", token, "--dir", "refused", "--no-run"]).1;
 
-    let _follower = join(folder, "anna", &token(&["follower"]), &[]);
+    let (for_follower, port) = (token(&["follower"]), free_address().port());
+    let open = run(folder, &["join", &for_follower, "--dir", "open", "--rest", &format!("0.0.0.0:{port}"), "--no-run"]);
+    let notes = String::from_utf8(open.stderr).unwrap();
+    assert!(notes.contains(&format!("its console is at http://127.0.0.1:{port}\n")), "{notes}");
+
+    let _follower = join(folder, "anna", &for_follower, &[]);
     // An address at which the supers cannot reach the node does not cost the token.
     let for_validator = token(&["validator"]);
     let hidden = join(folder, "hidden", &for_validator, &["--grpc", &address(), "--advertise", &address()]);

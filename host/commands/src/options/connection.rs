@@ -12,7 +12,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use choice::{Environment, Peer, Rights};
-pub(crate) use choice::{admin_socket, own_port};
+pub(crate) use choice::{admin_socket, local_address, own_port};
 use clap::Args;
 use config::{Config, Role};
 use futures_util::future::BoxFuture;

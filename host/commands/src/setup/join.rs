@@ -27,6 +27,7 @@ use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::files::{read_text, write_failure};
+use crate::options::connection::local_address;
 use crate::options::logs::Logs;
 use crate::options::output::OutputOptions;
 use crate::program::Program;
@@ -161,10 +162,8 @@ async fn create_node(mut options: NodeOptions, token: &JoinToken) -> Result<Conf
     new.write_config()?;
 
     let scheme = if config.tls.is_some() { "https" } else { "http" };
-    note(&format!(
-        "joining `{}` as the {} {}; its console is at {scheme}://{}",
-        token.cluster.id, token.role, config.name, config.rest
-    ));
+    let console = format!("{scheme}://{}", local_address(config.rest));
+    note(&format!("joining `{}` as the {} {}; its console is at {console}", token.cluster.id, token.role, config.name));
     if token.role == Role::Follower
         && let Some(url) = &description.public_url
     {

@@ -237,10 +237,15 @@ pub(crate) fn own_port(config: &Config) -> Result<ApiClient, Failure> {
         return Ok(admin_socket(config));
     }
 
-    let address = match config.rest {
-        SocketAddr::V4(rest) if rest.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, rest.port()).into(),
-        SocketAddr::V6(rest) if rest.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, rest.port()).into(),
-        rest @ (SocketAddr::V4(_) | SocketAddr::V6(_)) => rest,
-    };
+    let address = local_address(config.rest);
     if config.tls.is_some() { ApiClient::own_tls_port(address) } else { ApiClient::url(&address.to_string()) }
+}
+
+/// The address at which this machine reaches its own listener. A browser cannot open an address such as 0.0.0.0.
+pub(crate) fn local_address(listener: SocketAddr) -> SocketAddr {
+    match listener {
+        SocketAddr::V4(any) if any.ip().is_unspecified() => (Ipv4Addr::LOCALHOST, any.port()).into(),
+        SocketAddr::V6(any) if any.ip().is_unspecified() => (Ipv6Addr::LOCALHOST, any.port()).into(),
+        SocketAddr::V4(_) | SocketAddr::V6(_) => listener,
+    }
 }
