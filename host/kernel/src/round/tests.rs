@@ -385,6 +385,7 @@ impl Sim {
 }
 
 mod cuts;
+mod lags;
 mod lone_follower;
 mod machine;
 mod turns;

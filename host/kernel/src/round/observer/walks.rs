@@ -95,6 +95,10 @@ impl<C: RoundChecks> Observer<C> {
                 self.finish_walk(machine, 0);
             }
             if let Some(mut ended) = self.walks.pop_front() {
+                // Followers may have left because of its lag, so the next report must contain that.
+                if !ended.walk.is_reported() {
+                    self.availability.note_lag(ended.walk.own_lag_us());
+                }
                 self.carry = ended.walk.carry();
             }
         }
