@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use cluster::kit::{Process, TIMEOUT, try_until};
+use cluster::kit::{Process, TIMEOUT, try_until, until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -186,9 +186,39 @@ impl Shell {
 
     /// Sends a signal to the background process whose command line contains `part`. Returns its process ID.
     pub fn send_signal(&self, part: &str, signal: Signal) -> i32 {
-        let (_, pid) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
-        kill_process(*pid, signal).unwrap();
+        let (_, pid) = self.job(part);
+        kill_process(pid, signal).unwrap();
         pid.as_raw_nonzero().get()
+    }
+
+    /// Waits for the ban of a follower that was just killed. If a pause of the super has excused that crash, the
+    /// follower is started and killed again.
+    pub fn wait_for_ban(&mut self, name: &str) {
+        let read = format!("pingward nodes {name}");
+        let is_banned = |node: &Value| node["standing"] == "banned";
+        let has_result = |node: &Value| is_banned(node) || node["queued"] == false;
+
+        loop {
+            // Otherwise the shell would report the end of the job in the output of a later command.
+            let (line, pid) = self.job(name);
+            self.run_line(&format!("wait {}", pid.as_raw_nonzero()));
+
+            let node = until("the result of the crash", || Some(self.json(&read)).filter(has_result));
+            if is_banned(&node) {
+                return;
+            }
+
+            self.start_job(&line);
+            let earned = node["earned"].as_i64();
+            until("the follower's return", || (self.json(&read)["earned"].as_i64() > earned).then_some(()));
+            self.send_signal(name, Signal::KILL);
+        }
+    }
+
+    /// The command line that contains `part`, and its background process.
+    fn job(&self, part: &str) -> (String, Pid) {
+        let (line, pid) = self.background.iter().find(|(line, _)| line.contains(part)).unwrap();
+        (line.clone(), *pid)
     }
 }
 

@@ -155,7 +155,7 @@ fn prepare_for(shell: &mut Shell, line: &str) {
     }
     if line == "pingward nodes follower-2" {
         let _pid = shell.send_signal("follower-2", Signal::KILL);
-        until("the ban", || (shell.json(line)["standing"] == "banned").then_some(()));
+        shell.wait_for_ban("follower-2");
     }
     if line.starts_with("pingward payout close") {
         until("points to pay out", || {

@@ -47,6 +47,10 @@ fn the_tour_of_the_readme_works() {
                 // Its own limit would need a quick machine.
                 until("a ready node", || (shell.run_line(&lines[0]).0 == 0).then_some(()));
             }
+            "sh" if lines[0].starts_with("kill -9") => {
+                shell.run_ok(&lines[0]);
+                shell.wait_for_ban("follower-1");
+            }
             "sh" if lines[0].ends_with('&') => shell.start_job(&lines[0]),
             "sh" => {
                 let code;
