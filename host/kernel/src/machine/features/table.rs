@@ -374,6 +374,14 @@ features! {
     LostHistory = 12,
     /// A named admin can [renew](crate::operator::names) their own token.
     TokenRenewal = 12,
+
+    // Release 0.14.0
+    /// Held moves wait for an operator, and only exclusions in force use the limit of the [guardrails](crate::settlement::guardrails).
+    LastingHolds = 13,
+    /// The pool counts a round by its share of failed checks. See [`damping`](crate::checks::damping).
+    DampingByShare = 13,
+    /// A change of the round's length costs no follower a strike.
+    RoundLengthGrace = 13,
 }
 
 #[cfg(test)]
