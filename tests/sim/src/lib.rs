@@ -7,6 +7,9 @@
 //! does not deserve, each member that answers and may be paid is paid, a broken service is struck in time, the pool lists the
 //! services that serve best, people read what happened, and no super has or gives a wrong answer.
 //!
+//! [`Scenario::Shipped`] runs the default settings and the built-in policies for hours. Its oracle checks the promises of
+//! the manual.
+//!
 //! Runs are deterministic: the same seed gives the same events in the same order. `cargo run --release --bin sim --
 //! --seeds 0..20000` runs many seeds and continues after failures; `--seed N` runs one and prints its events.
 //!
@@ -30,11 +33,13 @@ pub mod policies;
 pub mod raft;
 pub mod random;
 
+mod decisions;
 mod faults;
 mod follower;
 mod link;
 mod list;
 mod members;
+mod mirrors;
 mod net;
 mod operator;
 mod payouts;
@@ -84,6 +89,8 @@ pub enum PlantedBug {
     LevelFive,
     /// The cluster stays at feature level 7, which knows neither cycles of an origin nor address families.
     LevelSeven,
+    /// The cluster stays at feature level 12, whose holds expire, and whose pool shrinks with the number of supers.
+    LevelTwelve,
     /// A validator that has lost its disk signs every attempt.
     NoAbstention,
     /// The leader starts no new attempt for a validator that abstains.
@@ -125,13 +132,16 @@ pub enum Scenario {
     Validators,
     /// The real Raft with its default timing over long round trips, with failovers and a restore. It has no rounds either.
     Continents,
+    /// Three supers with the default settings and the built-in policies, for hours. Nodes fail and cheat, and the operator
+    /// activates a mistaken policy and changes the length of rounds.
+    Shipped,
     /// A short run with a fixed order of faults.
     Scripted(Script),
 }
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 28] = [
+    pub const FLAGS: [(&str, Self); 29] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
@@ -143,6 +153,7 @@ impl Scenario {
         ("--invitations", Self::Invitations),
         ("--validators", Self::Validators),
         ("--continents", Self::Continents),
+        ("--shipped", Self::Shipped),
         ("--blind-supers", Self::Scripted(Script::BlindSupers)),
         ("--two-families", Self::Scripted(Script::TwoFamilies)),
         ("--stopping-origin", Self::Scripted(Script::StoppingOrigin)),
@@ -164,7 +175,7 @@ impl Scenario {
 
     /// Whether followers provide services, and checks are enforced.
     pub const fn has_services(self) -> bool {
-        matches!(self, Self::Services | Self::Scripted(_))
+        matches!(self, Self::Services | Self::Shipped | Self::Scripted(_))
     }
 
     /// Whether lossy paths are the only faults.

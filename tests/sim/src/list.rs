@@ -19,7 +19,7 @@ const CLAIMED_DIVISOR: usize = 3;
 #[derive(Debug)]
 pub(crate) struct Row {
     pub(crate) node: NodeId,
-    host: String,
+    url: String,
     /// Number of current faults that keep it out of the file.
     pub(crate) drops: u32,
     /// When its owner claims it, and with which key; `None` if nobody does.
@@ -30,7 +30,7 @@ pub(crate) struct Row {
 
 impl Row {
     fn input(&self) -> InputRow {
-        InputRow { url: format!("ntp://{}", self.host), ..InputRow::default() }
+        InputRow { url: self.url.clone(), ..InputRow::default() }
     }
 }
 
@@ -44,8 +44,19 @@ impl World {
                 .is_multiple_of(CLAIMED_DIVISOR)
                 .then(|| (self.random.below(self.plan.faults_end_us / 2), NodeKey::from_seed(&node.0)));
             self.oracle.members.insert(node, at);
-            self.rows.push(Row { node, host, drops: 0, claim, sequence: 0 });
+            let url = format!("{}://{host}", if self.is_shipped() { "http" } else { "ntp" });
+            self.rows.push(Row { node, url, drops: 0, claim, sequence: 0 });
         }
+    }
+
+    /// Whether each row is a member, and no claim is due.
+    pub(crate) fn is_list_complete(&self) -> bool {
+        self.rows.iter().all(|row| {
+            let member = self.oracle.state.members.get(&row.node);
+            member.is_some_and(|member| {
+                !member.is_unclaimed() || row.claim.as_ref().is_none_or(|(at_us, _)| *at_us > self.now_us)
+            })
+        })
     }
 
     /// Syncs the list, and passes on the claims that are due. With payouts, owners then set their addresses.

@@ -18,7 +18,8 @@
 //! `--services`. `--payouts` adds payouts to the rounds, and `--without` takes one excuse out of the rules, such as
 //! `--without patience`. `--long-rounds` runs a script with rounds of 15 minutes.
 //! `--validators` lets validators lose their disks while records wait. `--continents` runs the real Raft over long round
-//! trips, with failovers and a restore.
+//! trips, with failovers and a restore. `--shipped` runs the default settings and the built-in policies for hours, and
+//! checks the promises of the manual.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -94,6 +95,10 @@ fn main() -> ExitCode {
         eprintln!(
             "`--members`, `--supers` and `--long-rounds` apply only to a script; add one, such as `--lone-fault`"
         );
+        return ExitCode::from(2);
+    }
+    if options.scenario == Scenario::Shipped && (options.listed > 0 || options.length_us > 0) {
+        eprintln!("`--shipped` has a fixed size and length; leave out `--listed` and `--seconds`");
         return ExitCode::from(2);
     }
     if options.listed > 0 && !options.scenario.has_services() {
@@ -243,6 +248,7 @@ fn print_false_suspensions(total: &Total, options: Options) {
         | Scenario::Invitations
         | Scenario::Validators
         | Scenario::Continents
+        | Scenario::Shipped
         | Scenario::Scripted(_) => return,
     };
     let hours = hours_of(count("member rounds"), seconds);

@@ -103,7 +103,10 @@ impl World {
         }
         self.watch_followers();
         self.accept_losses();
-        self.keep_list();
+        // Planning a sync takes long, and this scenario never changes its list.
+        if !self.is_shipped() || !self.is_list_complete() {
+            self.keep_list();
+        }
         if self.options.closes_payouts {
             self.run_payouts();
         }

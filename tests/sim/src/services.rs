@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use kernel::base::random::{Random, mix};
+use kernel::checks::exchange::Seed;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Host;
 use kernel::checks::walk::CheckPlan;
@@ -46,14 +47,23 @@ pub(crate) enum ServiceFault {
     IsStale,
     /// It refuses in two of three rounds.
     Flaps,
+    /// It is a mirror that lacks one of the checked files.
+    LacksFile,
+    /// It is a mirror that answers 2 % of the requests with an error.
+    FailsRarely,
 }
 
 impl ServiceFault {
+    /// The faults that any kind of service can have.
     pub(crate) const ALL: [Self; 5] = [Self::Hangs, Self::RepliesWrongly, Self::Refuses, Self::IsStale, Self::Flaps];
 
     /// Whether the service fails every check of a round.
     pub(crate) const fn shows_in(self, round: RoundId) -> bool {
-        !matches!(self, Self::Flaps) || !round.0.is_multiple_of(3)
+        match self {
+            Self::Hangs | Self::RepliesWrongly | Self::Refuses | Self::IsStale => true,
+            Self::Flaps => !round.0.is_multiple_of(3),
+            Self::LacksFile | Self::FailsRarely => false,
+        }
     }
 }
 
@@ -62,6 +72,8 @@ impl ServiceFault {
 pub(crate) struct Services {
     /// Faults of the origin from which all services copy.
     pub(crate) origin: u32,
+    /// Number of checked files that the origin and all mirrors have deleted.
+    pub(crate) deleted_files: usize,
     /// The time in which no service can copy from the origin.
     pub(crate) origin_stop: Range<Micros>,
     /// Whether the origin publishes in cycles instead of all the time.
@@ -117,6 +129,7 @@ impl World {
         host: &Host,
         plan: &CheckPlan,
         round: RoundId,
+        seed: Seed,
     ) -> CheckResult {
         let drops_packets = self.services.routes.get(&id).and_then(|faults| faults.first().copied());
         let fault = self.services.fault_of(member).map(|(_, fault)| fault).filter(|fault| fault.shows_in(round));
@@ -135,6 +148,9 @@ impl World {
         if lacks_family || matches!(fault, Some(ServiceFault::Refuses | ServiceFault::Flaps)) {
             self.count("checks refused");
             return CheckResult { verdict: HostReason::Refused.with(PORT.into()), duration_us };
+        }
+        if self.is_shipped() {
+            return CheckResult { verdict: self.check_mirror(member, seed), duration_us };
         }
         let is_wrong = plan.policy == Digest::of_policy(Digest::of(WRONG_CHECK), Digest::of(b"{}"));
         let offset_ms = self.supers[usize::from(id)].clock_offset_ms + self.offset_ms(member);

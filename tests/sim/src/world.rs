@@ -12,6 +12,7 @@ use kernel::base::random::{Random, mix};
 use kernel::round::leader::MergeInput;
 use tokio::time::{Instant, sleep_until};
 
+use crate::decisions::Decision;
 use crate::faults::{Fault, Plan};
 use crate::follower::{Follower, WokenFollowers, data_folders};
 use crate::list::Row;
@@ -42,6 +43,8 @@ pub(crate) enum Event {
     Install { at: usize },
     /// An owner's next claim or retry may be due.
     Claim { at: usize },
+    /// The timer of a follower that cheats fires.
+    BlindAnswer { at: usize },
     /// An owner switches a follower off until the end of its maintenance window.
     Maintenance { at: usize, until_us: Micros },
     /// Entries were written to a super's disk.
@@ -58,6 +61,10 @@ pub(crate) enum Event {
     ClocksCorrected,
     /// The operator checks the group.
     Operator,
+    /// The operator changes a policy or a setting.
+    Decision(Decision),
+    /// Longer rounds have become active.
+    Pace { interval_us: Micros },
 }
 
 #[derive(Debug)]
@@ -126,7 +133,7 @@ impl World {
     /// The initial state for a seed.
     pub(crate) fn new(seed: u64, options: Options) -> Self {
         let mut random = Random::new(mix(seed ^ 0x7069_6e67));
-        let plan = Plan::draw(&mut random, options);
+        let plan = Plan::draw(seed, &mut random, options);
         let mut world = Self {
             seed,
             options,
@@ -195,9 +202,16 @@ impl World {
             }
             self.run_followers();
         }
+        if self.is_shipped() {
+            self.report_broken_promises();
+        }
         let digest = self.real.as_ref().map_or(0, |real| real.network().digest());
         self.update_digest([10, digest, 0]);
         self.into_result()
+    }
+
+    pub(crate) fn is_shipped(&self) -> bool {
+        self.options.scenario == Scenario::Shipped
     }
 
     /// The true time, ms since 1970.
@@ -278,6 +292,7 @@ impl World {
             }
             Event::Install { at } => self.install_follower(at),
             Event::Claim { at } => self.claim(at),
+            Event::BlindAnswer { at } => self.answer_blindly(at),
             Event::Maintenance { at, until_us } => self.begin_maintenance(at, until_us),
             Event::Raft { to, from, message } => {
                 self.update_digest([3, to.into(), from.into()]);
@@ -314,6 +329,8 @@ impl World {
             }
             Event::ClocksCorrected => self.correct_all_clocks(),
             Event::Operator => self.run_operator(),
+            Event::Decision(decision) => self.decide(decision),
+            Event::Pace { interval_us } => self.set_pace(interval_us),
         }
     }
 }

@@ -82,6 +82,15 @@ mod long {
     }
 
     #[test]
+    fn the_oracle_detects_the_broken_promises_of_feature_level_12() {
+        let options = Options { scenario: Scenario::Shipped, bug: PlantedBug::LevelTwelve, ..Options::default() };
+        let violation = run_seed(2, options).violation.unwrap_or_default();
+        for promise in ["HoldStopsPolicy", "GoodMirrorsGetTraffic"] {
+            assert!(violation.contains(promise), "{promise}: {violation}");
+        }
+    }
+
+    #[test]
     fn the_oracle_detects_a_deliberate_bug() {
         let options = Options { bug: PlantedBug::SettledTwice, ..Options::default() };
         let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);

@@ -24,6 +24,10 @@ impl World {
             self.followers[at].goodbye = was_healthy.then_some(Goodbye::Binding);
             self.stop_follower(at);
             fault.length_us
+        } else if fault.kind == FaultKind::SwitchedOff {
+            self.kill_follower(at, fault.flag);
+            self.followers[at].dead_since_us = Some(self.now_us);
+            fault.length_us
         } else if fault.kind == FaultKind::Restart && fault.flag {
             self.followers[at].goodbye = was_healthy.then_some(Goodbye::Sent);
             self.stop_follower(at);

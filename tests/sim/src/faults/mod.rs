@@ -1,18 +1,20 @@
-//! The kinds of faults, and how each begins and ends.
+//! How each kind of fault begins and ends.
 
 mod clocks;
 mod followers;
+mod kinds;
 mod plan;
 mod scripts;
+mod story;
 
 use std::collections::BTreeSet;
 
 use kernel::policies::decide::Slot;
 use kernel::{Operation, SettingChange, State, testing};
+pub use kinds::FaultKind;
 pub(crate) use plan::Plan;
 pub use scripts::Script;
 
-use crate::link::LinkFault;
 use crate::net::NetworkQuality;
 use crate::raft::Id;
 use crate::random::Draw as _;
@@ -24,163 +26,6 @@ use crate::{MS, Micros, Scenario, policies};
 
 /// By how much [`FaultKind::LongRounds`] lengthens the rounds.
 const LONG_ROUND_FACTOR: u64 = 60;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FaultKind {
-    /// A super's process is killed and starts again.
-    Kill,
-    /// A super loses power: unsynced data is lost. In half of the cases, the machine stays down and closes no
-    /// connections until the process starts again.
-    Power,
-    /// A super's process is paused.
-    Pause,
-    /// The network between supers splits into two parts.
-    Partition,
-    /// One super cannot reach another.
-    OneWay,
-    /// Messages between supers are lost, duplicated and delayed.
-    BadNetwork,
-    /// A super's disk is slow.
-    SlowDisk,
-    /// The clocks of a super and of a follower jump, forward or back.
-    Clock,
-    /// A super is added or removed.
-    Group,
-    /// A follower's process ends, temporarily or permanently.
-    Death,
-    /// A follower pauses, or answers only some pings.
-    Unresponsive,
-    /// A follower's path to a super is cut, in one or both directions.
-    Path,
-    /// A policy is replaced.
-    Swap,
-    /// A follower restarts at once: after a goodbye, or after it was killed.
-    Restart,
-    /// An owner declares a maintenance window, and switches the follower off during it.
-    Maintenance,
-    /// A follower restarts with a flipped bit in one of its files.
-    DamagedFile,
-    /// A super restarts with a flipped bit in its state or its log, and is replaced later. Only with the real Raft.
-    DamagedStore,
-    /// All supers are killed, and start again. In half of the cases, one starts with a wrong clock.
-    Outage,
-    /// A super's link to the members has a fault, while the other supers reach it.
-    Link(LinkFault),
-    /// A member's service has a [`ServiceFault`].
-    BrokenService,
-    /// All services give wrong replies.
-    BrokenOrigin,
-    /// The operator activates a check that fails all services, and later the right one.
-    WrongCheck,
-    /// A super cannot reach any service: it has no route, or its packets are dropped.
-    NoRoute,
-    /// The origin stops, so the copies of its mirrors age.
-    StoppedOrigin,
-    /// A super's uplink is so slow that the checks of far services time out.
-    SlowUplink,
-    /// A super's clock is off by nearly as much as the check allows.
-    SkewedClock,
-    /// A follower is asked to stop, has all the time that it needs for its goodbye, and stays off.
-    Stop,
-    /// An owner replaces the key of a follower.
-    NewKey,
-    /// The leader forges a claim, and a thief uses a former key.
-    Theft,
-    /// A row leaves the list, and returns.
-    DroppedRow,
-    /// The operator makes the rounds much longer by mistake, and corrects that within such a round. No member may notice.
-    LongRounds,
-}
-
-impl FaultKind {
-    /// The kinds that need no scenario of their own.
-    pub const ALL: [Self; 19] = [
-        Self::Kill,
-        Self::Power,
-        Self::Pause,
-        Self::Partition,
-        Self::OneWay,
-        Self::BadNetwork,
-        Self::SlowDisk,
-        Self::Clock,
-        Self::Group,
-        Self::Death,
-        Self::Unresponsive,
-        Self::Path,
-        Self::Swap,
-        Self::Restart,
-        Self::Maintenance,
-        Self::DamagedFile,
-        Self::DamagedStore,
-        Self::Outage,
-        Self::Link(LinkFault::Cut),
-    ];
-
-    /// Name of the counter for this kind.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Kill => "kills",
-            Self::Power => "power cuts",
-            Self::Pause => "pauses",
-            Self::Partition => "partitions",
-            Self::OneWay => "one-way cuts",
-            Self::BadNetwork => "bad networks",
-            Self::SlowDisk => "slow disks",
-            Self::Clock => "clock jumps",
-            Self::Group => "group changes",
-            Self::Death => "deaths",
-            Self::Unresponsive => "unresponsive followers",
-            Self::Path => "path cuts",
-            Self::Swap => "policy swaps",
-            Self::Restart => "restarts of followers",
-            Self::Maintenance => "maintenance",
-            Self::DamagedFile => "damaged files",
-            Self::DamagedStore => "damaged stores",
-            Self::Outage => "outages",
-            Self::Link(LinkFault::Cut) => "addresses that drop packets",
-            Self::Link(LinkFault::Lossy) => "lossy links",
-            Self::Link(LinkFault::LostFamily) => "lost address families",
-            Self::Link(LinkFault::LostRoute) => "lost routes",
-            Self::Link(LinkFault::NoNetwork) => "lost networks",
-            Self::Link(LinkFault::StalledStreams) => "stalled streams",
-            Self::LongRounds => "long rounds",
-            Self::BrokenService => "broken services",
-            Self::BrokenOrigin => "broken origins",
-            Self::WrongCheck => "wrong checks",
-            Self::NoRoute => "supers without route",
-            Self::StoppedOrigin => "stopped origins",
-            Self::SlowUplink => "slow uplinks",
-            Self::SkewedClock => "skewed clocks",
-            Self::Stop => "stops of followers",
-            Self::NewKey => "requests for new keys",
-            Self::Theft => "thefts",
-            Self::DroppedRow => "dropped rows",
-        }
-    }
-
-    /// Whether the oracle must allow rounds in which healthy members are unknown.
-    const fn disturbs_supers(self) -> bool {
-        !self.affects_one_member() && !matches!(self, Self::LongRounds)
-    }
-
-    /// Whether this kind affects only one member.
-    const fn affects_one_member(self) -> bool {
-        matches!(
-            self,
-            Self::Death
-                | Self::Unresponsive
-                | Self::Path
-                | Self::Restart
-                | Self::Maintenance
-                | Self::DamagedFile
-                | Self::BrokenService
-                | Self::Stop
-                | Self::NewKey
-                | Self::Theft
-                | Self::DroppedRow
-        )
-    }
-}
 
 /// A planned fault.
 #[derive(Clone, Debug)]
@@ -206,6 +51,9 @@ impl World {
         if self.plan.first_offset_ms != 0 {
             let at_us = self.random.between(10, 60) * self.interval_us;
             self.schedule(at_us.min(self.plan.faults_end_us), Event::ClocksCorrected);
+        }
+        if self.is_shipped() {
+            return self.schedule_story();
         }
         self.break_dead_rows();
         if let Scenario::Scripted(script) = self.options.scenario {
@@ -317,6 +165,8 @@ impl World {
                 self.break_service(at, how);
             }
             FaultKind::DroppedRow => self.rows[at - self.followers.len()].drops += 1,
+            FaultKind::DeletedFiles => self.delete_files(),
+            FaultKind::Cheating => self.begin_cheating(at, flag),
             FaultKind::BrokenOrigin => self.services.origin += 1,
             FaultKind::StoppedOrigin => self.services.origin_stop = self.now_us..self.now_us + length_us,
             FaultKind::SlowUplink => {
@@ -347,6 +197,7 @@ impl World {
             | FaultKind::Unresponsive
             | FaultKind::Restart
             | FaultKind::Stop
+            | FaultKind::SwitchedOff
             | FaultKind::DamagedFile => {
                 return self.begin_process_fault(fault);
             }
@@ -393,6 +244,8 @@ impl World {
                 self.unmark_faulty(at);
             }
             FaultKind::DroppedRow => self.rows[at - self.followers.len()].drops -= 1,
+            FaultKind::DeletedFiles => self.services.deleted_files = 0,
+            FaultKind::Cheating => self.end_cheating(at),
             FaultKind::BrokenOrigin => self.services.origin -= 1,
             // A proposal can be lost, so the operator repeats it until the right check decides.
             FaultKind::WrongCheck if !self.activate_check(RIGHT_CHECK) => {
@@ -412,6 +265,7 @@ impl World {
             | FaultKind::Unresponsive
             | FaultKind::Restart
             | FaultKind::Stop
+            | FaultKind::SwitchedOff
             | FaultKind::DamagedFile => self.end_process_fault(&fault),
             FaultKind::Path => {
                 self.cut_path(at, id, (true, flag), false);
@@ -458,7 +312,7 @@ impl World {
         is_active
     }
 
-    fn set_interval(&mut self, interval_us: Micros) {
+    pub(crate) fn set_interval(&mut self, interval_us: Micros) {
         let change = SettingChange { key: "round.interval_ms".into(), value: (interval_us / MS).to_string() };
         self.propose_all(vec![testing::operate(Operation::ChangeSettings(vec![change]), "", self.true_ms())]);
     }

@@ -6,6 +6,7 @@ use kernel::Settings;
 use kernel::base::random::Random;
 use kernel::checks::CheckMode;
 
+use super::story::{self, Story};
 use super::{FaultKind, Script, clocks, scripts};
 use crate::random::Draw as _;
 use crate::{MS, Micros, Options, S, Scenario};
@@ -32,10 +33,17 @@ pub(crate) struct Plan {
     pub(super) gap_us: Micros,
     /// Mean duration of a fault.
     pub(super) length_us: Micros,
+    /// Empty except in [`Scenario::Shipped`].
+    pub(super) story: Story,
+    /// The longest rounds with which the timers of the simulation keep their usual speed.
+    usual_pace_us: Micros,
 }
 
 impl Plan {
-    pub(crate) fn draw(random: &mut Random, options: Options) -> Self {
+    pub(crate) fn draw(seed: u64, random: &mut Random, options: Options) -> Self {
+        if options.scenario == Scenario::Shipped {
+            return Self::shipped(Story::draw(seed, random));
+        }
         let mut supers = random.one_of(&[3, 3, 5]);
         let mut interval_us = random.one_of(&[S, S, S, 2 * S]);
         let mut followers = random.between(10, 41) as usize;
@@ -89,7 +97,9 @@ impl Plan {
                 kinds.retain(|kind| matches!(kind, FaultKind::Death | FaultKind::Path | FaultKind::Restart));
                 default_length_us = 200 * S;
             }
-            Scenario::Validators | Scenario::Continents => unreachable!("these scenarios have modules of their own"),
+            Scenario::Validators | Scenario::Continents | Scenario::Shipped => {
+                unreachable!("these scenarios have modules of their own")
+            }
             Scenario::Long => {
                 kinds = vec![FaultKind::Kill, FaultKind::Power, FaultKind::Group, FaultKind::Swap, FaultKind::Death];
                 (supers, followers, interval_us, gap_us) = (3, 5, S, 100 * S);
@@ -123,6 +133,7 @@ impl Plan {
                 | Scenario::Keys
                 | Scenario::Validators
                 | Scenario::Continents
+                | Scenario::Shipped
                 | Scenario::Invitations => random.one_of(&[1, 2, 2]),
             },
             ..Settings::for_interval(interval_us / MS)
@@ -158,13 +169,34 @@ impl Plan {
             kinds,
             gap_us,
             length_us: random.one_of(&[1, 3, 6, 15]) * interval_us,
+            story: Story::default(),
+            usual_pace_us: 10 * S,
+        }
+    }
+
+    fn shipped(story: Story) -> Self {
+        Self {
+            supers: story::SUPERS,
+            followers: story::FOLLOWERS,
+            listed: story::MIRRORS,
+            max_followers: usize::MAX,
+            interval_us: story::ROUND_US,
+            settings: Settings { checks_mode: CheckMode::Enforce as u64, ..Settings::default() },
+            faults_end_us: story.end_us,
+            recovery_us: 25 * story::ROUND_US,
+            first_offset_ms: 0,
+            kinds: Vec::new(),
+            gap_us: story::ROUND_US,
+            length_us: story::ROUND_US,
+            story,
+            usual_pace_us: 2 * S,
         }
     }
 
     /// The factor by which heartbeats, the operator and owners are slower with long rounds. Their timers would otherwise be
     /// nearly all events of a run.
     pub(crate) fn slowdown(&self) -> u64 {
-        (self.interval_us / (10 * S)).max(1)
+        (self.interval_us / self.usual_pace_us).max(1)
     }
 
     /// The members that a kind of fault can hit.

@@ -4,6 +4,7 @@
 //! A process is one future, which the simulation polls itself: a paused process is not polled, and a killed one is
 //! dropped. Woken processes run in the order of their numbers, so the order in which tokio wakes them has no effect.
 
+mod cheating;
 mod invitations;
 mod keys;
 mod machine;
@@ -15,6 +16,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
+use cheating::Cheating;
 use config::{Config, Role};
 use follower::role::{FollowerView, PreparedFollower};
 use kernel::NodeId;
@@ -81,6 +83,8 @@ pub(crate) struct Follower {
     pub(crate) goodbye: Option<Goodbye>,
     /// The last maintenance window that the cluster accepted, in true time.
     pub(crate) window: Option<Window>,
+    /// `None` while it is honest.
+    pub(crate) cheating: Option<Cheating>,
 }
 
 impl Follower {
@@ -164,8 +168,9 @@ impl World {
                 bytes.copy_from_slice(&mix(mix(self.seed) ^ (at * 8 + i) as u64).to_le_bytes());
             }
             let key = NodeKey::from_seed(&secret);
-            let late =
-                at >= 8 && !matches!(self.options.scenario, Scenario::Scripted(_)) && self.random.chance_bp(2_000);
+            let late = at >= 8
+                && !matches!(self.options.scenario, Scenario::Shipped | Scenario::Scripted(_))
+                && self.random.chance_bp(2_000);
             let begin_us = if late { self.random.below(self.plan.faults_end_us / 2) } else { self.random.below(3 * S) };
             self.oracle.members.insert(key.id(), at);
             self.followers.push(Follower {
@@ -185,6 +190,7 @@ impl World {
                 restarted_us: None,
                 goodbye: None,
                 window: None,
+                cheating: None,
             });
             self.schedule(begin_us, Event::Install { at });
         }
@@ -266,6 +272,11 @@ impl World {
                     if self.followers[at].health == Health::Flaky && self.random.below(3) == 0 =>
                 {
                     continue;
+                }
+                FollowerMessage::Stream(FromFollower::Pong(pong)) => {
+                    if let Some(cheating) = &mut self.followers[at].cheating {
+                        cheating.note_answer(to, stream, pong);
+                    }
                 }
                 FollowerMessage::Connect => self.log_event(|_| format!("follower {at} dials super {to}")),
                 FollowerMessage::Close => {

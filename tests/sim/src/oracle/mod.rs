@@ -14,6 +14,7 @@ mod liveness;
 mod outages;
 mod payouts;
 mod pool;
+mod promises;
 mod rounds;
 mod strikes;
 
@@ -77,6 +78,7 @@ pub struct Oracle {
     pub(crate) strikes: strikes::StrikeHistory,
     conditions: conditions::ConditionHistory,
     outages: outages::OutageHistory,
+    promises: promises::Promises,
     /// Number of current faults of supers.
     pub(crate) active_faults: u32,
     /// Time when a fault of a super last began or ended.

@@ -23,6 +23,7 @@ pub(super) type MembersBefore = BTreeMap<MemberNumber, (NodeId, Standing, u16, O
 impl World {
     /// Applies a committed entry to the oracle's state, and checks the result.
     pub(crate) fn check_command(&mut self, index: u64, command: &Command) {
+        let is_shipped = self.is_shipped();
         let oracle = &mut self.oracle;
         if index <= oracle.applied {
             return;
@@ -70,12 +71,15 @@ impl World {
             oracle.earlier_states.clear();
         }
         oracle.applied = index;
-        oracle.store_hash(index, settles);
+        // A run of many hours saves time with fewer comparisons.
+        oracle.store_hash(index, settles && !is_shipped);
         if index.is_multiple_of(1_000) {
             oracle.forget();
         }
         self.follow_new_keys(&outcome, &mut before);
-        self.check_stored_outages(&outcome);
+        if !is_shipped {
+            self.check_stored_outages(&outcome);
+        }
         self.check_thefts(command, &outcome);
         self.check_invitation(command, &outcome);
         self.check_payouts(command, &outcome);
@@ -101,6 +105,9 @@ impl World {
         }
         self.check_seats();
         self.check_endpoints();
+        if is_shipped {
+            self.check_promises_after_command(command, &outcome);
+        }
     }
 
     fn check_seats(&mut self) {
@@ -120,8 +127,8 @@ impl World {
         self.count(if trusted { "rounds trusted" } else { "rounds suspect" });
         self.oracle.settled_us.push(self.now_us);
         self.check_partials(settle);
-        // All simulated followers are honest, and the default ban policy gives a strike for this fact.
-        if settle.report.facts.iter().any(|facts| facts & fact::OUT_OF_TURN != 0) {
+        // The default ban policy gives a strike for this fact, and only one scenario has cheaters.
+        if !self.is_shipped() && settle.report.facts.iter().any(|facts| facts & fact::OUT_OF_TURN != 0) {
             self.oracle.report_violation(format!("an honest answer was out of turn in round {}", settle.round));
         }
         let Some(opened_us) = self.oracle.opened_us.get(&(settle.term, settle.round)).copied() else {
@@ -145,6 +152,14 @@ impl World {
                 seats.join(" ")
             )
         });
+        if self.is_shipped() {
+            for (number, points) in record.members.iter().zip(&record.points) {
+                self.oracle.ledger.earn(before[number].0, *points);
+            }
+            self.oracle.check_accounts();
+            self.take_exchanges(settle);
+            return self.check_promises_after_round(record, before, opened_us);
+        }
         let interval_us = self.interval_us;
         // Checks compare times, so clocks that are wrong from the start disturb them too.
         let can_check = !self.options.scenario.has_services() || self.has_right_clocks();

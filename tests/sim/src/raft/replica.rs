@@ -107,6 +107,14 @@ impl Raft {
         (self.term, self.voted_for, self.log)
     }
 
+    /// Changes the factor of the timers. A leader sends its next heartbeat at once, because the others may expect it sooner.
+    pub fn set_slowdown(&mut self, slowdown: u64, now_us: Micros) {
+        self.slowdown = slowdown;
+        if self.role == Role::Leader {
+            self.heartbeat_us = now_us;
+        }
+    }
+
     /// When [`Raft::tick`] is due.
     pub fn due_us(&self) -> Micros {
         if self.role == Role::Leader { self.heartbeat_us } else { self.election_us }

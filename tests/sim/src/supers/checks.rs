@@ -86,7 +86,7 @@ impl World {
                         checks.walk.note_address(check.position, self.address_of(member));
                     }
                     let (host, plan) = (target.endpoint.host, checks.walk.plan());
-                    let result = self.check_service(id, member, &host, plan, checks.open.round);
+                    let result = self.check_service(id, member, &host, plan, checks.open.round, check.seed);
                     let exchange = Exchange {
                         open: checks.open,
                         policy: plan.policy,

@@ -7,6 +7,8 @@ use kernel::{ClusterId, CreateCluster, FeatureLevel, LogIndex, State, testing};
 use net::keys::NodeKey;
 
 use super::{CLUSTER, Disk, DiskContents, ProcessState, START_MS, Super};
+use crate::mirrors::CHECK_HTTP;
+use crate::policies::{BAN_STRIKES, REWARD_FLAT};
 use crate::raft::{Config, Id, Log, Snapshot};
 use crate::services::RIGHT_CHECK;
 use crate::world::World;
@@ -26,6 +28,7 @@ impl World {
         let level = match self.options.bug {
             PlantedBug::LevelFive => FeatureLevel::FIVE,
             PlantedBug::LevelSeven => FeatureLevel::SEVEN,
+            PlantedBug::LevelTwelve => FeatureLevel(12),
             _ => FeatureLevel::NEWEST,
         };
         let mut commands = vec![
@@ -34,8 +37,12 @@ impl World {
             testing::raise_level(level, now_ms),
         ];
         let seats: Vec<u8> = (0..self.plan.supers).collect();
-        let check = self.options.scenario.has_services().then_some(RIGHT_CHECK);
-        for component in [&b"strikes 1"[..], b"flat 1"].into_iter().chain(check) {
+        let [ban, reward, check]: [&[u8]; 3] = if self.is_shipped() {
+            [BAN_STRIKES, REWARD_FLAT, CHECK_HTTP]
+        } else {
+            [b"strikes 1", b"flat 1", RIGHT_CHECK]
+        };
+        for component in [ban, reward].into_iter().chain(self.options.scenario.has_services().then_some(check)) {
             commands.extend(policies::upload(component).installation(&seats, now_ms));
         }
         if self.needs_invitations() {

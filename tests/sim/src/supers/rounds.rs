@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kernel::checks::report::PartialChecks;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::{Policy, Slot};
+use kernel::policies::decide::Slot;
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::link::Doubts;
@@ -240,11 +240,10 @@ impl World {
         let deciding = DecisionInputs::gather(state, report, gathered.signed, now_ms);
         let active_policy = |slot: Slot| {
             let row = deciding.policy(slot).and_then(|digest| state.policies.get(&digest))?;
-            Some(policies::native(state.components.get(&row.component)?))
+            Some(policies::load(state.components.get(&row.component)?))
         };
         let (ban, reward) = (active_policy(Slot::Ban), active_policy(Slot::Reward));
-        let (ban, reward) = (ban.as_ref().map(|p| p as &dyn Policy), reward.as_ref().map(|p| p as &dyn Policy));
-        let (settle, _) = deciding.run(ban, reward, "native");
+        let (settle, _) = deciding.run(ban.as_deref(), reward.as_deref(), "native");
         self.propose(id, Payload::Command(Command::Settle(Box::new(settle))));
         self.drive(id);
     }
@@ -294,6 +293,7 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &State) -> Report {
         | PlantedBug::LostFiles
         | PlantedBug::LevelFive
         | PlantedBug::LevelSeven
+        | PlantedBug::LevelTwelve
         | PlantedBug::NoAbstention
         | PlantedBug::NoRenewal
         | PlantedBug::LyingDisk
