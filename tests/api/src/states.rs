@@ -229,6 +229,37 @@ async fn neither_a_restart_nor_a_ban_hides_a_failure() {
 }
 
 #[tokio::test]
+async fn a_node_with_an_open_outage_never_reads_unknown() {
+    let (mut rig, node, cause) = Box::pin(put_into(NodeState::Down)).await;
+    let is_down = async |rig: &Rig, moment: &str| {
+        let detail = rig.read(&format!("/v1/nodes/{node}")).await;
+        assert_eq!(json!([detail["state"], detail["condition"]]), json!(["down", "down"]), "{moment}");
+        assert!(detail["state_cause"].as_str().unwrap().starts_with(cause), "{moment}: {detail}");
+        assert!(state_among(&rig.read("/v1/nodes?state=not_up").await["nodes"], node).is_some(), "{moment}");
+        assert!(state_among(&rig.read("/v1/page/nodes").await["not_up"], node).is_some(), "{moment}");
+
+        let metrics = rig.get("/metrics").await.text;
+        assert!(metrics.contains("pingward_network_health{state=\"degraded\"} 1\n"), "{moment}");
+        assert!(metrics.contains("pingward_nodes{state=\"down\",counts_as=\"down\"} 1\n"), "{moment}");
+    };
+
+    rig.settle_checks(&[(1, Verdict { outcome: CheckOutcome::Unknown, ..NOT_FOUND })]).await;
+    is_down(&rig, "after a void check").await;
+
+    rig.decide(Operation::Ban { node, rounds: 2 }).await;
+    for _ in 0..2 {
+        rig.settle_checks(&[(1, NOT_FOUND)]).await;
+    }
+    rig.join(1, None).await.unwrap();
+    is_down(&rig, "when it returns from its ban").await;
+    rig.settle_checks(&[]).await;
+    is_down(&rig, "before its first round").await;
+
+    rig.settle_checks(&[]).await;
+    assert_eq!(rig.read(&format!("/v1/nodes/{node}")).await["condition"], "up");
+}
+
+#[tokio::test]
 async fn a_row_that_never_passed_counts_as_down_and_has_its_url() {
     let rig = listed::with_checked_list().await;
     assert_eq!(rig.read("/v1/followers/summary").await["text"], "2 of 3 up, 1 down");

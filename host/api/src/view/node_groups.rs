@@ -6,7 +6,7 @@ use std::fmt;
 use kernel::checks::CheckMode;
 use kernel::members::outages::OutageCause;
 use kernel::members::{Member, labels};
-use kernel::round::facts::{Condition, ConditionCounts};
+use kernel::round::facts::{Condition, ConditionCounts, Observation};
 use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -210,7 +210,8 @@ impl GroupTallies {
 fn is_banned_by_operator(member: &Member, condition: Condition, state: &State) -> bool {
     let return_ms = state.meta.settings.interval_ms.saturating_mul(RETURN_ROUNDS);
     let is_recent = |changed_ms: u64| state.meta.settled_ms.saturating_sub(changed_ms) <= return_ms;
-    let is_returning = matches!(condition, Condition::Out | Condition::Unobserved)
+    let is_unobserved = state.facts_of(member).observation == Observation::Unobserved;
+    let is_returning = (condition == Condition::Out || is_unobserved)
         && member.profile.restriction_changed_ms.is_some_and(is_recent)
         && member.lasting_outage().is_some_and(|outage| outage.cause == OutageCause::Banned);
     member.profile.decided_by.is_none() && (member.hot.standing == Standing::Banned || is_returning)

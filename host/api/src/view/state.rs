@@ -7,7 +7,7 @@ use kernel::members::admission::{AdmissionError, KeyStatus};
 use kernel::members::outages::OutageCause;
 use kernel::members::status::StateReport;
 use kernel::members::{HelloRejection, Member, QueueState};
-use kernel::round::facts::Condition;
+use kernel::round::facts::{Condition, Observation};
 use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -44,7 +44,7 @@ kernel::named_enum! {
         Expelled = "expelled",
         /// Its row has left its list.
         Dropped = "dropped",
-        /// There is no result for it.
+        /// There is no result for it, and it has no open outage.
         #[serde(other)]
         Unknown = "unknown",
     }
@@ -78,6 +78,7 @@ impl NodeState {
             Condition::Up if member.hot.standing == Standing::Suspended => Self::Suspended,
             Condition::Up if expects_traffic() && !cluster.is_in_pool(member) => Self::NoTraffic,
             // A listed member cannot stay away: it returns to the queue with the next settlement.
+            Condition::Out if member.is_listed() && member.lasting_outage().is_some() => Self::Down,
             Condition::Out if member.is_listed() => Self::Unknown,
             condition => Self::of_condition(condition),
         }
@@ -277,7 +278,7 @@ impl Subject<'_> {
             NodeState::NoTraffic => self.why_no_traffic(),
             NodeState::Suspended => format!("works, but was suspended{}", reason(Standing::Suspended)),
             NodeState::Banned if member.hot.serves_ban => format!("works, but was banned{}", reason(Standing::Banned)),
-            NodeState::Down | NodeState::Doubtful => failure()?,
+            NodeState::Down | NodeState::Doubtful => self.why_failing()?,
             NodeState::Maintenance => "is in maintenance that its owner has declared".into(),
             NodeState::Absent => self.why_absent(),
             NodeState::Banned if member.profile.decided_by.is_none() => {
@@ -290,6 +291,18 @@ impl Subject<'_> {
             NodeState::Dropped => "was dropped from its list".into(),
             NodeState::Unknown => self.why_unknown(),
         })
+    }
+
+    fn why_failing(&self) -> Option<String> {
+        let Self { node, member, checks, cluster } = *self;
+        let cause = Cause::of_member(node, member, checks, cluster)
+            .or_else(|| member.lasting_outage().map(|outage| Cause::of_outage(&outage.cause)))?;
+
+        let has_result = cluster.facts_of(member).observation != Observation::Unobserved;
+        if has_result || cluster.runs_again(member) {
+            return Some(cause.text);
+        }
+        Some(format!("{}, and {}", cause.text, self.why_unknown()))
     }
 
     fn why_no_traffic(&self) -> String {
@@ -358,8 +371,6 @@ impl Subject<'_> {
             NodeState::Banned | NodeState::Dropped => profile.restriction_changed_ms,
             NodeState::Retired => Some(member.retirement()?.time_ms),
             NodeState::Expelled => Some(self.expulsion()?.0),
-            // An outage does not tell in which of its rounds the results ceased.
-            NodeState::Unknown if member.lasting_outage().is_some() => None,
             NodeState::Unknown => Some(cluster.last_served_ms(member).unwrap_or(profile.joined_ms)),
         }
     }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::members::outages::{MemberRound, Outages};
+use crate::members::outages::{MemberRound, OutageKind, Outages};
 use crate::members::{Member, QueueState};
 use crate::round::Report;
 use crate::round::blame::{Excuse, ExcuseKind, is_leaving};
@@ -65,10 +65,22 @@ impl RoundRecord {
 }
 
 impl State {
-    /// The facts of a member in the last settled round, unless a later spot check saw something else.
+    /// The facts of a member in the last settled round, unless a later spot check saw something else. Only a result ends
+    /// an outage, so a member without one keeps the condition of its outage.
     pub fn facts_of(&self, member: &Member) -> RoundFacts {
         let settled = self.settled_facts_of(member);
-        self.spot_facts(member).filter(|spot| spot.observation != settled.observation).unwrap_or(settled)
+        let facts = self.spot_facts(member).filter(|spot| spot.observation != settled.observation).unwrap_or(settled);
+        if facts.condition != Condition::Unobserved {
+            return facts;
+        }
+
+        let condition = match member.lasting_outage().map(|outage| outage.kind) {
+            None => Condition::Unobserved,
+            Some(_) if self.is_in_maintenance(member, self.meta.settled_ms) => Condition::Maintenance,
+            Some(OutageKind::Down) => Condition::Down,
+            Some(OutageKind::Doubtful | OutageKind::Maintenance) => Condition::Doubtful,
+        };
+        RoundFacts { condition, ..facts }
     }
 
     /// A member outside of the queue has no excuse, and was not seen.

@@ -116,7 +116,8 @@ impl Reading {
             self.is_confirmed = false;
         } else if outage.cause.kind == CauseKind::Banned.name() {
             // A ban has its own notification. It is news only that the node does not serve afterwards.
-            self.is_confirmed &= is_missing_despite_ban || self.state == Some(NodeState::Down);
+            let has_failed_since = self.state == Some(NodeState::Down) && last_cause.is_some();
+            self.is_confirmed &= is_missing_despite_ban || has_failed_since;
             outage.cause = last_cause.unwrap_or_else(|| Cause::new(CauseKind::NoConnection, None));
         } else if let Some(cause) = last_cause.filter(|cause| cause.kind == outage.cause.kind) {
             outage.cause.cure = cause.cure;
