@@ -521,7 +521,7 @@ groups:
           severity: warning
         annotations:
           summary: "Services fail without a strike, because most services changed in the same way."
-          description: "Check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
+          description: "If `pingward status` names a file, remove it from the check's config. Otherwise check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
       - alert: PingwardCheckFaults
         expr: |-
           max by (cluster) (pingward_alerts{code="check_faults"}) > 0

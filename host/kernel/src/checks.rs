@@ -26,6 +26,7 @@ pub mod common_cause;
 pub mod damping;
 pub mod exchange;
 pub mod failure;
+pub mod files;
 pub mod filter;
 pub(crate) mod finding;
 pub mod hop;

@@ -24,7 +24,7 @@ void about(pw_about *about) {
     no_text = pw_reason(about, "the page lacks the expected text");
 }
 
-// Builds the request for one member. Use the seed for anything that the member must not know beforehand.
+// Builds the request for one member. Use the seed's first 24 bytes for what it must not know beforehand.
 // The config is public: for a credential, send `{secret}`, which a super replaces from its `checks.secret_file`.
 pw_request prepare_one(const uint8_t *seed, uint64_t now_ms) {
     (void)seed, (void)now_ms;

@@ -29,7 +29,7 @@ class Config:
 
 
 def prepare_one(config: Config, seed: bytes) -> Request:
-    """Builds the request for one member. Use the seed for anything that the member must not know beforehand.
+    """Builds the request for one member. Use the seed's first 24 bytes for what it must not know beforehand.
 
     The config is public: for a credential, send `{secret}`, which a super replaces from its `checks.secret_file`.
     """

@@ -9,6 +9,9 @@
 //! No mirror is fresher than its origin. So an origin has stopped only if the freshest mirrors are old too.
 //!
 //! A service that does not reply is left out when replies are compared.
+//!
+//! Mirrors follow the deletion of a [file](super::files) one by one, so for that cause the early ones count too, although
+//! their failures have become their own.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -17,6 +20,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::failure::{Failure, MAX_EXCUSE_MS};
+use super::files::{self, FileCounts};
 use super::report::{CheckColumns, CheckReport};
 use super::result::{CheckOutcome, CheckResult, HostReason};
 use crate::members::Member;
@@ -53,8 +57,10 @@ pub struct UsualTimes {
 pub(crate) enum Symptom {
     /// The host failed it. A broken network gives several of the host's reasons at once.
     NoReply,
-    /// The component failed it with this reason, such as a missing file.
+    /// The component failed it with this reason, such as an error of the server.
     WrongReply(u16),
+    /// A [sampled file](super::files) is gone or replaced.
+    ChangedFile,
     /// The component failed it with this reason, whose value is a time.
     Behind(u16),
 }
@@ -119,8 +125,9 @@ pub(crate) struct Evidence<'a> {
     reasons: &'a [String],
     /// Whether any service in the queue has ever passed. Only then can the others be told from working ones.
     knows_passes: bool,
-    /// This and the next two fields are filled only if a check has failed.
+    /// This and the next three fields are filled only if a check has failed.
     views: BTreeMap<Seat, View>,
+    file_counts: BTreeMap<Seat, FileCounts<'a>>,
     /// Number of services in the queue that were working.
     working: usize,
     /// Number of those that failed without a reply at any super.
@@ -132,8 +139,16 @@ impl<'a> Evidence<'a> {
         let row = checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = row.map_or(&[][..], |row| &row.description.reasons);
         let knows_passes = state.queued().any(|(_, member)| has_passed_before(member));
-        let mut evidence =
-            Self { state, checks, reasons, knows_passes, views: BTreeMap::new(), working: 0, unanswered: 0 };
+        let mut evidence = Self {
+            state,
+            checks,
+            reasons,
+            knows_passes,
+            views: BTreeMap::new(),
+            file_counts: BTreeMap::new(),
+            working: 0,
+            unanswered: 0,
+        };
 
         if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
             let members = state.queued().map(|(_, member)| member).enumerate();
@@ -143,9 +158,15 @@ impl<'a> Evidence<'a> {
             evidence.unanswered = working.iter().filter(|at| is_unanswered(**at)).count();
             evidence.working = working.len();
 
+            let members = state.queued().map(|(_, member)| member).enumerate();
+            let proven: Vec<usize> =
+                members.filter(|(_, member)| has_passed_before(member) || !knows_passes).map(|(at, _)| at).collect();
             for (seat, columns) in &checks.seats {
                 let view = evidence.view_of(working.iter().filter_map(|at| columns.get(*at)));
                 evidence.views.insert(*seat, view);
+
+                let results = proven.iter().filter_map(|at| columns.get(*at));
+                evidence.file_counts.insert(*seat, FileCounts::of(results.map(|result| result.verdict), reasons));
             }
         }
 
@@ -241,6 +262,14 @@ impl<'a> Evidence<'a> {
     }
 
     fn compare_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Resemblance {
+        if let Some(path) = self.changed_file(failed) {
+            // The member counts too, so that three of five mirrors are most. But one reply alone shows nothing.
+            let Some(counts) = self.file_counts.get(&seat).filter(|counts| counts.replies > 1) else {
+                return Resemblance::default();
+            };
+            return Resemblance { others: counts.replies, failing: counts.lacking(path), ..Resemblance::default() };
+        }
+
         let Some(view) = self.views.get(&seat) else { return Resemblance::default() };
         let usual = self.state.meta.usual_times.iter().flatten().find(|usual| usual.seat == seat);
         let all = self.compare(view, usual, failed);
@@ -308,9 +337,15 @@ impl<'a> Evidence<'a> {
             Symptom::NoReply
         } else if self.value_us(failed).is_some() {
             Symptom::Behind(failed.verdict.reason)
+        } else if self.changed_file(failed).is_some() {
+            Symptom::ChangedFile
         } else {
             Symptom::WrongReply(failed.verdict.reason)
         }
+    }
+
+    fn changed_file(&self, result: CheckResult) -> Option<&'a str> {
+        files::changed_file(result.verdict, self.reasons).filter(|_| self.state.has(Feature::DampingByShare))
     }
 
     /// `None` unless the value is a time.

@@ -4,8 +4,9 @@
 //! The pool remembers up to [`MAX_FAILURES`] failures of a member, and forgets one in every [`FORGET_ROUNDS`] rounds
 //! without a failure. While it remembers more than one, the member waits, but for at most [`MAX_WAIT_MS`].
 //!
-//! Failed checks in a row are one failure, so a repaired service returns with its first pass. A failure that most other
-//! members share does not count.
+//! A round counts by the share of its checks that failed, because three supers see three times as many failures as one.
+//! Failed rounds in a row are at most one failure, so a repaired service returns with its first pass. A failure that most
+//! other members share does not count.
 
 use minicbor::{Decode, Encode};
 
@@ -22,8 +23,25 @@ pub(crate) const MAX_REMEMBERED_ROUNDS: u64 = MAX_FAILURES * FORGET_ROUNDS;
 /// Longest wait, ms.
 const MAX_WAIT_MS: u64 = 3_600_000;
 
-/// The failures of a member that the pool remembers. It changes only when a failure begins or ends, and when all are
-/// forgotten, so that other rounds write nothing.
+/// The part of a whole failure that a round adds, as the number of rounds that the pool needs to forget it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FailedShare(u64);
+
+impl FailedShare {
+    pub(crate) const NONE: Self = Self(0);
+    pub(crate) const WHOLE: Self = Self(FORGET_ROUNDS);
+
+    /// The share of a round with these numbers of checks.
+    pub(crate) const fn of(failed: usize, passed: usize) -> Self {
+        if failed == 0 {
+            return Self::NONE;
+        }
+        Self((FORGET_ROUNDS * failed as u64).div_ceil((failed + passed) as u64))
+    }
+}
+
+/// The failures of a member that the pool remembers. It changes only when a failure begins, grows or ends, and when all
+/// are forgotten, so that other rounds write nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Damping {
     /// Number of rounds, from `recovered` on, that the pool needs to forget the failures.
@@ -38,26 +56,42 @@ pub struct Damping {
     /// Whether the service sent no reply in that failure.
     #[n(3)]
     pub(crate) was_silent: bool,
+    /// What that failure has added up to, in rounds of forgetting; `None` once it is a whole one.
+    #[n(4)]
+    pub(crate) partial_rounds: Option<u64>,
 }
 
 impl Damping {
     /// The record after a round; `None` if nothing is left to remember.
     fn after(self, finding: Finding, round: RoundId) -> Option<Self> {
         let next = match finding {
-            Finding::Passed(_) => self.after_recovery(round),
+            Finding::Passed { failed: FailedShare::NONE, .. } => self.after_recovery(round),
+            Finding::Passed { failed, .. } => self.after_failure(failed, true, round),
             // While the origin is stopped, a reply is the only recovery that a port can show.
             Finding::Shared(_) | Finding::CatchingUp { .. } if self.was_silent && finding.has_reply() => {
                 self.after_recovery(round)
             }
-            Finding::Shared(_) | Finding::CatchingUp { .. } => Self { failing_since: None, was_silent: false, ..self },
-            Finding::Failed { has_reply } => {
-                Self { failing_since: self.failing_since.or(Some(round)), was_silent: !has_reply, ..self }
+            Finding::Shared(_) | Finding::CatchingUp { .. } => {
+                Self { remembered_rounds: self.remembered_rounds, recovered: self.recovered, ..Self::default() }
             }
+            Finding::Failed { has_reply, failed } => self.after_failure(failed, has_reply, round),
             Finding::Gone | Finding::NoResult => self,
         };
 
         let is_forgotten = next.failing_since.is_none() && next.remaining_rounds(round) == 0;
         if is_forgotten { None } else { Some(next) }
+    }
+
+    /// Begins a failure, or adds to the one that has begun.
+    fn after_failure(self, FailedShare(added_rounds): FailedShare, has_reply: bool, round: RoundId) -> Self {
+        let rounds = self.open_rounds().saturating_add(added_rounds);
+        let partial_rounds = if rounds < FORGET_ROUNDS { Some(rounds) } else { None };
+        Self { failing_since: self.failing_since.or(Some(round)), was_silent: !has_reply, partial_rounds, ..self }
+    }
+
+    /// Number of rounds that the pool will need to forget the failure that has not ended.
+    fn open_rounds(self) -> u64 {
+        if self.failing_since.is_some() { self.partial_rounds.unwrap_or(FORGET_ROUNDS) } else { 0 }
     }
 
     /// Counts the failure that ends in this round, if there is one.
@@ -66,8 +100,8 @@ impl Damping {
 
         // The pool forgets nothing during a failure. A port that is nearly always closed would otherwise return at each pass.
         let earlier_rounds = self.remaining_rounds(failing_since);
-        let remembered_rounds = earlier_rounds.saturating_add(FORGET_ROUNDS).min(MAX_REMEMBERED_ROUNDS);
-        Self { remembered_rounds, recovered: round, failing_since: None, was_silent: false }
+        let remembered_rounds = earlier_rounds.saturating_add(self.open_rounds()).min(MAX_REMEMBERED_ROUNDS);
+        Self { remembered_rounds, recovered: round, ..Self::default() }
     }
 
     /// Number of rounds that the pool still needs to forget the failures, at the start of a round.
@@ -119,6 +153,12 @@ impl RecentFailures {
     pub(super) fn return_round(self, settings: &Settings) -> Option<RoundId> {
         let by_earlier_rule = self.backoff.map(|backoff| backoff.return_round(settings));
         self.damping.map(|damping| damping.return_round(settings)).or(by_earlier_rule)
+    }
+
+    /// Whether a member that has passed in a round may get traffic. Some of its checks may have failed, so a failure that
+    /// has not ended counts too.
+    pub(super) fn may_return(self, settings: &Settings, round: RoundId) -> bool {
+        Self { damping: self.damping.map(|damping| damping.after_recovery(round)), ..self }.is_steady(settings, round)
     }
 
     /// Whether the member need not wait in a round.

@@ -2,8 +2,9 @@
 
 use super::addresses::is_wrong_at_other_address;
 use super::common_cause::{Evidence, Symptom};
+use super::damping::FailedShare;
 use super::report::CheckReport;
-use super::result::{CheckOutcome, CheckResult};
+use super::result::{CheckOutcome, CheckResult, HostReason};
 use super::service::ServiceData;
 use crate::members::{Member, Profile};
 use crate::round::{Presence, Report};
@@ -11,14 +12,14 @@ use crate::{Feature, Ip, Seat};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finding {
-    /// With the address for its [`PoolPlace`](super::pool::PoolPlace).
-    Passed(Option<Ip>),
+    /// `ip` is the address for its [`PoolPlace`](super::pool::PoolPlace). Its port may have been closed for some supers.
+    Passed { ip: Option<Ip>, failed: FailedShare },
     /// It was working, and fails together with most others.
     Shared(Symptom),
     /// It failed together with most others, and these have recovered, or it did so at another address than its last.
     CatchingUp { has_reply: bool },
     /// It failed alone, or is to blame for its silence.
-    Failed { has_reply: bool },
+    Failed { has_reply: bool, failed: FailedShare },
     /// It has left the queue, or has no service.
     Gone,
     /// Includes a failure that the supers' links may have caused.
@@ -53,11 +54,11 @@ impl Finding {
             if failure.is_explained(report.round, has_reply) && !failure.is_own {
                 return Self::CatchingUp { has_reply };
             }
-            return Self::Failed { has_reply };
+            return Self::Failed { has_reply, failed: FailedShare::WHOLE };
         }
 
         if report.presence(at) == Presence::Down && !report.guard_result.is_suspect() {
-            return Self::Failed { has_reply: false };
+            return Self::Failed { has_reply: false, failed: FailedShare::WHOLE };
         }
         if outcome != CheckOutcome::Passed {
             return Self::NoResult;
@@ -72,27 +73,56 @@ impl Finding {
                 checks.failures(at).filter(|(_, result)| !(may_be_cut_off && result.verdict.is_silence()));
             let has_failed =
                 data.place.is_some_and(|place| failures.any(|(seat, _)| was_tried_at(checks, seat, at, place.ip)));
-            return if has_failed { Self::Failed { has_reply: true } } else { Self::NoResult };
+            if has_failed {
+                return Self::Failed { has_reply: true, failed: FailedShare::WHOLE };
+            }
+            return Self::NoResult;
+        };
+        Self::of_pass(checks, evidence, at, member, data, ip)
+    }
+
+    /// The finding for a member that has passed at some super, at the address `ip`. It may have failed at others.
+    fn of_pass(
+        checks: &CheckReport,
+        evidence: &Evidence<'_>,
+        at: usize,
+        member: &Member,
+        data: &ServiceData,
+        ip: Option<Ip>,
+    ) -> Self {
+        let is_own_failure = |seat: Seat, result: CheckResult| {
+            was_tried_at(checks, seat, at, ip) && evidence.is_common_at(seat, at, member, result) == Some(false)
         };
 
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
-        let is_wrong_there = |(seat, result): (Seat, CheckResult)| {
-            (result.verdict.is_by_component() || is_wrong_at_other_address(checks, seat, at, data))
-                && was_tried_at(checks, seat, at, ip)
-                && evidence.is_common_at(seat, at, member, result) == Some(false)
+        let is_wrong_reply = |(seat, result): &(Seat, CheckResult)| {
+            (result.verdict.is_by_component() || is_wrong_at_other_address(checks, *seat, at, data))
+                && is_own_failure(*seat, *result)
         };
-        if checks.failures(at).any(is_wrong_there) {
-            return Self::Failed { has_reply: true };
-        }
-        Self::Passed(ip)
+        let wrong = checks.failures(at).filter(is_wrong_reply).count();
+
+        let failed = if checks.level.has(Feature::DampingByShare) {
+            // With many supers, a flapping port is open for one of them in nearly every round. Other silences can come
+            // from a route, and so can a refusal at a super where the member did not pass last.
+            let is_refusal = |(seat, result): &(Seat, CheckResult)| {
+                result.verdict.reason == HostReason::Refused.code() && is_own_failure(*seat, *result)
+            };
+            let refused = evidence.witnesses(at, member).filter(is_refusal).count();
+            let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
+            FailedShare::of(wrong + refused, passes.count())
+        } else {
+            FailedShare::of(wrong, 0)
+        };
+
+        if wrong > 0 { Self::Failed { has_reply: true, failed } } else { Self::Passed { ip, failed } }
     }
 
     /// Whether the component could grade a reply of the service.
     pub(crate) fn has_reply(self) -> bool {
         match self {
-            Self::Passed(_) => true,
+            Self::Passed { .. } => true,
             Self::Shared(symptom) => symptom != Symptom::NoReply,
-            Self::CatchingUp { has_reply } | Self::Failed { has_reply } => has_reply,
+            Self::CatchingUp { has_reply } | Self::Failed { has_reply, .. } => has_reply,
             Self::Gone | Self::NoResult => false,
         }
     }

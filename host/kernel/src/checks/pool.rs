@@ -147,6 +147,8 @@ impl Field {
         match symptom {
             // The others are at most a little fresher, and could not carry all the traffic.
             Symptom::Behind(_) => true,
+            // The others only have not followed the origin yet.
+            Symptom::ChangedFile => true,
             Symptom::WrongReply(_) => !self.has_content,
             Symptom::NoReply => !self.has_reply,
         }
@@ -262,10 +264,10 @@ impl State {
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
-            let is_steady = failures.is_steady(&self.meta.settings, round);
+            let is_steady = failures.may_return(&self.meta.settings, round);
 
             let last_place = match finding {
-                Finding::Passed(ip) => Some(PoolPlace::current(*ip)),
+                Finding::Passed { ip, .. } => Some(PoolPlace::current(*ip)),
                 Finding::Shared(_)
                 | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
@@ -275,7 +277,7 @@ impl State {
 
             let place = match finding {
                 // A few steady members must not get the traffic of many.
-                Finding::Passed(_) if is_steady || field.steady < field.waiting => last_place,
+                Finding::Passed { .. } if is_steady || field.steady < field.waiting => last_place,
                 // It may have left in the first round of the failure, when most others still passed.
                 Finding::Shared(symptom) if field.is_best(*symptom) && (is_steady || data.place.is_some()) => {
                     last_place.map(|place| PoolPlace { is_old: true, ..PoolPlace::current(place.ip) })
@@ -284,7 +286,7 @@ impl State {
                     data.place.and_then(|place| without_result(place, round, is_interrupted))
                 }
                 Finding::NoResult => data.place,
-                Finding::Passed(_)
+                Finding::Passed { .. }
                 | Finding::Shared(_)
                 | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
@@ -330,7 +332,7 @@ impl State {
         let mut field = Field::default();
         for (member, finding) in self.members.values().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let passes = matches!(finding, Finding::Passed(_));
+            let passes = matches!(finding, Finding::Passed { .. });
             field.has_pass |= passes;
             field.has_content |= passes || matches!(finding, Finding::Shared(Symptom::Behind(_)));
             field.has_working |= passes || matches!(finding, Finding::Shared(symptom) if *symptom != Symptom::NoReply);
@@ -340,7 +342,7 @@ impl State {
                 continue;
             }
             let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
-            if failures.is_steady(&self.meta.settings, round) {
+            if failures.may_return(&self.meta.settings, round) {
                 field.steady += 1;
             } else {
                 field.waiting += 1;

@@ -297,7 +297,7 @@ impl State {
         for ((node, member), finding) in self.members.iter().zip(findings) {
             let Some(before) = member.stored_spot_check() else { continue };
             let outcome = match finding {
-                Finding::Passed(_) => CheckOutcome::Passed,
+                Finding::Passed { .. } => CheckOutcome::Passed,
                 Finding::Shared(_) | Finding::CatchingUp { .. } | Finding::Failed { .. } => CheckOutcome::Failed,
                 Finding::Gone | Finding::NoResult => CheckOutcome::Unknown,
             };

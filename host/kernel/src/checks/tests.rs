@@ -21,6 +21,7 @@ use crate::{
 
 mod calls;
 mod damping;
+mod files;
 mod merging;
 mod pool;
 mod rounds;
@@ -148,6 +149,18 @@ impl World {
                 checks.unpublished.push(0);
             }
             checks.columns.addresses = Some(vec![Indexed { index: 0, value: V6 }]);
+        }
+        self.settle_partials(&partials)
+    }
+
+    /// Settles a round with each super's verdicts on the members, who all answer their pings.
+    pub(crate) fn settle_verdicts<const N: usize>(&mut self, seats: &[[Verdict; N]]) -> Outcome {
+        let mut partials = Vec::new();
+        for (verdicts, seat) in seats.iter().zip(0..) {
+            let mut partial = checked(seat, &"p".repeat(N));
+            let columns = &mut partial.checks.as_mut().unwrap().columns;
+            verdicts.iter().enumerate().for_each(|(at, verdict)| columns.set(at, (*verdict).into()));
+            partials.push(partial);
         }
         self.settle_partials(&partials)
     }

@@ -54,6 +54,9 @@ const DATAGRAM_GAP_US: u64 = 2_500_000;
 /// The time that a walk outside of rounds adds for lookups, µs.
 const LOOKUP_WAIT_US: u64 = 15_000_000;
 
+/// The first bytes of a seed, which differ from member to member.
+const OWN_SEED_BYTES: usize = 24;
+
 /// The component and the settings with which a round is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckPlan {
@@ -114,13 +117,23 @@ pub struct DueCheck {
     pub seed: Seed,
 }
 
-/// The seed of a member's request: the SHA-256 of `pingward check`, the secret and the member's key.
+/// The seed of a member's request. It begins like the SHA-256 of `pingward check`, the secret and the member's key, so no
+/// other member learns its nonce.
+///
+/// Its last bytes are those of the SHA-256 of `pingward choice` and the secret. A check chooses its sample by them, and
+/// only the same sample for all members can show a [common cause](super::common_cause).
 pub fn seed(secret: &[u8; 16], node: &NodeId) -> Seed {
-    let mut hasher = Hasher::default();
-    hasher.update(b"pingward check");
-    hasher.update(secret);
-    hasher.update(node.0);
-    hasher.finish().0
+    let hash = |label: &[u8], key: &[u8]| {
+        let mut hasher = Hasher::default();
+        hasher.update(label);
+        hasher.update(secret);
+        hasher.update(key);
+        hasher.finish().0
+    };
+
+    let mut seed = hash(b"pingward check", &node.0);
+    seed[OWN_SEED_BYTES..].copy_from_slice(&hash(b"pingward choice", &[])[OWN_SEED_BYTES..]);
+    seed
 }
 
 /// One super's checks in one round. Times in µs are from one monotonic clock of the caller.

@@ -32,11 +32,11 @@ pub struct Backoff {
 impl Backoff {
     pub(crate) fn after(before: Option<Self>, finding: Finding, round: RoundId, meta: &Meta) -> Option<Self> {
         match finding {
-            Finding::Passed(_) => before?.after_pass(round, meta),
+            Finding::Passed { .. } => before?.after_pass(round, meta),
             Finding::Shared(_) | Finding::CatchingUp { .. } => {
                 before?.after_shared_failure(finding.has_reply(), round, meta)
             }
-            Finding::Failed { has_reply } => {
+            Finding::Failed { has_reply, .. } => {
                 Some(Self { is_failing: true, was_silent: !has_reply, ..before.unwrap_or_default() })
             }
             Finding::Gone | Finding::NoResult => before,
@@ -96,6 +96,7 @@ impl Backoff {
             recovered: self.recovered,
             failing_since: self.is_failing.then_some(settled),
             was_silent: self.was_silent,
+            partial_rounds: None,
         }
     }
 }

@@ -7,7 +7,7 @@ pub const REQUEST_BYTES: usize = 4 << 10;
 /// Most bytes of a reply's body that the host reads.
 pub const REPLY_BYTES: u32 = 64 << 10;
 
-/// Random bytes that no member can know beforehand. A request and its reply have the same seed.
+/// Random bytes for a request and its reply. The first 24 are secret; the last 8 are the same for all members of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Seed(pub [u8; 32]);
 

@@ -38,7 +38,7 @@ impl Check for Rule {
         Transport::Http
     }
 
-    /// Builds the request for one member. Use the seed for anything that the member must not know beforehand.
+    /// Builds the request for one member. Use the seed's first 24 bytes for what it must not know beforehand.
     /// The config is public: for a credential, send `{secret}`, which a super replaces from its `checks.secret_file`.
     fn prepare(&self, _seed: &Seed, _now_ms: u64) -> Request {
         Request::get(&self.path)

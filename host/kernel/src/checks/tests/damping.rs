@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::base::random::Random;
-use crate::checks::damping::{FORGET_ROUNDS, RecentFailures};
+use crate::checks::damping::{FORGET_ROUNDS, FailedShare, RecentFailures};
 use crate::checks::finding::Finding;
 use crate::checks::service::ServiceData;
 
@@ -31,52 +31,99 @@ impl World {
     }
 }
 
-/// The percentage of rounds of a minute in which a member passes and need not wait, if it fails in the rounds that `fails`
-/// chooses. This applies only the rule, because 100,000 whole settlements would take minutes.
-fn percent_in_pool(mut fails: impl FnMut(u32) -> bool) -> f64 {
+/// The percentage of rounds of a minute in which a member is in the pool, if each check of each super gets a wrong reply
+/// with a chance of one in `checks`. This applies only the rule, because 100,000 whole settlements would take minutes.
+fn percent_at_random(supers: usize, checks: u64) -> f64 {
     let mut meta = crate::Meta { level: FeatureLevel::NEWEST, ..crate::Meta::default() };
     meta.settings.interval_ms = 60_000;
 
+    let mut random = Random::new(1);
     let mut failures = RecentFailures::of(&ServiceData::default());
     let mut pooled_rounds = 0_u32;
     for number in 0..MEASURED_ROUNDS {
         let round = RoundId(u64::from(number));
-        let has_failed = fails(number);
-        let finding = if has_failed { Finding::Failed { has_reply: false } } else { Finding::Passed(None) };
+        let wrong = (0..supers).filter(|_| random.below(checks) == 0).count();
+        let failed = FailedShare::of(wrong, supers - wrong);
+        let finding =
+            if wrong > 0 { Finding::Failed { has_reply: true, failed } } else { Finding::Passed { ip: None, failed } };
         failures = failures.after(finding, round, &meta);
-        pooled_rounds += u32::from(!has_failed && failures.is_steady(&meta.settings, round));
+        pooled_rounds += u32::from(wrong == 0 && failures.may_return(&meta.settings, round));
     }
     100.0 * f64::from(pooled_rounds) / f64::from(MEASURED_ROUNDS)
 }
 
-/// The same, if each check fails with a chance of one in `checks`.
-fn percent_at_random(checks: u64) -> f64 {
-    let mut random = Random::new(1);
-    percent_in_pool(|_| random.below(checks) == 0)
+#[test]
+fn the_table_of_the_manual_holds() {
+    let percents = |supers| [100, 50, 33, 20, 8].map(|checks| percent_at_random(supers, checks).round());
+    assert_eq!([percents(1), percents(3)], [[98.0, 93.0, 85.0, 57.0, 0.0], [97.0, 94.0, 90.0, 51.0, 0.0]]);
+}
+
+/// The percentage of settled rounds in which `A` is in the pool. `fails` gets the round, and decides each check of `A`.
+fn percent_with(supers: u8, failure: Verdict, rounds: u64, mut fails: impl FnMut(u64) -> bool) -> u64 {
+    const WARM_UP_ROUNDS: u64 = 100;
+    // Checks that are only observed cause no ban, so only the pool's own rule keeps the member out.
+    let mut world = World::with_pool("observe", "ABC");
+
+    let mut pooled_rounds = 0;
+    for round in 0..WARM_UP_ROUNDS + rounds {
+        let verdicts = (0..supers).map(|_| [if fails(round) { failure } else { PASSED }, PASSED, PASSED]);
+        world.settle_verdicts(&verdicts.collect::<Vec<_>>());
+        pooled_rounds += u64::from(round >= WARM_UP_ROUNDS && world.pooled().contains('A'));
+    }
+    100 * pooled_rounds / rounds
 }
 
 #[test]
-fn a_mirror_with_rare_failures_is_in_the_pool_most_of_the_time() {
-    for (checks, least_percent) in [(100, 95.0), (50, 90.0), (33, 75.0), (20, 40.0)] {
-        let percent = percent_at_random(checks);
-        assert!(percent >= least_percent, "one failure in {checks} checks: {percent} %");
+fn more_supers_do_not_shrink_the_pool() {
+    for supers in [1, 3, 5] {
+        let mut random = Random::new(supers.into());
+        let percent = percent_with(supers, NOT_FOUND, 3_000, |_| random.below(50) == 0);
+        assert!(percent >= 85, "{supers} supers: {percent} %");
     }
 }
 
 #[test]
 fn a_partial_mirror_stays_out() {
-    for files in [8, 3] {
-        let percent = percent_at_random(files);
-        assert!(percent < 2.0, "one of {files} files is missing: {percent} %");
+    for supers in [1, 3, 5] {
+        let mut random = Random::new(supers.into());
+        let percent = percent_with(supers, NOT_FOUND, 1_000, |_| random.below(8) == 0);
+        assert!(percent <= 2, "{supers} supers: {percent} %");
     }
 }
 
 #[test]
 fn a_flapping_port_stays_out() {
-    for (open, closed) in [(1, 1), (10, 10), (1, 20)] {
-        let percent = percent_in_pool(|round| round % (open + closed) >= open);
-        assert!(percent < 1.0, "open for {open} rounds and closed for {closed}: {percent} %");
+    let refused = HostReason::Refused.with(80);
+    for supers in [1, 3, 5] {
+        for (open, closed) in [(1, 1), (10, 10), (1, 20)] {
+            let percent = percent_with(supers, refused, 100, |round| round % (open + closed) >= open);
+            assert_eq!(percent, 0, "{supers} supers, open for {open} rounds and closed for {closed}");
+        }
+
+        // A port that flaps faster than the rounds is open for half of the checks.
+        let mut random = Random::new(supers.into());
+        assert_eq!(percent_with(supers, refused, 300, |_| random.below(2) == 0), 0, "{supers} supers");
     }
+}
+
+#[test]
+fn neither_a_bad_route_nor_one_restart_costs_a_wait() {
+    let refused = HostReason::Refused.with(80);
+    let timeout = HostReason::Timeout.with(1);
+    let mut world = World::with_pool("enforce", "ABC");
+    let mut settle = |first: [Verdict; 3]| {
+        world.settle_verdicts(&first.map(|verdict| [verdict, PASSED, PASSED]));
+        world.pooled()
+    };
+
+    // A firewall refuses one super, and another loses half of its packets.
+    for round in 0..100 {
+        assert_eq!(settle([PASSED, refused, if round % 2 == 0 { timeout } else { PASSED }]), "ABC");
+    }
+
+    // The service stops between the checks of one round, and starts between those of a later one.
+    let restart = [[PASSED; 3], [PASSED, refused, refused], [refused; 3], [refused, PASSED, PASSED], [PASSED; 3]];
+    assert_eq!(restart.map(settle), ["ABC", "ABC", "BC", "ABC", "ABC"]);
 }
 
 #[test]

@@ -266,8 +266,8 @@ fn a_member_waits_after_repeated_failures_of_any_kind() {
         |world| drop(world.check_round("fpp")),
         |world| drop(world.struck([refused()])),
         |world| drop(world.check_round("mpp")),
-        // Another super's sample passes.
-        |world| drop(world.settle_partials(&[checked(0, "ppp"), checked(1, "fpp")])),
+        // Another super's sample passes, so each of the two rounds is half a failure.
+        |world| (0..2).for_each(|_| drop(world.settle_partials(&[checked(0, "ppp"), checked(1, "fpp")]))),
     ];
 
     for fail in failures {

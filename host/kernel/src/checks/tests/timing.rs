@@ -44,6 +44,19 @@ fn each_member_is_checked_once_in_time_and_apart_from_its_ping() {
 }
 
 #[test]
+fn all_members_get_the_same_sample_in_a_round_and_their_own_nonce() {
+    let world = World::with_checks("enforce", "ABCDEFGH");
+    let distinct = |secrets: &[u8], bytes: core::ops::Range<usize>| {
+        let checks = secrets.iter().flat_map(|secret| walk(&world, *secret).upcoming().collect::<Vec<_>>());
+        checks.map(|check| check.seed[bytes.clone()].to_vec()).collect::<std::collections::BTreeSet<_>>().len()
+    };
+
+    // The SDK takes its nonce from the first 8 bytes, and its choice from the last 8.
+    assert_eq!([distinct(&[1], 0..8), distinct(&[1, 2], 0..8)], [8, 16]);
+    assert_eq!([distinct(&[1], 24..32), distinct(&[1, 2], 24..32)], [1, 2]);
+}
+
+#[test]
 fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
     let world = World::with_checks("enforce", "A");
     for (verdict, late_us, expected) in [

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use api::view::{Alert, AlertCode, OldPoolView};
 use kernel::base::format::pluralize;
 use kernel::checks::CheckMode;
+use kernel::checks::files::changed_file;
 use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
@@ -18,6 +19,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::{Label, Series};
 
+use super::changed_files::ChangedFiles;
 use super::super_name;
 use crate::metrics::gauge_value;
 
@@ -69,6 +71,7 @@ pub struct CheckWatch {
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
     problems: Vec<(Alert, u32)>,
+    changed_files: ChangedFiles,
 }
 
 impl CheckWatch {
@@ -124,26 +127,29 @@ impl CheckWatch {
             problems.extend(ungraded(state, checked, &merged));
         }
 
-        problems.extend(common_cause(state, checked));
+        // The alerts about a common cause and an old pool would come and go with the file that a round asks for.
+        let has_changed_file = self.changed_files.update(state, checked);
+        problems.extend(self.changed_files.alert());
+        if !has_changed_file {
+            problems.extend(common_cause(state, checked));
+            problems.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
+        }
+
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
             problems.push(empty_pool(members));
         }
-        problems.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
 
         let with_rounds = |alert: Alert| {
             let before = self.problems.iter().find(|(other, _)| other.is_same_problem(&alert));
             (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
         };
-        let problems = problems.into_iter().map(with_rounds).collect();
+        self.problems = problems.into_iter().map(with_rounds).collect();
 
-        *self = Self {
-            round: checked.round,
-            spot_checked: state.meta.spot_checked,
-            members: Some(members),
-            pool_members: Some(pool_members),
-            problems,
-        };
+        self.round = checked.round;
+        self.spot_checked = state.meta.spot_checked;
+        self.members = Some(members);
+        self.pool_members = Some(pool_members);
     }
 }
 
@@ -281,7 +287,9 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     let mut verdicts: Vec<Verdict> =
         (0..len).filter(passes_elsewhere).filter_map(|at| Some(columns.get(at)?.verdict)).collect();
     let shared = verdicts.len();
-    verdicts.retain(|verdict| verdict.outcome == CheckOutcome::Failed);
+    // The other supers have asked for other files.
+    let reasons = reasons_of(state, checks);
+    verdicts.retain(|verdict| verdict.outcome == CheckOutcome::Failed && changed_file(*verdict, reasons).is_none());
     let failed = verdicts.len();
     if failed < 2 || 2 * failed <= shared {
         return None;
@@ -342,9 +350,14 @@ fn shows_common_cause(member: &Member, state: &State) -> bool {
 
 /// The end of a summary with the text of the commonest reason; empty if the verdict has none.
 fn reason_clause(state: &State, checks: &CheckReport, verdict: Verdict) -> String {
-    let row = checks.policy.and_then(|policy| state.policies.get(&policy));
-    let reason = verdict.text(row.map_or(&[][..], |row| &row.description.reasons));
+    let reason = verdict.text(reasons_of(state, checks));
     if reason.is_empty() { reason } else { format!("; commonest reason: {reason}") }
+}
+
+/// The texts of the component that made these checks.
+pub(super) fn reasons_of<'a>(state: &'a State, checks: &CheckReport) -> &'a [String] {
+    let row = checks.policy.and_then(|policy| state.policies.get(&policy));
+    row.map_or(&[], |row| &row.description.reasons)
 }
 
 /// Faults on a minority of the replies. They cause no rollback, so the members with such replies would stay unknown.

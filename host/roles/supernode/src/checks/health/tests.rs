@@ -106,6 +106,40 @@ fn a_super_is_named_only_if_it_fails_most_of_what_others_pass() {
 }
 
 #[test]
+fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() {
+    let mut state = state("enforce");
+    let mut row = state.policies.values().next().unwrap().clone();
+    row.description.reasons =
+        ["answered {number} for /old.iso", "answered {number} for /new.iso"].map(String::from).into();
+    state.policies.insert(Digest::of(b"check"), row);
+
+    let missing = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 404 };
+    let old_file = [missing, missing, missing, Verdict { reason: 1, ..PASSED }];
+    let new_file = [Verdict { reason: 2, ..PASSED }; 4];
+    let mut watch = CheckWatch::default();
+    let mut number = 0;
+    let mut summaries = |state: &State, seats: &[[Verdict; 4]]| {
+        number += 1;
+        let alerts = watch.update(state, Some(&round(state, number, seats))).alerts;
+        alerts.into_iter().filter(|alert| alert.code != "pool_empty").map(|alert| alert.summary).collect::<Vec<_>>()
+    };
+
+    let alert = ["most mirrors lack or have replaced /old.iso"];
+    summaries(&state, &[old_file, new_file]);
+    for seats in [[old_file, new_file], [new_file, new_file], [new_file, new_file], [old_file, old_file]] {
+        assert_eq!(summaries(&state, &seats), alert);
+    }
+    assert!(summaries(&state, &[[Verdict { reason: 1, ..PASSED }; 4]]).is_empty(), "the file is back");
+    assert!(summaries(&state, &[[missing, PASSED, PASSED, PASSED]]).is_empty(), "one mirror is partial");
+
+    summaries(&state, &[old_file]);
+    assert_eq!(summaries(&state, &[new_file]), alert);
+    let [.., check] = &mut state.slots;
+    check.row.active = Some(Digest::of(b"corrected"));
+    assert!(summaries(&state, &[new_file]).is_empty());
+}
+
+#[test]
 fn failures_at_another_address_are_not_blamed_on_the_super() {
     let state = state("observe");
     let mut checked = round(&state, 1, &[[HostReason::Refused.with(80); 4], [PASSED; 4]]);
