@@ -12,6 +12,7 @@ mod config_file;
 pub(crate) mod facts;
 pub(crate) mod first_merge;
 pub(crate) mod guard;
+mod hold;
 mod memory;
 pub(crate) mod pool;
 pub(crate) mod presence;

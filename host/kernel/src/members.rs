@@ -307,6 +307,12 @@ pub struct Hot {
     pub serves_ban: bool,
     #[cbor(n(27), default, skip_if = "TimeAway::is_none")]
     pub away: TimeAway,
+    /// Whether its suspension or ban waits for an operator. See [`hold`](crate::settlement::hold).
+    #[cbor(n(28), default, skip_if = "core::ops::Not::not")]
+    pub is_held: bool,
+    /// Whether its last exclusion only continues an earlier one, which no longer uses the guardrails' limit.
+    #[cbor(n(29), default, skip_if = "core::ops::Not::not")]
+    pub continues_exclusion: bool,
 }
 
 const fn is_zero(seats: &u8) -> bool {

@@ -9,6 +9,7 @@ pub mod ban;
 pub mod exceptions;
 pub mod grounds;
 pub mod guardrails;
+pub mod hold;
 mod observations;
 mod pay;
 pub mod pay_flow;

@@ -22,7 +22,7 @@ pub struct MemberSummary {
     #[serde(default)]
     #[schema(required = true)]
     pub shown_standings: BTreeMap<String, u64>,
-    /// Up to 100 members whose suspension or ban was held last; empty if no moves wait for an operator.
+    /// Up to 100 members whose suspension or ban waits for an operator.
     pub held: Vec<HeldMember>,
     /// Number of members by their `state`; each ban in force counts as `banned`. States without a member are left out.
     #[serde(default)]

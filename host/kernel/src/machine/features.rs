@@ -108,6 +108,7 @@ impl State {
             self.restart_high_sequences(from, fx);
             self.upgrade_checks(from, fx);
             self.upgrade_memory(from, fx);
+            self.upgrade_hold(from, fx);
             self.begin_paid_lines(from);
 
             let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());

@@ -264,8 +264,8 @@ impl State {
         Ok(Reply::Changed { count: up })
     }
 
-    /// Accepts the held moves of a slot. Earlier exclusions then do not count towards the limit of the last `moves_rounds` rounds, so the held
-    /// moves can take effect at the next settlement.
+    /// Ends the hold of a slot. Earlier exclusions then do not use the guardrails' limit, so held moves up to that limit
+    /// take effect at the next settlement.
     fn accept_moves(&mut self, slot: Slot, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
         if slot != Slot::Ban {
             let what = format!("the slot: no moves of the {slot} policy are held; use `ban`");
@@ -284,8 +284,8 @@ impl State {
 
         let from = if row.has_held_moves { "held".into() } else { String::new() };
         row.moves_accepted = settled;
-        row.has_held_moves = false;
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.end_hold(fx);
+        fx.writes.push(RowWrite::Slot(slot, Box::new(self.slot(slot).row.clone())));
         decision.log_change(
             ChangeSubject::Policy(slot, PolicyStep::MovesAccepted),
             from,

@@ -28,6 +28,9 @@ impl State {
         if is_another_policy {
             self.forget_decisions(slot, fx);
         }
+        if slot == Slot::Ban {
+            self.end_hold(fx);
+        }
         self.switch_row(slot, scheduled);
 
         // A state that is loaded from rows knows the row size of saved memory only from its blocks. Without blocks, the
@@ -175,7 +178,6 @@ impl State {
         row.faults.clear();
         row.deadline_faults = 0;
         row.deadline_leaders = None;
-        row.has_held_moves = false;
         row.limiting_setting = None;
         row.raised_limits = raised;
     }

@@ -41,8 +41,8 @@ pub struct Outlook {
     pub strikes: u16,
     /// The standings that it reaches, each worse than the one before.
     pub thresholds: Vec<Threshold>,
-    /// The worst standing that the policy requests and a guardrail holds. It can be among the thresholds too, if the
-    /// hold ends without an operator.
+    /// The worst standing that the policy requests and a guardrail holds. Below feature level 13, time can end the
+    /// hold, so it can be among the thresholds too.
     pub held: Option<Standing>,
     /// Number of rounds in which it was judged.
     pub rounds: u32,

@@ -56,6 +56,8 @@ fn hot() -> Hot {
         last_seen: None,
         passed_by: 0,
         serves_ban: false,
+        is_held: false,
+        continues_exclusion: false,
         away: crate::members::away::TimeAway::default(),
     }
 }

@@ -352,6 +352,7 @@ impl State {
         }
 
         hot.is_overridden = true;
+        hot.is_held = false;
         hot.held_by = None;
         hot.held_at = RoundId(0);
         hot.pending_ban = None;

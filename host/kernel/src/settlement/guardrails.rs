@@ -4,7 +4,8 @@
 //!   decision is neutral then.
 //! - Single numbers beyond a limit are *clamped*.
 //! - Bans over the limit of a round are *deferred*: the member is suspended, and judged again in the next round.
-//! - Suspensions and bans over the limit of the last `moves_rounds` rounds are *held* until an operator accepts them.
+//! - Suspensions and bans over the limit of the last `moves_rounds` rounds are *held* for an operator. See
+//!   [`hold`](super::hold).
 //!
 //! Deferred bans and held moves are no faults. Otherwise an outage of a data centre would cause the rollback of a good
 //! policy.
@@ -240,28 +241,6 @@ fn memory_change<'a>(
         .ok_or_else(|| Fault::new(FaultKind::Delta, &format!("the change of memory does not inflate to {size} bytes")))
 }
 
-/// The rounds whose exclusions count towards the limit of the last `moves_rounds` rounds.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ExclusionWindow {
-    round: RoundId,
-    moves_rounds: u64,
-    /// An operator has accepted the exclusions up to this round.
-    accepted: RoundId,
-}
-
-impl ExclusionWindow {
-    pub(crate) const fn new(round: RoundId, settings: &Settings, accepted: RoundId) -> Self {
-        Self { round, moves_rounds: settings.moves_rounds, accepted }
-    }
-
-    /// Whether a member counts that a policy last excluded in this round.
-    pub(crate) fn counts(self, excluded_at: RoundId) -> bool {
-        let is_recent = self.round.since(excluded_at) < self.moves_rounds;
-        let is_accepted = excluded_at <= self.accepted;
-        is_recent && !is_accepted
-    }
-}
-
 /// A member that the ban policy wants to exclude: to suspend or to ban.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ExclusionRequest {
@@ -271,8 +250,8 @@ pub(crate) struct ExclusionRequest {
     pub index: usize,
     /// Whether it is to be banned.
     pub ban: bool,
-    /// Whether the limit already counts the member, because it was excluded within the last `moves_rounds` rounds.
-    pub counted: bool,
+    /// Whether it needs a part of the limit of the last `moves_rounds` rounds.
+    pub needs_limit: bool,
 }
 
 /// The guardrails' decision on an exclusion.
@@ -287,8 +266,8 @@ pub(crate) enum Ruling {
     Held,
 }
 
-/// Applies the guardrails to all exclusions that a policy requests in a round. `counted`: number of members that were
-/// excluded within the last `moves_rounds` rounds. It includes members of `requests` that are marked as counted.
+/// Applies the guardrails to all exclusions that a policy requests in a round. `counted`: number of earlier
+/// exclusions that use the limit over time; `usize::MAX` during a hold.
 pub(crate) fn limit_exclusions(
     mut requests: Vec<ExclusionRequest>,
     queue_len: usize,
@@ -302,8 +281,7 @@ pub(crate) fn limit_exclusions(
     // The members that have been missing longest are the most likely to be gone, so they get the limited places.
     requests.sort_by_key(|request| (request.last_up, request.index));
     let mut ruling = |request: ExclusionRequest| {
-        // Each member uses the limit over time only once, so a suspension can still become a ban.
-        if !request.counted {
+        if request.needs_limit {
             if moves_left == 0 {
                 return Ruling::Held;
             }
@@ -362,7 +340,7 @@ mod tests {
     }
 
     fn request(at: usize, last_up: u64, ban: bool, counted: bool) -> ExclusionRequest {
-        ExclusionRequest { last_up: RoundId(last_up), index: at, ban, counted }
+        ExclusionRequest { last_up: RoundId(last_up), index: at, ban, needs_limit: !counted }
     }
 
     #[test]

@@ -32,7 +32,8 @@ use crate::members::Member;
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotState};
 use crate::round::Report;
-use crate::settlement::guardrails::{self, ExclusionWindow};
+use crate::settlement::guardrails;
+use crate::settlement::hold::ExclusionWindow;
 use crate::settlement::record::store_record;
 use crate::{
     Answer, ClusterEvent, Digest, Effects, Feature, Meta, Mode, NodeId, Rejection, Reply, RoundId, RoundRecord, Settle,
@@ -49,7 +50,7 @@ impl State {
 
         // 2. Which answers apply to a member depends on its presence, so the observations are stored first.
         self.store_facts(&settle.report, &mut record, fx);
-        let mut settlement = self.begin_settlement(settle, &mut record, fx.mode);
+        let mut settlement = self.begin_settlement(settle, &mut record, fx);
         settlement.store_observations(fx);
 
         // 3. A member that is suspended or banned in this round must earn nothing, so standings change before points.
@@ -127,31 +128,35 @@ impl State {
         &'a mut self,
         settle: &'a Settle,
         record: &'a mut RoundRecord,
-        mode: Mode,
+        fx: &mut Effects,
     ) -> Settlement<'a> {
         // The limit of points must not fall when members leave, so the state remembers their highest number.
         let members_for_points = self.members_for_points(self.queue.len());
         self.note_most_members(members_for_points);
 
+        let held_outside_queue = self.release_departed_members(fx);
+
         // Banned members count towards the limit of exclusions, although they are no longer in the queue.
         let [reward, ban, ..] = &mut self.slots;
-        let window = ExclusionWindow::new(settle.round, &self.meta.settings, ban.row.moves_accepted);
+        let window = ExclusionWindow::new(settle.round, &self.meta, ban.row.moves_accepted);
         let mut rows = Vec::with_capacity(self.queue.len());
         let mut excluded_count = 0;
         for (node, member) in self.members.iter_mut() {
             member.profile.cache_summary();
-            excluded_count += usize::from(window.counts(member.hot.excluded_at));
+            excluded_count += usize::from(window.counts(member));
             if member.hot.queue_state.is_queued() {
                 rows.push((node, member));
             }
         }
 
         Settlement {
-            mode,
+            mode: fx.mode,
             settle,
             record,
             rows,
+            window,
             excluded_count,
+            held_outside_queue,
             members_for_points,
             meta: &mut self.meta,
             reward,
@@ -318,9 +323,11 @@ pub(crate) struct Settlement<'a> {
     pub settle: &'a Settle,
     pub record: &'a mut RoundRecord,
     pub rows: Vec<(&'a NodeId, &'a mut Member)>,
-    /// Number of members that the ban policy excluded within the last `moves_rounds` rounds, without those that an
-    /// operator accepted.
+    pub window: ExclusionWindow,
+    /// Number of members whose exclusions use the guardrails' limit at the start of the settlement.
     pub excluded_count: usize,
+    /// Number of held members that a restore or an outage of the supers has taken out of the queue.
+    pub held_outside_queue: usize,
     /// See [`State::members_for_points`].
     pub members_for_points: usize,
     pub meta: &'a mut Meta,

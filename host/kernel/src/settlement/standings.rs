@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! request    the standing that the policy wants for a member    request.rs
-//! ruling     whether the guardrails allow, defer or hold it     request.rs, guardrails.rs
+//! ruling     whether the guardrails allow, defer or hold it     request.rs, guardrails.rs, hold.rs
 //! decision   the member's new standing, strikes and reason      decision.rs
 //! ```
 //!
@@ -133,7 +133,8 @@ impl<'a> Settlement<'a> {
 
     /// Stores whether moves are held, and sends an event when the first one is.
     fn note_held(&mut self, fx: &mut Effects) {
-        let held = self.record.held > 0;
+        let has_held_member = self.held_outside_queue > 0 || self.rows.iter().any(|(_, member)| member.hot.is_held);
+        let held = self.record.held > 0 || has_held_member;
         if self.ban.row.has_held_moves == held {
             return;
         }

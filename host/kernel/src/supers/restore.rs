@@ -118,6 +118,7 @@ impl State {
         self.meta.level = level_before.max(restore.level);
         self.restart_high_sequences(level_before, fx);
         self.upgrade_checks(level_before, fx);
+        self.upgrade_hold(level_before, fx);
         self.begin_paid_lines(level_before);
         self.keep_restored_pool(fx);
         self.forget_passes(u8::MAX, fx);

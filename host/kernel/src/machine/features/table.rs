@@ -376,9 +376,9 @@ features! {
     TokenRenewal = 12,
 
     // Release 0.14.0
-    /// Held moves wait for an operator, and only exclusions in force use the limit of the [guardrails](crate::settlement::guardrails).
+    /// Time does not end a [`hold`](crate::settlement::hold), and only exclusions in force use the guardrails' limit.
     LastingHolds = 13,
-    /// The pool counts a round by its share of failed checks. See [`damping`](crate::checks::damping).
+    /// [`damping`](crate::checks::damping) counts a round by its share of failed checks, and a file that most mirrors lack costs no place.
     DampingByShare = 13,
     /// A change of the round's length costs no follower a strike.
     RoundLengthGrace = 13,

@@ -146,14 +146,13 @@ fn warning_of_second_failure(settings: Settings) -> String {
 
 #[test]
 fn a_held_move_is_foreseen_and_has_no_countdown() {
-    assert_eq!(
-        warning_of_second_failure(Settings { moves_min: 1, ..Settings::default() }),
-        "the node is missing; the ban policy wants it banned if it stays away, but a guardrail holds this for an operator"
-    );
-    assert_eq!(
-        warning_of_second_failure(Settings { moves_min: 1, moves_rounds: 3, ..Settings::default() }),
-        "the node is missing; if it stays away it is banned in about 1 min; an operator can allow this earlier"
-    );
+    // The hold outlasts the period of the limit.
+    for moves_rounds in [360, 3] {
+        assert_eq!(
+            warning_of_second_failure(Settings { moves_min: 1, moves_rounds, ..Settings::default() }),
+            "the node is missing; the ban policy wants it banned if it stays away, but a guardrail holds this for an operator"
+        );
+    }
 }
 
 #[test]

@@ -7,8 +7,9 @@ use super::request::StandingRequest;
 use crate::members::{Hot, Member};
 use crate::settlement::answers::CheckedAnswer;
 use crate::settlement::guardrails::Ruling;
+use crate::settlement::hold::ExclusionWindow;
 use crate::settlement::settle::Settlement;
-use crate::{BanColumns, Digest, Effects, LogIndex, Move, MoveCause, RoundId, Standing};
+use crate::{BanColumns, Digest, Effects, Feature, LogIndex, Move, MoveCause, RoundId, Standing};
 
 /// The reason of a member that is suspended because the round's limit of bans was reached.
 pub const BAN_DEFERRED: &str = "ban_deferred";
@@ -125,6 +126,9 @@ impl<'a> Settlement<'a> {
         let is_move = from != decision.to;
         let has_new_strikes = member.hot.strikes != decision.strikes;
 
+        if self.meta.level.has(Feature::LastingHolds) {
+            note_use_of_limit(member, decision, self.window);
+        }
         store_standing(member, decision, round);
         if decision.is_held {
             note_held_request(&mut member.hot, self.ban.row.active, round, self.meta.settings.moves_rounds);
@@ -157,6 +161,16 @@ impl<'a> Settlement<'a> {
             });
         }
     }
+}
+
+/// Stores whether a member is held, and whether its new exclusion uses the limit. The member has its old standing.
+fn note_use_of_limit(member: &mut Member, decision: &StandingDecision<'_>, window: ExclusionWindow) {
+    let is_new_exclusion = decision.to.is_excluded() && decision.to != member.hot.standing;
+    if is_new_exclusion {
+        let uses_limit = window.counts(member) || window.needs_limit(member, false);
+        member.hot.continues_exclusion = !uses_limit;
+    }
+    member.hot.is_held = decision.is_held || member.stays_held();
 }
 
 /// Stores the standing and the strikes of a decision.

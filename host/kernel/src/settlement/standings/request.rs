@@ -11,7 +11,7 @@ use super::judgement_applies;
 use crate::members::{Member, PendingBan};
 use crate::round::Presence;
 use crate::settlement::answers::CheckedAnswer;
-use crate::settlement::guardrails::{self, ExclusionRequest, ExclusionWindow, Ruling};
+use crate::settlement::guardrails::{self, ExclusionRequest, Ruling};
 use crate::settlement::settle::Settlement;
 use crate::{BanColumns, Feature, FeatureLevel, Standing};
 
@@ -85,28 +85,31 @@ impl<'a> Settlement<'a> {
 
     /// Applies the guardrails to every member that the policy wants to exclude. Returns one ruling per row.
     pub(super) fn limit_exclusions(&mut self, requests: &[StandingRequest]) -> Vec<Ruling> {
-        let settings = &self.meta.settings;
-        let window = ExclusionWindow::new(self.settle.round, settings, self.ban.row.moves_accepted);
+        let is_holding = self.continues_hold(requests);
+        let mut counted = self.excluded_count;
 
         // Only a change to suspended or banned uses up a limit.
         let mut exclusions = Vec::new();
         for (at, (request, (_, member))) in requests.iter().zip(&self.rows).enumerate() {
-            let Some(requested) = request.standing else { continue };
-            let hot = &member.hot;
-            let to = hot.standing.after(requested, hot.probation_left == 0);
-            let is_new_exclusion = to.is_excluded() && to != hot.standing;
-            if is_new_exclusion && judgement_applies(member, self.meta.settled) {
+            let Some(to) = self.requested_move(*request, member) else { continue };
+            if to.is_excluded() {
                 exclusions.push(ExclusionRequest {
-                    last_up: hot.last_up,
+                    last_up: member.hot.last_up,
                     index: at,
                     ban: to == Standing::Banned,
-                    counted: window.counts(hot.excluded_at),
+                    needs_limit: self.window.needs_limit(member, is_holding),
                 });
+            } else if self.meta.level.has(Feature::LastingHolds) && self.window.counts(member) {
+                // Its suspension ends in this round.
+                counted = counted.saturating_sub(1);
             }
+        }
+        if is_holding {
+            counted = usize::MAX;
         }
 
         // All other requests are allowed.
-        let limited = guardrails::limit_exclusions(exclusions, self.rows.len(), self.excluded_count, settings);
+        let limited = guardrails::limit_exclusions(exclusions, self.rows.len(), counted, &self.meta.settings);
         let mut rulings = vec![Ruling::Allowed; self.rows.len()];
         for (exclusion, ruling) in limited {
             self.record.deferred += u32::from(ruling == Ruling::Deferred);
@@ -116,6 +119,25 @@ impl<'a> Settlement<'a> {
             }
         }
         rulings
+    }
+
+    /// The standing that a request would give a member; `None` if the member keeps its own.
+    fn requested_move(&self, request: StandingRequest, member: &Member) -> Option<Standing> {
+        let hot = &member.hot;
+        let to = hot.standing.after(request.standing?, hot.probation_left == 0);
+        if to != hot.standing && judgement_applies(member, self.meta.settled) { Some(to) } else { None }
+    }
+
+    /// Whether any member that was held before this round is still held after it.
+    fn continues_hold(&self, requests: &[StandingRequest]) -> bool {
+        let is_still_held = |request: StandingRequest, member: &Member| {
+            let is_judged = request.standing.is_some() && judgement_applies(member, self.meta.settled);
+            let is_to_be_excluded = self.requested_move(request, member).is_some_and(Standing::is_excluded);
+            !is_judged || is_to_be_excluded || member.stays_held()
+        };
+
+        let mut held = requests.iter().zip(&self.rows).filter(|(_, (_, member))| member.hot.is_held);
+        self.held_outside_queue > 0 || held.any(|(request, (_, member))| is_still_held(*request, member))
     }
 
     /// Stores a ban that a guardrail postpones, if the policy cannot request it again. Deletes a stored ban that takes

@@ -297,6 +297,8 @@ impl Comparison<'_> {
             is_overridden: _,
             held_by: _,
             held_at: _,
+            is_held: _,
+            continues_exclusion: _,
             pending_ban: _,
             serves_ban: _,
             // These are observations of the lost rounds.

@@ -6,11 +6,10 @@ use api::view::{
     HeldMember, MemberSummary, MembersByActivity, NetworkHealth, NodeState, OldPoolView, PoolHealth, non_empty,
 };
 use axum::extract::State;
+use kernel::NodeId;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
 use kernel::members::Member;
-use kernel::policies::decide::Slot;
-use kernel::{NodeId, RoundId};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadQuery};
 use supernode::alerts::Health;
@@ -43,8 +42,6 @@ pub async fn member_summary(
 pub(crate) struct Tally {
     summary: MemberSummary,
     members: MembersByActivity,
-    /// The round of the members in `held`.
-    held_at: RoundId,
     pool: PoolCache,
     supers: Box<Health>,
     now_ms: u64,
@@ -64,14 +61,7 @@ impl Tally {
         let now_ms = app.part.group.now_ms();
         let pool = app.caches.pool.clone();
 
-        Self {
-            summary,
-            members: MembersByActivity::default(),
-            held_at: RoundId(0),
-            pool,
-            supers: Box::new(supers),
-            now_ms,
-        }
+        Self { summary, members: MembersByActivity::default(), pool, supers: Box::new(supers), now_ms }
     }
 
     /// Counts all members at once.
@@ -95,30 +85,31 @@ impl Tally {
         let health =
             NetworkHealth::of(&self.members, pool, trouble, state.meta.suspect, &stoppages(state, &self.supers));
 
-        MemberSummary { text: self.summary.states_text(), health, pays: state.pays_points(), ..self.summary }
+        let held = state.held_members().into_iter().take(MAX_HELD).map(|(node, member)| HeldMember {
+            node: node.to_string(),
+            name: non_empty(&member.profile.name),
+            strikes: member.hot.strikes,
+        });
+
+        MemberSummary {
+            text: self.summary.states_text(),
+            health,
+            held: held.collect(),
+            pays: state.pays_points(),
+            ..self.summary
+        }
     }
 }
 
 fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
-    let Tally { summary, members, held_at, .. } = tally;
+    let Tally { summary, members, .. } = tally;
     members.add(node, member, state);
     *summary.states.entry(NodeState::counted(node, member, state)).or_default() += 1;
 
-    let hot = &member.hot;
     if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
         *count += 1;
     }
     if let Some(count) = summary.standings.get_mut(member.standing_in_force(state.meta.settled).name()) {
         *count += 1;
-    }
-
-    if state.slot(Slot::Ban).row.has_held_moves && hot.held_by.is_some() && hot.held_at >= *held_at {
-        if std::mem::replace(held_at, hot.held_at) < hot.held_at {
-            summary.held.clear();
-        }
-        if summary.held.len() < MAX_HELD {
-            let name = non_empty(&member.profile.name);
-            summary.held.push(HeldMember { node: node.to_string(), name, strikes: hot.strikes });
-        }
     }
 }

@@ -297,7 +297,7 @@ impl Health {
         all.extend(self.payout_hold.clone());
         for slot in &self.held_slots {
             let hint = format!(
-                "`pingward policy accept {slot}` approves them; if a new policy is the cause, \
+                "`pingward policy accept {slot}` approves them, up to the guardrails' limit; if a new policy is the cause, \
                  `pingward policy rollback {slot}` restores the previous one"
             );
             let alert = AlertCode::MovesHeld

@@ -251,7 +251,8 @@ export const acceptMoves = (slot) => ({
     const [{ held }, status] = await Promise.all([get("v1/followers/summary"), get("v1/status")]);
     const round = await get(`v1/rounds/${status.trusted_round}`);
     return {
-      effect: html`<p>The policy suspends or bans ${count(round.held, "node")} in the next round, if it decides as before.</p>
+      effect: html`<p>The policy suspends or bans up to ${count(Math.max(round.held, held.length), "node")}, if it decides as before.
+          If these exceed the guardrails' limit again, the rest wait for another approval.</p>
         <${Table} rows=${held} columns=${{ Node: nodeName, Strikes: (node) => node.strikes }} />
         ${round.held > held.length && html`<p>And ${count(round.held - held.length, "other")}.</p>`}`,
       async apply(reason, key) {

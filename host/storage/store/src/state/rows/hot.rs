@@ -89,6 +89,8 @@ mod tests {
             last_seen: None,
             passed_by: 0,
             serves_ban: false,
+            is_held: false,
+            continues_exclusion: false,
             away: TimeAway::default(),
         }
     }
@@ -102,6 +104,7 @@ mod tests {
                 let tally = Tally { presence: hot(draw).presence, since, up, down, last_known: hot(draw).presence };
                 let pending_ban = draw.coin().then_some(PendingBan { rounds, reason: 3 });
                 let row = Hot { tally: draw.coin().then_some(tally), pending_ban, ..hot(draw) };
+                let row = Hot { is_held: since % 2 == 1, continues_exclusion: up % 2 == 1, ..row };
                 rows.extend(std::iter::repeat_n(row, 1 + draw.below(4) as usize));
             }
             rows.into_iter().zip(0..).map(|(row, at)| (MemberNumber(512 + at * 3 / 2), row)).collect()

@@ -133,7 +133,9 @@ fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUM
         u64::from(hot.trusted_up)
             | u64::from(hot.is_unseen_since_outage) << 1
             | u64::from(hot.serves_ban) << 2
-            | u64::from(hot.away.is_running) << 3,
+            | u64::from(hot.away.is_running) << 3
+            | u64::from(hot.is_held) << 4
+            | u64::from(hot.continues_exclusion) << 5,
         hot.last_up.0,
         hot.last_pinged_by.into(),
         hot.excluded_at.0,
@@ -185,6 +187,8 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
         is_unseen_since_outage: flags & 2 != 0,
         serves_ban: flags & 4 != 0,
         away: TimeAway { is_running: flags & 8 != 0, ms: away_ms },
+        is_held: flags & 16 != 0,
+        continues_exclusion: flags & 32 != 0,
         last_up: RoundId(next()),
         last_pinged_by: next().try_into().ok()?,
         excluded_at: RoundId(next()),
