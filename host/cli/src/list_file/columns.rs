@@ -131,6 +131,11 @@ impl Layout {
         let (required, optional): (Vec<_>, Vec<_>) =
             further.into_iter().partition(|(_, (key, _))| *key == WEIGHT || list_labels.contains(*key));
         for (at, (key, values)) in required {
+            // A broken export must not send traffic to the nodes that had the weight 0.
+            if *key == WEIGHT && values.is_empty() && !records.nested_columns.contains(&at) {
+                let hint = "fill the column; to remove all weights, choose the labels with --labels COLUMN,COLUMN";
+                return Err(Failure::new("the column `weight` is empty, but nodes of the list have weights", hint));
+            }
             if let Some(why) = why_no_label(key, values) {
                 return Err(unusable_column(key, &why));
             }

@@ -268,6 +268,7 @@ fn a_weight_or_a_label_of_the_list_is_never_left_out_for_its_values() {
     let too_long = "x".repeat(200);
     for (list_labels, column, value, cause) in [
         ("", "weight", "1.5", "`1.5` is not a whole number"),
+        ("weight", "weight", "", "is empty"),
         ("weight", "weight", "1.0E+01", "shortened by a spreadsheet"),
         ("sponsor", "sponsor", "ann@a.example", "e-mail addresses"),
         ("since", "since", "2027-01-31 00:00", "times"),
