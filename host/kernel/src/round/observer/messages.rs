@@ -52,7 +52,7 @@ impl<C: RoundChecks> Observer<C> {
 
     /// Handles a pong that was read from the socket at `at_us`.
     pub fn receive_pong(&mut self, node: &NodeId, pong: &Pong, at_us: u64) -> Option<MessageResult> {
-        if self.is_out_of_turn(node, pong.term, pong.nonce, at_us) {
+        if self.is_out_of_turn(node, (pong.round, pong.term), pong.nonce, at_us) {
             return Some(self.newest_walk()?.receive_out_of_turn(node));
         }
         Some(self.walk_of((pong.round, pong.term))?.receive_pong(node, pong, at_us))
@@ -66,7 +66,7 @@ impl<C: RoundChecks> Observer<C> {
         nonce: u64,
         at_us: u64,
     ) -> Option<MessageResult> {
-        if self.is_out_of_turn(node, term, nonce, at_us) {
+        if self.is_out_of_turn(node, (round, term), nonce, at_us) {
             return Some(self.newest_walk()?.receive_out_of_turn(node));
         }
         Some(self.walk_of((round, term))?.receive_ping(node, (round, term), nonce, at_us))
@@ -85,10 +85,10 @@ impl<C: RoundChecks> Observer<C> {
         Some(self.newest_walk()?.receive_malformed(node))
     }
 
-    fn is_out_of_turn(&mut self, node: &NodeId, term: Term, nonce: u64, at_us: u64) -> bool {
+    fn is_out_of_turn(&mut self, node: &NodeId, round: (RoundId, Term), nonce: u64, at_us: u64) -> bool {
         // A delay of this super may have kept two messages apart that were sent together.
         let turn_us = self.timing.timeout_us.saturating_add(self.availability.pending_lag_us());
-        self.turns.note_answer(node, term, nonce, at_us, turn_us)
+        self.turns.note_answer(node, round, nonce, at_us, turn_us)
     }
 
     fn open_walks(&mut self) -> impl DoubleEndedIterator<Item = &mut Walk> {

@@ -10,7 +10,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::{NodeId, Term};
+use crate::{NodeId, RoundId, Term};
 
 /// The last answer on each follower's stream.
 #[derive(Debug, Default)]
@@ -27,9 +27,16 @@ struct LastAnswer {
 
 impl Turns {
     /// Notes an answer that was read at `at_us`, and returns whether it is out of turn. It may be repeated for `turn_us`.
-    pub(super) fn note_answer(&mut self, node: &NodeId, term: Term, nonce: u64, at_us: u64, turn_us: u64) -> bool {
+    pub(super) fn note_answer(
+        &mut self,
+        node: &NodeId,
+        (round, term): (RoundId, Term),
+        nonce: u64,
+        at_us: u64,
+        turn_us: u64,
+    ) -> bool {
         // A field that the follower has left out reads as 0, and no super sends that.
-        let names_no_ping = term == Term(0) || nonce == 0;
+        let names_no_ping = round == RoundId(0) || term == Term(0) || nonce == 0;
         if names_no_ping {
             return true;
         }

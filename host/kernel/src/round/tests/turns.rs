@@ -52,6 +52,13 @@ fn a_message_without_a_nonce_is_out_of_turn_at_any_time_of_a_round() {
 }
 
 #[test]
+fn a_message_without_a_round_is_out_of_turn_whatever_its_nonce() {
+    for is_pong in [true, false] {
+        assert!(is_out_of_turn(T / 2, is_pong, |pong| Pong { round: RoundId(0), nonce: 7, ..pong }), "{is_pong}");
+    }
+}
+
+#[test]
 fn the_last_nonce_is_out_of_turn_once_the_turn_has_ended() {
     for is_pong in [true, false] {
         assert!(!is_out_of_turn(T, is_pong, |pong| pong), "{is_pong}");
