@@ -25,7 +25,7 @@ pub struct FollowerMetrics {
     /// Runs of the health command that failed.
     pub health_failures: Counter,
     refusals: Family<Label, Counter>,
-    /// When the last ping arrived, and how long a round was then.
+    /// When the last ping arrived, and the longest round since then.
     last_ping: Arc<Mutex<Option<(Instant, Duration)>>>,
 }
 
@@ -56,6 +56,13 @@ impl FollowerMetrics {
     /// Records that a ping arrived. `interval` is the length of a round.
     pub fn record_ping(&self, at: Instant, interval: Duration) {
         *self.last_ping.lock() = Some((at, interval));
+    }
+
+    /// Records the length of a round from a welcome. One long round after a ping must not read as many short ones.
+    pub fn record_interval(&self, interval: Duration) {
+        if let Some((_, longest)) = &mut *self.last_ping.lock() {
+            *longest = interval.max(*longest);
+        }
     }
 
     /// Whole rounds since the last ping; `None` before the first ping.
@@ -132,5 +139,16 @@ mod tests {
 
         metrics.record_ping(start, Duration::ZERO);
         assert_eq!(metrics.rounds_since_ping(start), Some(0), "an interval of zero is no division by zero");
+    }
+
+    #[test]
+    fn a_change_of_the_interval_adds_no_rounds_since_the_last_ping() {
+        for (before_s, after_s) in [(1, 3_600), (3_600, 1)] {
+            let metrics = FollowerMetrics::default();
+            let start = Instant::now();
+            metrics.record_ping(start, Duration::from_secs(before_s));
+            metrics.record_interval(Duration::from_secs(after_s));
+            assert_eq!(metrics.rounds_since_ping(start + Duration::from_secs(1_800)), Some(0), "{before_s} s before");
+        }
     }
 }

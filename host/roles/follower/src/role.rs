@@ -383,3 +383,6 @@ async fn next_health(health: Option<&mut watch::Receiver<Health>>) -> Option<Hea
     health.changed().await.ok()?;
     Some(health.borrow_and_update().clone())
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,6 +13,9 @@ use wire::message::{RefusalMessage, Welcome};
 
 /// Upper limit of the backoff before any welcome, ms: half the grace at default settings.
 const CAP_MS: u64 = 15_000;
+/// Upper limit of the backoff in long rounds, ms. The rounds may become short while the follower waits, and each one that
+/// it misses costs points.
+const MAX_CAP_MS: u64 = 60_000;
 /// Upper limit of the wait after a loss that a super can request, ms.
 pub const MAX_SPREAD_MS: u64 = 60_000;
 /// First wait after a refusal that only an operator can resolve, if the super sends no wait, ms. It doubles.
@@ -37,14 +40,14 @@ impl Default for Backoff {
 impl Backoff {
     /// Starts with the limit of the last welcome before a restart, if there was one.
     pub fn new(timing: Option<RoundTiming>) -> Self {
-        let cap_ms = timing.map_or(CAP_MS, |timing| timing.backoff_cap_ms.clamp(BACKOFF_MS, REFUSED_WAIT_MS));
+        let cap_ms = timing.map_or(CAP_MS, |timing| timing.backoff_cap_ms.clamp(BACKOFF_MS, MAX_CAP_MS));
         Self { cap_ms, ..Self::default() }
     }
 
     /// Stores the limits from a super's welcome, and resets the failures.
     pub fn reset(&mut self, welcome: &Welcome) {
         self.spread_ms = welcome.reconnect_spread_ms.clamp(1, MAX_SPREAD_MS);
-        self.cap_ms = welcome.backoff_cap_ms.clamp(BACKOFF_MS, REFUSED_WAIT_MS);
+        self.cap_ms = welcome.backoff_cap_ms.clamp(BACKOFF_MS, MAX_CAP_MS);
         self.failures = 0;
     }
 
@@ -134,6 +137,14 @@ mod tests {
 
         backoff.reset(&welcome(1_000, 1_500));
         assert!(backoff.after_failure(&mut rng).as_millis() <= 500);
+    }
+
+    #[test]
+    fn in_rounds_of_an_hour_a_follower_still_dials_once_a_minute() {
+        let mut rng = Random::new(1);
+        let mut backoff = Backoff::default();
+        backoff.reset(&welcome(1_000, 5_400_000));
+        assert!((0..20).all(|_| backoff.after_failure(&mut rng) <= Duration::from_secs(60)));
     }
 
     #[test]

@@ -113,10 +113,10 @@ impl SharedState {
         self.missed_pings.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Records that a ping arrived.
-    pub fn record_ping(&self) {
+    /// Records that a ping arrived in rounds of this length.
+    pub fn record_ping(&self, interval: Duration) {
         self.missed_pings.store(0, Ordering::Relaxed);
-        self.settings.metrics.record_ping(Instant::now().into_std(), self.waits().interval);
+        self.settings.metrics.record_ping(Instant::now().into_std(), interval);
     }
 
     /// This machine's wall clock, ms since 1970.

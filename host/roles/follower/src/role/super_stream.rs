@@ -20,16 +20,18 @@ use wire::{convert, pb, version};
 use super::absence::PauseDetector;
 use super::link::SharedState;
 use super::transport::{Transport, TransportError};
+use super::waits::Waits;
 use super::{goodbye, messages};
 use crate::checks;
 
 /// Capacity of the channel for messages to the super.
 const OUTBOUND_CAPACITY: usize = 16;
-/// Rounds without a ping after which a follower reconnects. A new follower waits longer, until it is in the queue.
-/// This wait need not be shorter than the grace period. A super that answers heartbeats but pings nobody is in its grace
-/// period all that time, and two pings can be two rounds apart.
-const UNPINGED_ROUNDS: u32 = 3;
-const UNPINGED_ROUNDS_AT_START: u32 = 5;
+/// Rounds after a ping in which the next one must arrive, or the follower reconnects. This wait need not be shorter than
+/// the grace period. A super that answers heartbeats but pings nobody is in its grace period all that time, and two pings
+/// can be two rounds apart.
+const ROUNDS_AFTER_PING: u32 = 3;
+/// The same after a welcome. It is longer, because a new follower must first enter the queue.
+const ROUNDS_AFTER_WELCOME: u32 = 5;
 /// Lower limit of that wait for short rounds.
 pub const MIN_UNPINGED_WAIT: Duration = Duration::from_secs(5);
 /// How often the wait may double while no ping arrives after reconnecting.
@@ -78,7 +80,8 @@ pub async fn run(
 ) -> StreamEnd {
     let lost = |why: String| StreamEnd::Lost { why, welcomed: false };
     let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
-    let mut stream = SuperStream { shared, to, key, is_welcomed: false, answers_goodbye: false, out };
+    let mut stream =
+        SuperStream { shared, to, key, is_welcomed: false, answers_goodbye: false, waits: shared.waits(), out };
     let intent = if shared.view.borrow().is_attached() { Intent::Additional } else { Intent::First };
     stream.send(FromFollower::Hello(hello(shared, port, intent)));
 
@@ -180,6 +183,8 @@ struct SuperStream<'a> {
     key: NodeId,
     is_welcomed: bool,
     answers_goodbye: bool,
+    /// From this super's last welcome. Other supers learn of a new interval at other moments.
+    waits: Waits,
     out: mpsc::Sender<pb::FromFollower>,
 }
 
@@ -206,7 +211,11 @@ impl SuperStream<'_> {
         self.answers_goodbye = welcome.answers_goodbye;
         known.learn_supers(&super_list(&welcome));
         known.learn_url(self.key, welcome.public_url.as_deref());
-        known.learn_timing(RoundTiming { interval_ms: welcome.interval_ms, backoff_cap_ms: welcome.backoff_cap_ms });
+
+        let timing = RoundTiming { interval_ms: welcome.interval_ms, backoff_cap_ms: welcome.backoff_cap_ms };
+        known.learn_timing(timing);
+        self.waits = Waits::of(Some(timing));
+        shared.settings.metrics.record_interval(self.waits.interval);
 
         let off_ms = welcome
             .time_ms
@@ -262,17 +271,22 @@ impl SuperStream<'_> {
         Ok(())
     }
 
+    /// The deadline for the next ping. It is fixed when a ping or a welcome arrives, because an interval says nothing about
+    /// the time before it was announced.
+    fn ping_deadline(&self, rounds: u32) -> Instant {
+        Instant::now() + self.shared.ping_timeout(self.waits.interval * rounds)
+    }
+
     async fn serve(mut self, inbound: &mut Transport) -> StreamEnd {
         let lost = |why: String| StreamEnd::Lost { why, welcomed: true };
         let mut last_message = Instant::now();
         let mut probe = Probe::NotSent;
         let mut last_ping = Instant::now();
-        let mut max_unpinged_rounds = UNPINGED_ROUNDS_AT_START;
+        let mut ping_deadline = self.ping_deadline(ROUNDS_AFTER_WELCOME);
         let mut next_ping_within = Duration::ZERO;
 
         loop {
-            let waits = self.shared.waits();
-            let unpinged_deadline = last_ping + self.shared.ping_timeout(waits.interval * max_unpinged_rounds);
+            let waits = self.waits;
             let silence_deadline = last_message + waits.max_silence();
             let due = match probe {
                 Probe::NotSent => {
@@ -282,7 +296,7 @@ impl SuperStream<'_> {
                 Probe::Sent(at) => at + waits.heartbeat(),
                 Probe::Unanswered(at) => (at + waits.heartbeat()).min(silence_deadline),
             };
-            let due = due.min(unpinged_deadline);
+            let due = due.min(ping_deadline);
 
             let pause =
                 PauseDetector::before(&*self.shared.settings.platform, due.saturating_duration_since(Instant::now()));
@@ -303,7 +317,7 @@ impl SuperStream<'_> {
             }
 
             let Some(next) = next else {
-                if Instant::now() >= unpinged_deadline {
+                if Instant::now() >= ping_deadline {
                     self.shared.record_missed_ping();
                     return lost(format!("no ping for {}", format_duration(super::link::millis(last_ping.elapsed()))));
                 }
@@ -332,9 +346,9 @@ impl SuperStream<'_> {
             match convert::read_super_message(message, self.shared.settings.key.id()) {
                 Ok(ToFollower::Ping(ping)) => {
                     last_ping = Instant::now();
-                    max_unpinged_rounds = UNPINGED_ROUNDS;
                     next_ping_within = Duration::from_millis(ping.next_within_ms);
-                    self.shared.record_ping();
+                    self.shared.record_ping(waits.interval);
+                    ping_deadline = self.ping_deadline(ROUNDS_AFTER_PING);
                     self.answer(ping);
                 }
                 Ok(ToFollower::Status(report)) => self.handle_status(report),
@@ -348,6 +362,7 @@ impl SuperStream<'_> {
                     if let Err(error) = self.handle_welcome(welcome) {
                         return StreamEnd::OtherCluster(error);
                     }
+                    ping_deadline = self.ping_deadline(ROUNDS_AFTER_WELCOME);
                 }
                 Ok(ToFollower::Refused(refusal)) => return StreamEnd::Refused(refusal),
                 Err(malformed) => return lost(format!("the super sent an invalid message: {malformed}")),
