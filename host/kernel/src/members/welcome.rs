@@ -15,7 +15,7 @@ pub struct Welcome {
     pub cluster: ClusterId,
     /// The leader; `None` if there is no leader.
     pub leader: Option<NodeId>,
-    /// Round interval, ms.
+    /// Round interval, ms. A shorter one is announced a round late; see [`shortening`](crate::round::shortening).
     pub interval_ms: u64,
     /// Ping timeout, ms.
     pub timeout_ms: u64,
@@ -109,6 +109,7 @@ crate::named_enum! {
 pub struct WelcomeContent {
     leader: Option<NodeId>,
     settings_version: u64,
+    interval_ms: u64,
     membership_index: LogIndex,
     set_version: u64,
     policies: [(Option<Digest>, Option<ScheduledActivation>); Slot::ALL.len()],
@@ -123,9 +124,10 @@ impl WelcomeContent {
 
         let meta = &state.meta;
         let settings_version = meta.settings_version;
+        let interval_ms = state.announced_interval_ms();
         let membership_index = meta.membership_index;
         let set_version = state.validators.version;
-        Self { leader: meta.leader, settings_version, membership_index, set_version, policies }
+        Self { leader: meta.leader, settings_version, interval_ms, membership_index, set_version, policies }
     }
 
     /// Whether active or scheduled policies differ.
@@ -146,7 +148,7 @@ impl State {
         Welcome {
             cluster: meta.cluster.clone(),
             leader: meta.leader,
-            interval_ms: settings.interval_ms,
+            interval_ms: self.announced_interval_ms(),
             timeout_ms: settings.timeout_ms(),
             settings_version: meta.settings_version,
             reconnect_spread_ms: spread_ms,

@@ -34,7 +34,7 @@ use super::merge::Pings;
 use super::{Presence, Report, fact};
 use crate::checks::common_cause::Evidence;
 use crate::checks::failure::{MAX_EXCUSE_MS, PATIENCE_ROUNDS};
-use crate::members::{Member, QueueState};
+use crate::members::{Hot, Member, QueueState};
 use crate::{RoundId, Standing, State};
 
 /// If a follower is down already, a doubted link excuses it until this many rounds after its last answer. The test of a
@@ -130,7 +130,7 @@ fn find_excuse(
     observation: Observation,
 ) -> Option<Excuse> {
     use ExcuseKind::{CutOff, Leaving, NeverPassed, NoResult, Outage, Reconnecting};
-    let Circumstances { report, grace, .. } = *round;
+    let report = round.report;
     let hot = &member.hot;
     let is_absent = observation == Observation::NotSeen;
     let is_silent = is_absent || observation == Observation::NoAnswer;
@@ -155,9 +155,12 @@ fn find_excuse(
         return Some(Excuse { kind: CutOff, until: Some(until) });
     }
 
-    // A follower needs time to connect, when it is new or its super had trouble.
-    if round.allows(Reconnecting) && is_absent && grace.excuses(pings, hot) {
-        return Some(Excuse { kind: Reconnecting, until: Some(grace.last_round(report.round, hot)) });
+    // A follower needs time to connect, when it is new, its super had trouble, or the rounds have become shorter.
+    if round.allows(Reconnecting)
+        && is_absent
+        && let Some(until) = reconnect_excuse_end(round, hot, pings)
+    {
+        return Some(Excuse { kind: Reconnecting, until: Some(until) });
     }
 
     // All paths have failed, so the silence shows nothing. For a member that was up, the guard makes the
@@ -219,6 +222,13 @@ fn excuse_failed_check(round: &Circumstances<'_>, at: usize, member: &Member, pi
         return Some(Excuse { kind: Patience, until: Some(report.round.plus(further_rounds.into())) });
     }
     None
+}
+
+/// The last round in which an absent follower has time to connect; `None` if it had enough.
+fn reconnect_excuse_end(round: &Circumstances<'_>, hot: &Hot, pings: Pings) -> Option<RoundId> {
+    let grace = round.grace;
+    let grace_end = if grace.excuses(pings, hot) { Some(grace.last_round(round.report.round, hot)) } else { None };
+    grace_end.max(round.state.shortening_excuse_end(hot))
 }
 
 /// The last round in which a doubted [link](super::link) excuses a silent follower; `None` if it does not.

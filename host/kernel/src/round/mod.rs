@@ -42,6 +42,7 @@ pub mod walk;
 pub mod facts;
 pub mod grace;
 pub mod merge;
+pub mod shortening;
 
 pub mod blame;
 pub mod guard;

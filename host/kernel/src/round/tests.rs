@@ -57,7 +57,7 @@ struct Follower {
 
 struct SimulatedSuper {
     /// `None` only during a call, in which the observer reads the rest of the simulation.
-    observer: Option<Observer<NoChecks>>,
+    observer: Option<Observer<PassingChecks>>,
     /// Until this time, the super is paused or stopped: it neither receives nor sends anything.
     asleep_us: u64,
     /// The followers' streams that the observer knows, with the time at which they began.
@@ -265,13 +265,14 @@ impl Sim {
             let new = streams.iter().filter(|(node, since_us)| known.get(node) != Some(since_us));
             new.for_each(|(node, _)| observer.attach(node));
 
+            observer.checks().for_each(|checks| checks.advance(now_us));
             observer.advance_walks(machine, now_us);
             observer.check_availability(machine, now_us);
         });
     }
 
     /// Calls a super's observer, and carries out the actions that result.
-    fn observe(&mut self, seat: usize, call: impl FnOnce(&mut Observer<NoChecks>, &mut SimulatedMachine<'_>)) {
+    fn observe(&mut self, seat: usize, call: impl FnOnce(&mut Observer<PassingChecks>, &mut SimulatedMachine<'_>)) {
         let mut observer = self.supers[seat].observer.take().unwrap();
         call(&mut observer, &mut SimulatedMachine { sim: self, seat });
 
@@ -386,11 +387,12 @@ impl Sim {
 
 mod cuts;
 mod lags;
+mod lengths;
 mod lone_follower;
 mod machine;
 mod turns;
 use cuts::Cut;
-use machine::{NoChecks, SimulatedMachine};
+use machine::{PassingChecks, SimulatedMachine};
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(seeds(1, 4, 40)))]

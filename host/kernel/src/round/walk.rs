@@ -280,6 +280,11 @@ impl Walk {
         &self.queue
     }
 
+    /// The source of this walk's times and nonces. It becomes public with the partial report.
+    pub(super) const fn secret(&self) -> [u8; 16] {
+        self.secret
+    }
+
     /// The members in the order of their first pings. This order becomes public when the round is settled.
     pub fn order(&self) -> impl Iterator<Item = NodeId> {
         let first = |(index, ping): (usize, &ScheduledPing)| {

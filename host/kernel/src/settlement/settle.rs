@@ -187,6 +187,7 @@ impl State {
         self.meta.settled_ms = record.now_ms;
         self.meta.settled_term = record.term;
         self.meta.settled_digest = record.digest;
+        self.advance_shortening();
 
         // The limits on joins apply to each round separately.
         self.meta.joins = 0;
@@ -292,6 +293,7 @@ impl State {
             if turns_checks_off {
                 self.forget_checks(fx);
             }
+            self.begin_shortening(&settings, next);
             self.meta.settings = settings;
             self.note_raised_limits(fx);
         }

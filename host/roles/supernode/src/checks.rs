@@ -31,7 +31,7 @@ use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckResult;
 use kernel::checks::service::text_with_address;
 use kernel::checks::target::Targets;
-use kernel::checks::walk::{CONCURRENT_CHECKS, CheckWalk};
+use kernel::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
 use kernel::policies::decide::Policy;
 use kernel::round::OpenRound;
 use kernel::{Digest, NodeId, Seat, State};
@@ -141,21 +141,21 @@ impl Checker {
         Arc::clone(&self.inner.ended)
     }
 
-    /// Starts the checks of a walk; `None` if the round has none. `zero` is that of the caller's clock, and
-    /// `connections` is the number of open connections of nodes.
+    /// Starts the checks of a walk. `zero` is that of the caller's clock, and `connections` is the number of open
+    /// connections of nodes.
     pub(crate) fn start(
         &self,
+        plan: CheckPlan,
         open: &OpenRound,
         queue: &Arc<[NodeId]>,
         secret: [u8; 16],
         zero: Instant,
         connections: usize,
-    ) -> Option<RunningChecks> {
+    ) -> RunningChecks {
         let context = &self.inner.context;
-        let (plan, targets) =
-            context.group.read(|state| Some((state.check_plan(open.round)?, Targets::of(state, queue))))?;
+        let targets = context.group.read(|state| Targets::of(state, queue));
         let walk = CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero));
-        Some(context.engine.start(self.job(walk, zero, connections)))
+        context.engine.start(self.job(walk, zero, connections))
     }
 
     fn job(&self, walk: CheckWalk, zero: Instant, connections: usize) -> Job {

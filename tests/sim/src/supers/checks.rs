@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel::checks::target::Targets;
-use kernel::checks::walk::CheckWalk;
+use kernel::checks::walk::{CheckPlan, CheckWalk};
 use kernel::round::OpenRound;
 use kernel::round::link::AttemptId;
 use kernel::round::observer::RoundChecks;
@@ -30,15 +30,15 @@ pub(super) struct ActiveChecks {
 impl ActiveChecks {
     pub(super) fn start(
         state: &State,
+        plan: CheckPlan,
         open: &OpenRound,
         queue: &Arc<[NodeId]>,
         secret: [u8; 16],
         now_us: Micros,
-    ) -> Option<Self> {
-        let plan = state.check_plan(open.round)?;
+    ) -> Self {
         let walk = CheckWalk::new(plan, open, queue.clone(), Targets::of(state, queue), secret, now_us);
         let deadline_us = walk.end_us();
-        Some(Self { walk, open: *open, deadline_us, exchanges: Vec::new(), controls: Vec::new(), queue: queue.clone() })
+        Self { walk, open: *open, deadline_us, exchanges: Vec::new(), controls: Vec::new(), queue: queue.clone() }
     }
 
     pub(super) fn due_us(&self) -> Micros {
@@ -50,10 +50,6 @@ impl ActiveChecks {
 impl RoundChecks for ActiveChecks {
     fn deadline_us(&self) -> u64 {
         self.deadline_us
-    }
-
-    fn set_deadline_us(&mut self, deadline_us: u64) {
-        self.deadline_us = deadline_us;
     }
 
     fn is_complete(&self, now_us: u64) -> bool {

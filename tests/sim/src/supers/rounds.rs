@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kernel::checks::report::PartialChecks;
+use kernel::checks::walk::CheckPlan;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::Slot;
 use kernel::round::blame::{Excuse, ExcuseKind};
@@ -89,8 +90,14 @@ impl Machine for SimulatedMachine<'_> {
         Some(u128::from(self.world.random.next_u64()).to_le_bytes())
     }
 
-    fn start_checks(&mut self, open: &OpenRound, queue: &Arc<[NodeId]>, secret: [u8; 16]) -> Option<ActiveChecks> {
-        ActiveChecks::start(&self.process().state, open, queue, secret, self.world.now_us)
+    fn start_checks(
+        &mut self,
+        plan: CheckPlan,
+        open: &OpenRound,
+        queue: &Arc<[NodeId]>,
+        secret: [u8; 16],
+    ) -> ActiveChecks {
+        ActiveChecks::start(&self.process().state, plan, open, queue, secret, self.world.now_us)
     }
 
     fn finish_checks(&self, checks: ActiveChecks) -> (PartialChecks, Doubts) {

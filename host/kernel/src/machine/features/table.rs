@@ -380,7 +380,7 @@ features! {
     LastingHolds = 13,
     /// [`damping`](crate::checks::damping) counts a round by its share of failed checks, and a file that most mirrors lack costs no place.
     DampingByShare = 13,
-    /// A change of the round's length costs no follower a strike.
+    /// Followers get time to adapt to shorter rounds. See [`shortening`](crate::round::shortening).
     RoundLengthGrace = 13,
 }
 

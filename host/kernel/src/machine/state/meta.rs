@@ -18,6 +18,7 @@ use crate::policies::approval::changes::ChangeRequest;
 use crate::policies::decide::Tariff;
 use crate::records::order::Counters;
 use crate::round::SeatRow;
+use crate::round::shortening::Shortening;
 use crate::settlement::pay_flow::PayFlow;
 use crate::signed::forgery::Forgery;
 use crate::supers::permits::Permit;
@@ -201,6 +202,9 @@ pub struct Meta {
     /// The round of the last compensation with a key before `Feature::PaidLines`, whose lines are not stored.
     #[n(62)]
     pub unknown_lines_through: Option<RoundId>,
+    /// `None` unless the rounds have just become shorter, as always before `Feature::RoundLengthGrace`.
+    #[n(63)]
+    pub shortening: Option<Shortening>,
 }
 
 impl Meta {

@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::checks::report::PartialChecks;
+use crate::checks::walk::CheckPlan;
 use crate::round::OpenRound;
 use crate::round::link::Doubts;
 use crate::{Ip, NodeId, State};
@@ -48,8 +49,14 @@ pub trait Machine {
     /// Random bytes that no member can predict; `None` if there are none, which the driver must report.
     fn secret(&mut self) -> Option<[u8; 16]>;
 
-    /// Starts to check the members' services; `None` if the round has no checks.
-    fn start_checks(&mut self, open: &OpenRound, queue: &Arc<[NodeId]>, secret: [u8; 16]) -> Option<Self::Checks>;
+    /// Starts to check the members' services. Dropping the result cancels the checks.
+    fn start_checks(
+        &mut self,
+        plan: CheckPlan,
+        open: &OpenRound,
+        queue: &Arc<[NodeId]>,
+        secret: [u8; 16],
+    ) -> Self::Checks;
 
     /// Ends the checks at once. Those without a result are void.
     fn finish_checks(&self, checks: Self::Checks) -> (PartialChecks, Doubts);
@@ -59,8 +66,6 @@ pub trait Machine {
 pub trait RoundChecks {
     /// Until when the report may wait, µs.
     fn deadline_us(&self) -> u64;
-
-    fn set_deadline_us(&mut self, deadline_us: u64);
 
     /// Whether every check has its result.
     fn is_complete(&self, now_us: u64) -> bool;

@@ -6,9 +6,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Action, AnnouncedRound, FinishedWalk, Machine, Observer, RoundChecks};
-use crate::round::Bits;
 use crate::round::lone::Surroundings;
 use crate::round::walk::{PingOut, Timing, Walk, WalkStart, contacts, holdings_digest_after};
+use crate::round::{Bits, OpenRound};
 use crate::{NodeId, RoundId, State, Term};
 
 /// Walks that may be open at once. The previous one may still wait for its last answers.
@@ -121,7 +121,7 @@ impl<C: RoundChecks> Observer<C> {
             let timing = Timing::of(&state.meta.settings);
             (state.meta.cluster.to_string(), timing, contacts, holdings_digest_after(state, &open))
         });
-        let checks = machine.start_checks(&open, &queue, secret);
+        let checks = start_checks(machine, &open, &queue, secret);
 
         // The preparations take a while in a large network, which must not make the first pings late.
         let now_us = machine.now_us();
@@ -160,17 +160,19 @@ impl<C: RoundChecks> Observer<C> {
 
     /// Shortens the open walks if a shorter interval is active or scheduled. Otherwise an operator who has set rounds of a
     /// day by mistake would wait a day for the correction.
-    pub(super) fn shorten_walks(&mut self, machine: &impl Machine) {
+    pub(super) fn shorten_walks(&mut self, machine: &mut impl Machine<Checks = C>) {
         let now_us = machine.now_us();
         let shortest = machine.read(Timing::shortest);
         let end_us = now_us.saturating_add(shortest.interval_us);
 
         // Even if all walks are over, the leader must open the next round early.
         let mut wakes_leader = shortest.interval_us < self.timing.interval_us;
-        for open_walk in &mut self.walks {
-            wakes_leader |= open_walk.walk.shorten(now_us, &shortest);
-            if let Some(checks) = open_walk.checks.as_mut().filter(|checks| checks.deadline_us() > end_us) {
-                checks.set_deadline_us(end_us);
+        for OpenWalk { walk, checks, .. } in &mut self.walks {
+            wakes_leader |= walk.shorten(now_us, &shortest);
+
+            // A member without a check earns nothing, so checks that would end too late begin again at the new pace.
+            if checks.as_ref().is_some_and(|checks| checks.deadline_us() > end_us && !checks.is_complete(now_us)) {
+                *checks = start_checks(machine, &walk.open(), walk.queue(), walk.secret());
                 wakes_leader = true;
             }
         }
@@ -224,6 +226,20 @@ impl<C: RoundChecks> Observer<C> {
         let finished = FinishedWalk { leader, partial, doubts, void_pings, has_reconnected };
         self.actions.push_back(Action::Report(Box::new(finished)));
     }
+}
+
+/// Starts the checks of a round, so that they end with its pings; `None` if the round has no checks.
+fn start_checks<M: Machine>(
+    machine: &mut M,
+    open: &OpenRound,
+    queue: &Arc<[NodeId]>,
+    secret: [u8; 16],
+) -> Option<M::Checks> {
+    let (plan, shortest) = machine.read(|state| (state.check_plan(open.round), Timing::shortest(state)));
+    let mut plan = plan?;
+    plan.interval_us = plan.interval_us.min(shortest.interval_us);
+    plan.timeout_us = plan.timeout_us.min(plan.interval_us / 2);
+    Some(machine.start_checks(plan, open, queue, secret))
 }
 
 fn has_address(state: &State, node: &NodeId, address: &str) -> bool {

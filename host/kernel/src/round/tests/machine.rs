@@ -5,24 +5,33 @@ use alloc::sync::Arc;
 use super::*;
 use crate::Ip;
 use crate::checks::report::PartialChecks;
+use crate::checks::target::Targets;
+use crate::checks::tests::PASSED;
+use crate::checks::walk::{CheckPlan, CheckWalk};
 use crate::round::link::Doubts;
 use crate::round::observer::{Machine, RoundChecks};
 
 /// The time between a validator's heartbeats, µs.
 const HEARTBEAT_US: u64 = 5_000_000;
 
-/// The members of these clusters have no services.
-pub(super) enum NoChecks {}
+/// The checks of services that always pass, in no time.
+pub(super) struct PassingChecks(CheckWalk);
 
-impl RoundChecks for NoChecks {
+impl PassingChecks {
+    pub(super) fn advance(&mut self, now_us: u64) {
+        for check in self.0.tick(now_us) {
+            self.0.record(check.position, PASSED.into());
+        }
+    }
+}
+
+impl RoundChecks for PassingChecks {
     fn deadline_us(&self) -> u64 {
-        match *self {}
+        self.0.end_us()
     }
 
-    fn set_deadline_us(&mut self, _: u64) {}
-
-    fn is_complete(&self, _: u64) -> bool {
-        match *self {}
+    fn is_complete(&self, now_us: u64) -> bool {
+        self.0.is_over(now_us)
     }
 }
 
@@ -32,7 +41,7 @@ pub(super) struct SimulatedMachine<'a> {
 }
 
 impl Machine for SimulatedMachine<'_> {
-    type Checks = NoChecks;
+    type Checks = PassingChecks;
 
     fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         read(&self.sim.state)
@@ -83,11 +92,18 @@ impl Machine for SimulatedMachine<'_> {
         Some(core::array::from_fn(|_| self.sim.random.below(256) as u8))
     }
 
-    fn start_checks(&mut self, _: &OpenRound, _: &Arc<[NodeId]>, _: [u8; 16]) -> Option<NoChecks> {
-        None
+    fn start_checks(
+        &mut self,
+        plan: CheckPlan,
+        open: &OpenRound,
+        queue: &Arc<[NodeId]>,
+        secret: [u8; 16],
+    ) -> PassingChecks {
+        let targets = Targets::of(&self.sim.state, queue);
+        PassingChecks(CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, self.sim.now_us))
     }
 
-    fn finish_checks(&self, checks: NoChecks) -> (PartialChecks, Doubts) {
-        match checks {}
+    fn finish_checks(&self, checks: PassingChecks) -> (PartialChecks, Doubts) {
+        checks.0.finish_with_doubts(self.sim.now_us, |node| self.sim.attached(node, self.seat))
     }
 }

@@ -10,9 +10,7 @@ impl Timing {
     /// The durations that apply to open rounds: from the active settings, or from the scheduled ones if their
     /// interval is shorter.
     pub fn shortest(state: &State) -> Self {
-        let next = state.meta.settings_next.as_ref().map(|(_, next)| next);
-        let shorter = next.filter(|next| next.interval_ms < state.meta.settings.interval_ms);
-        Self::of(shorter.unwrap_or(&state.meta.settings))
+        Self::of(state.shortest_settings())
     }
 
     /// Maximum duration of a round from now on, µs, even if it was opened with a longer interval.

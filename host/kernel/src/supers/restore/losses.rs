@@ -172,6 +172,7 @@ impl Comparison<'_> {
             pool_renewal: _,
             usual_times: _,
             away_clock_ms: _,
+            shortening: _,
             spot_checked: _,
             statement: _,
             // These follow from the members, the accounts, the policies and the batches.

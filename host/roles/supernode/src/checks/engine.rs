@@ -106,17 +106,13 @@ impl Engine {
 pub struct RunningChecks {
     walk: SharedWalk,
     streams: ConnectedFollowers,
-    deadline_us: u64,
+    pub(super) deadline_us: u64,
     _task: Option<AbortOnDropHandle<()>>,
 }
 
 impl RoundChecks for RunningChecks {
     fn deadline_us(&self) -> u64 {
         self.deadline_us
-    }
-
-    fn set_deadline_us(&mut self, deadline_us: u64) {
-        self.deadline_us = deadline_us;
     }
 
     fn is_complete(&self, now_us: u64) -> bool {

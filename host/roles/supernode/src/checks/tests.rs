@@ -12,7 +12,6 @@ use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::service::Service;
 use kernel::checks::walk::CheckPlan;
 use kernel::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
-use kernel::round::observer::RoundChecks as _;
 use kernel::{Command, Join, Settings};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
@@ -149,7 +148,7 @@ async fn a_stuck_component_does_not_hold_up_the_report() {
     timeout(HANG, entered.notified()).await.unwrap();
 
     assert!(!running.is_over());
-    running.set_deadline_us(0);
+    running.deadline_us = 0;
     assert!(running.is_over());
     assert_eq!(verdicts(&running.finish()), [HostReason::Busy.into(); 2]);
     drop((engine, release));

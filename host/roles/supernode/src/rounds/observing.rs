@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kernel::checks::report::PartialChecks;
+use kernel::checks::walk::CheckPlan;
 use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
 use kernel::round::link::Doubts;
@@ -91,8 +92,14 @@ impl Machine for ThisMachine<'_> {
         Some(secret)
     }
 
-    fn start_checks(&mut self, open: &OpenRound, queue: &Arc<[NodeId]>, secret: [u8; 16]) -> Option<RunningChecks> {
-        self.checker.start(open, queue, secret, self.started, self.gate.open_connections())
+    fn start_checks(
+        &mut self,
+        plan: CheckPlan,
+        open: &OpenRound,
+        queue: &Arc<[NodeId]>,
+        secret: [u8; 16],
+    ) -> RunningChecks {
+        self.checker.start(plan, open, queue, secret, self.started, self.gate.open_connections())
     }
 
     fn finish_checks(&self, checks: RunningChecks) -> (PartialChecks, Doubts) {

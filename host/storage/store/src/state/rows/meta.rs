@@ -145,6 +145,7 @@ mod tests {
             last_credit: None,
             usual_times: None,
             away_clock_ms: None,
+            shortening: None,
             spot_checked: None,
             last_backup_ms: None,
             missing_rounds: None,
