@@ -423,6 +423,7 @@ mod tests {
             assert_eq!((config.role, config.name.as_str(), config.warnings.len()), (role, folder, 0));
             assert!(NodeKey::load(&config.key_file).is_ok());
             assert!(std::fs::read_to_string(&config.file).unwrap().lines().count() <= 45, "choices need space too");
+            assert!(config.grpc.ip().is_loopback() && config.rest.ip().is_loopback(), "{folder} is open to others");
 
             let ports = (config.rest.port(), config.connect_port);
             let expected = match folder {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::round::fixture::{partial_from, sign, state};
+use crate::round::fixture::{OPEN, partial_from, sign, state};
 
 const I: u64 = 10_000_000;
 const T: u64 = 2_000_000;
@@ -37,6 +37,22 @@ fn a_leader_opens_a_round_every_interval_and_settles_it_when_all_reports_are_in(
     state.meta.settled = RoundId(10);
     assert_eq!(steps(&mut leader, 100 + I + 7, &state), "open 11 on 10 +7");
     assert_eq!(leader.next_due_us(RoundId(10)), Some(100 + I + 7 + I), "a round is never shorter than its walk");
+}
+
+#[test]
+fn the_level_rises_only_when_the_last_super_reports_the_new_one() {
+    let (old, new) = (FeatureLevel::ONE, FeatureLevel::NEWEST);
+    let mut state = state(3, 2);
+    state.meta.level = old;
+    let supported = |levels: &[FeatureLevel]| {
+        let reports = (0..).zip(levels).map(|(seat, &level)| PartialReport { level, ..partial_from(seat, "ss") });
+        let queue = Arc::clone(&state.queue);
+        MergeInput { open: OPEN, queue, partials: reports.collect(), signed: Vec::new() }.supported_level(&state)
+    };
+
+    assert_eq!(supported(&[new, old, new]), None);
+    assert_eq!(supported(&[new, new]), None, "a super that is down may still have the old release");
+    assert_eq!(supported(&[new, new, new]), Some(new));
 }
 
 #[test]

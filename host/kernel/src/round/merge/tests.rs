@@ -40,6 +40,18 @@ fn observations_are_merged_in_a_fixed_order_of_precedence() {
 }
 
 #[test]
+fn answers_in_turn_at_other_supers_do_not_hide_one_out_of_turn() {
+    let state = state(3, 2);
+    for witness in 0..3 {
+        let mut partials = [0, 1, 2].map(|seat| partial_from(seat, "ss"));
+        partials[witness].facts.push(Indexed { index: 1, value: fact::OUT_OF_TURN });
+
+        let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
+        assert_eq!(report.facts, [0, fact::OUT_OF_TURN], "seen by super {witness}");
+    }
+}
+
+#[test]
 fn a_goodbye_excuses_the_rounds_that_were_open_when_the_member_came_back() {
     let mut state = state(1, 4);
     let before = RoundId(OPEN.base.0 - 1);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use follower::FollowerPart;
 use follower::role::OBSERVERS;
 use kernel::base::limits::SEATS;
-use kernel::round::Presence;
+use kernel::round::{Presence, merge};
 
 use super::*;
 use crate::tests::kit::cluster::{POLL, Super};
@@ -46,6 +46,18 @@ fn all_up(state: &State, count: usize) -> bool {
     up == count && state.queue.len() == count
 }
 
+/// The moments of a round's pings follow from a secret, which its report publishes. So no other round or super may use it.
+async fn assert_pings_are_unpredictable(cluster: &TestCluster) {
+    let last = cluster.rounds(0).await;
+    let context = cluster.supers()[0].context();
+    let part = context.part::<SuperPart>().unwrap();
+
+    let settlements = (1..=last.0).map(|round| part.store.settlement(RoundId(round)).unwrap().unwrap());
+    let secret_of = |signed| part.group.read(|state| merge::check(&signed, state)).unwrap().secret;
+    let secrets: Vec<_> = settlements.flat_map(|settle| settle.partials).map(secret_of).collect();
+    assert!(secrets.len() > 3 && BTreeSet::from_iter(&secrets).len() == secrets.len(), "{secrets:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     let mut cluster = TestCluster::of(3, 1_000).await;
@@ -66,6 +78,7 @@ async fn three_supers_lose_no_follower_when_one_of_them_dies() {
     until(&leader, |state| state.meta.seats.iter().all(|row| row.reported)).await;
     let seats = leader.read(|state| state.meta.seats.iter().map(|row| row.seat.0).collect::<BTreeSet<_>>());
     assert_eq!(seats, BTreeSet::from([0, 1, 2]), "{SEATS} seats at most");
+    assert_pings_are_unpredictable(&cluster).await;
 
     // After the leader has died, another super becomes the leader. It learns of all followers.
     let (dead, old_leader) = cluster.leading().await;
