@@ -107,6 +107,9 @@ fn the_pool_follows_break_and_repair_also_for_a_guest() {
     wait_for_pool(&["follower-1", "follower-3"]);
     let node = get(&api, "/v1/nodes?name=follower-2")["nodes"][0].take();
     assert!(node["connected"] == true && node["in_pool"] == false, "{node}");
+    let history = get(&api, "/v1/nodes/follower-2/rounds");
+    let failed = history["rounds"].as_array().unwrap().iter().filter(|round| round["failed_check"] == true);
+    assert_eq!(failed.map(|round| round["points"].as_i64().unwrap()).max(), Some(0), "{history}");
     type_and_wait(&mut demo, "pool", &["no: 3 days behind, limit 6 h"]);
     type_and_wait(&mut demo, "explain follower-2", &["more: pingward explain follower-2"]);
     type_and_wait(&mut demo, "break follower-2", &["is broken already"]);

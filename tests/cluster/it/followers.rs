@@ -2,8 +2,8 @@
 
 use cluster::kit::strikes::{LENIENT, assert_no_strike, kill_until};
 use cluster::kit::{
-    Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_super, until,
-    wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
+    Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_group, start_super,
+    until, wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
 };
 use rustix::process::Signal;
 
@@ -163,10 +163,16 @@ fn paused_follower_logs_the_pause_and_recovers() {
 fn with_the_ban_config_for_home_machines_a_power_cut_costs_only_its_own_time() {
     let page = std::fs::read_to_string(repository().join("host/docs/production.md")).unwrap();
     let command = page.lines().find(|line| line.starts_with("pingward policy stage ban")).unwrap();
-    let config = command.split('\'').nth(1).unwrap().replace(':', "=");
+    let config = command.split('\'').nth(1).unwrap();
+
+    // The page's rounds last a minute. It promises a ban of ten minutes, and only after a day.
+    let limits: serde_json::Value = serde_json::from_str(config).unwrap();
+    assert!(page.contains("round.interval_ms=60000") && limits["ban"] == 24 * 60 && limits["ban_rounds"] == 10);
+
+    let config = config.replace(':', "=");
     let folder = tempfile::tempdir().unwrap();
-    let (site, _super) =
-        start_super(folder.path(), &format!("[policy.ban]\ncomponent = 'builtin:ban-strikes'\nconfig = {config}\n"));
+    let ([site, ..], _supers) =
+        start_group(folder.path(), &format!("[policy.ban]\ncomponent = 'builtin:ban-strikes'\nconfig = {config}\n"));
     let [home, other] = ["home", "other"].map(|name| Site::of_follower(folder.path(), name, &site));
     let _other = other.start();
     let process = home.start();

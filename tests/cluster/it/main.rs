@@ -61,5 +61,6 @@ mod several_nodes;
 mod spot_checks;
 mod submissions;
 mod swaps;
+mod three_supers;
 mod work;
 mod written_urls;

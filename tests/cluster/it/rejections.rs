@@ -154,11 +154,13 @@ fn reload_reports_applied_and_pending_changes() {
     let follower_process = follower.start();
     site.edit_config("name = \"super-1\"", "name = \"another\"");
     site.edit_config(&format!("interval_ms = {}", stretched(500)), "interval_ms = 6000");
+    site.add_config("[notify]\ncommand = [\"true\"]\n");
     process.signal(Signal::HUP);
     let pending = process.wait_for_line("the changes that need a restart", |line| {
         line.contains("restart the node to apply these changes")
     });
-    assert!(pending.contains("node.name") && !pending.contains("listen"), "{pending}");
+    assert!(pending.contains("node.name") && pending.contains("notify.command"), "{pending}");
+    assert!(!pending.contains("listen"), "{pending}");
     process.wait_for_line("the new pay per day", |line| line.contains("points a day instead of"));
     process.wait_for_line("the changed setting", |line| line.contains("round.interval_ms = 6000"));
     process.wait_for_line("that the file was reloaded", |line| {

@@ -3,9 +3,10 @@
 use std::fs;
 use std::process::Command;
 
+use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, get, if_present, run, run_err, seal_record, start_followers, start_group, start_super, try_get,
-    until, wait_for_rounds,
+    Process, Site, get, if_present, last_round, run, run_err, seal_record, start_followers, start_group, start_super,
+    try_get, until, wait_for_round, wait_for_rounds, wait_until_paid_again,
 };
 
 fn words(line: &str) -> Vec<&str> {
@@ -68,7 +69,7 @@ fn a_working_group_outranks_a_backup() {
 fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     let folder = tempfile::tempdir().unwrap();
     let ([first, second, alone], mut running) = start_group(folder.path(), "");
-    let (follower, _follower) = start_followers(&first, folder.path(), 1).remove(0);
+    let (follower, earning) = start_followers(&first, folder.path(), 1).remove(0);
     running.pop().unwrap().kill();
     let receiver = net::keys::NodeKey::from_seed(&[7; 32]).id();
     for line in ["claim --amount 5", &format!("transfer --amount 2 --to {receiver}"), "owner payout-address account-1"]
@@ -80,6 +81,7 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     // One super has the decisions in its history, and the other one in its log.
     running.pop().unwrap().stop();
     running.pop().unwrap().kill();
+    earning.kill();
 
     let restore = run(&alone.folder, &words("cluster restore --replace --keep-supers"));
     assert!(restore.status.success() && String::from_utf8_lossy(&restore.stderr).contains("did not answer"));
@@ -101,12 +103,24 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     let report = String::from_utf8(merged.stderr).unwrap();
     assert!(merged.status.success() && !report.contains("all validators"), "{report}");
     let _restored = alone.start();
+    let restored_round = last_round(&alone.api);
     get(&alone.api, "/v1/payouts/january");
     assert_eq!(get(&alone.api, "/v1/page")["title"], "Restored", "only the log had this change");
     for site in [&first, &first, &second] {
         site.run_ok(&words("cluster rejoin"));
     }
+
+    // The follower has been dead since before the restore. If its absence counted, it would have strikes by now.
+    wait_for_round(&alone.api, restored_round + 6);
+    let _earning = follower.start();
+    wait_until_paid_again(&alone.api, "f-1");
+    assert_no_strike(&alone.api, "f-1", restored_round + 1..);
+
+    let close = words("payout close february --yes");
+    let (_, error) = run_err(&alone.folder, &close);
+    assert!(error.contains("confirm-restore"), "{error}");
     alone.run_ok(&words("cluster confirm-restore --yes --force"));
+    alone.run_ok(&close);
     assert!(alone.run_ok(&["changes"]).contains("gave up the super super-2"));
     assert!(alone.run_ok(&words("audit --output json")).contains("confirmed"));
 }
