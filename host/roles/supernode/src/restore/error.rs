@@ -164,7 +164,7 @@ impl RestoreError {
                 folder.display()
             ),
             Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
-            Self::Write { draft, .. } => format!("check the disk; remove {} before you try again", draft.display()),
+            Self::Write { draft, .. } => format!("check the disk; if {} exists, remove it before you try again", draft.display()),
             Self::Refused { problem, .. } => problem.hint.clone(),
             Self::Rename { .. } => "check the folder and the disk".into(),
             Self::Key(_) | Self::DataDir(_) | Self::Random(_) | Self::Read { .. } => return None,
