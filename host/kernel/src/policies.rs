@@ -29,12 +29,14 @@
 //! Invariant: the log alone determines which policy decides a round. A settlement by another policy is rejected.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
+use crate::legacy::one_saved_memory::OnlySavedRow;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot};
 use crate::{
@@ -49,7 +51,10 @@ pub mod columns;
 pub mod decide;
 mod failure;
 pub mod handover;
+pub mod layout;
+pub mod memories;
 mod memory;
+mod move_memory;
 mod rollback;
 pub mod schema;
 pub mod stage;
@@ -57,11 +62,12 @@ mod switch;
 pub mod upload;
 
 pub use failure::PolicyFailure;
-pub use handover::IncomingMemory;
+pub use handover::{IncomingMemory, Switch};
+pub use memories::MemoryPlace;
 pub use memory::{Memory, encode_delta, inflate_delta};
 pub(crate) use memory::{deflate_delta, xor};
+pub(crate) use move_memory::STRIKES_BYTES;
 pub use rollback::LastRollback;
-pub(crate) use switch::STRIKES_BYTES;
 
 /// Marks an activation without a notice period in the change log and in events.
 pub(crate) const EMERGENCY: &str = "emergency: without the notice that the settings ask for";
@@ -183,9 +189,15 @@ pub struct SlotRow {
     /// See [`SlotRow::failures`]. `None` if there are none, and below feature level 7.
     #[n(17)]
     pub failures: Option<Vec<PolicyFailure>>,
-    /// Describes [`SlotState::saved_memory`]. `None` if nothing was saved, and below feature level 12.
+    /// Describes a memory that was saved at feature level 12, until the next change of the policy.
     #[n(18)]
-    pub saved: Option<handover::SavedMemoryRow>,
+    pub only_saved: Option<OnlySavedRow>,
+    /// Describes [`SlotState::memory`]. `None` until a policy becomes active at feature level 13.
+    #[n(19)]
+    pub present: Option<memories::PresentRow>,
+    /// Describes [`SlotState::saved`]; the one that was saved last comes first. `None` if there are none.
+    #[n(20)]
+    pub saved: Option<Vec<memories::SavedRow>>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -255,10 +267,10 @@ impl ScheduledActivation {
 pub struct SlotState {
     /// Its stored row.
     pub row: SlotRow,
-    /// Memory of the active policy.
+    /// Memory of the active policy. A row can end with fields that wait for a later version.
     pub memory: Memory,
-    /// Memory of an earlier schema. In the ban slot, a row can end with the member's strikes.
-    pub saved_memory: Memory,
+    /// The memories of earlier schemas, without empty ones. In the ban slot, a row can end with the member's strikes.
+    pub saved: BTreeMap<MemoryPlace, Memory>,
 }
 
 impl State {
@@ -344,8 +356,8 @@ impl State {
             };
             self.has(Feature::IdempotentOperations) && s.policy == Some(policy) && !s.is_rollback && has_round
         };
-        let memory_empty = self.memory_empty(slot, policy);
-        let strikes_reset = self.strikes_reset(slot, policy);
+        let memory_empty = self.memory_empty(slot, policy, Switch::Activation);
+        let strikes_reset = self.strikes_reset(slot, policy, Switch::Activation);
         if let Some(first) = self.slot(slot).row.scheduled.filter(is_repeated) {
             return Ok(Reply::From { round: first.round, memory_empty, strikes_reset });
         }
@@ -424,6 +436,7 @@ impl State {
         row.faults.retain(|at| round.since(*at) < FAULT_WINDOW_ROUNDS);
 
         let Some(fault) = fault else {
+            row.note_memory_update();
             row.deadline_faults = 0;
             row.deadline_leaders = None;
             if *row != before {

@@ -8,7 +8,7 @@
 
 mod checked_rounds;
 mod encoding;
-mod memory_model;
+mod memory_promises;
 mod policy_rollback;
 mod previews;
 mod print;

@@ -54,8 +54,19 @@ fn every_entrance_says_which_memory_a_policy_gets() {
     let migration = r#"{ memory = 6, schema = "v3 extends v1" }"#;
     for text in [stage(migration, "--dry-run"), stage(migration, "--activate")] {
         assert!(text.contains("which is up to date, padded with zeros from 4 to 6 bytes"), "{text}");
-        assert!(text.contains("deletes the memory `v2`") && !text.contains(UNUSED), "{text}");
+        assert!(text.contains("ote: the policy gets a copy of the memory `v1`") && !text.contains("arning"), "{text}");
     }
+    let memory = ban_slot(&site)["memory"].take();
+    assert_eq!(json!([memory["saved"]["schema"]["name"], memory["earlier"][0]["schema"]["name"]]), json!(["v1", "v2"]));
+
+    let addition = r#"{ memory = 7, schema = "v4 adds to v3" }"#;
+    for text in [stage(addition, "--dry-run"), stage(addition, "--activate")] {
+        assert!(text.contains("from 6 to 7 bytes") && !text.contains("ote:") && !text.contains("arning"), "{text}");
+    }
+    let text = change(&site, &["policy", "rollback", "ban"]);
+    assert!(text.contains("where the further fields of `v4` wait"), "{text}");
+    let text = stage(r#"{ memory = 7, schema = "v5 adds to v3" }"#, "--dry-run");
+    assert!(text.contains("deletes the fields that `v4` has added"), "{text}");
 
     let from = process.printed().len();
     swap_policy(&site, &process, &policy_config(&misbehave(), r#"{ memory = 4, schema = "v1", always = true }"#));

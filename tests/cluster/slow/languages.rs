@@ -131,7 +131,7 @@ fn the_example_of_a_second_version_passes_its_test() {
     let folder = tempfile::tempdir().unwrap();
     run_ok(folder.path(), &["policy", "new", "streak", "--slot", "reward"]);
     let project = folder.path().join("streak");
-    fs::write(project.join("src/lib.rs"), example("struct LongStreak")).unwrap();
+    fs::write(project.join("src/lib.rs"), example("struct BonusStreak")).unwrap();
 
     let arguments = ["test", "--lib", "--target-dir", env!("CARGO_TARGET_TMPDIR")];
     let done = Command::new("cargo").args(arguments).current_dir(&project).output().unwrap();

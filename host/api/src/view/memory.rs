@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use kernel::policies::handover::{Handover, Memories, PresentMemory, SavedMemory};
+use kernel::RoundId;
+use kernel::policies::handover::Handover;
+use kernel::policies::layout::Layout;
+use kernel::policies::memories::{Memories, PresentMemory, SavedMemory};
 use kernel::policies::schema::MemorySchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -10,7 +13,7 @@ use utoipa::ToSchema;
 /// What happens to the memory and the strikes if a policy becomes active now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HandoverView {
-    /// Where they come from: `taken_over` from the active policy, `restored` from the saved memory, or `empty`.
+    /// Where they come from: `taken_over` from the active policy, `restored` from a saved memory, or `empty`.
     pub source: Cow<'static, str>,
     /// For how long no policy has updated them, ms. Null if they are empty, or if an earlier release saved them.
     pub age_ms: Option<u64>,
@@ -18,46 +21,70 @@ pub struct HandoverView {
     pub summary: Option<String>,
     /// One warning for each memory that the change would leave unused or delete.
     pub warnings: Vec<String>,
+    /// What else to know, such as that the policy gets a copy. No command asks because of a note.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub notes: Vec<String>,
 }
 
 impl From<Handover> for HandoverView {
     fn from(handover: Handover) -> Self {
         Self {
-            source: handover.source.name().into(),
+            source: handover.source().name().into(),
             age_ms: handover.age_ms(),
             summary: handover.summary(),
             warnings: handover.warnings(),
+            notes: handover.notes(),
         }
     }
 }
 
-/// The two memories of a slot. A policy gets the present one if that fits its schema, or else the saved one if that fits.
+/// The memories of a slot. An activated policy gets the one that fits its schema, and that a round updated last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemoriesView {
     /// The memory of the active policy; null if the slot is neutral.
     pub present: Option<PresentMemoryView>,
-    /// The memory of an earlier schema; null if there is none.
+    /// The memory that was saved last; null if there is none.
     pub saved: Option<SavedMemoryView>,
+    /// The other saved memories, the latest first. Null while the slot can save only one, because not all supers are upgraded.
+    pub earlier: Option<Vec<SavedMemoryView>>,
 }
 
 /// The memory of the active policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PresentMemoryView {
-    /// Its layout.
+    /// The schema of the active policy.
     pub schema: MemorySchemaView,
+    /// All schemas that share its rows, the oldest first. Fields that a later one has added wait for that version.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub shared_by: Vec<MemorySchemaView>,
+    /// The last round in which a policy decided with it; 0 if there was none. Null once the active policy has done so.
+    pub updated_round: Option<u64>,
+    /// The time from its last update to the last settlement, ms; 0 once the active policy has decided a round.
+    pub age_ms: Option<u64>,
     /// Whether any of its bytes is not zero.
     pub has_bytes: bool,
     /// Number of members with strikes; 0 outside of the ban slot.
     pub members_with_strikes: u64,
 }
 
-/// Memory that no policy uses. It stays until the memory of another schema needs its place.
+/// Memory that no policy uses. Only an activation can delete it, after a warning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SavedMemoryView {
     /// Its layout.
     pub schema: MemorySchemaView,
-    /// The time from its saving to the last settlement, ms; null if an earlier release saved it.
+    /// All schemas that share its rows, the oldest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub shared_by: Vec<MemorySchemaView>,
+    /// The last round in which a policy decided with it; null if an earlier release saved it.
+    pub updated_round: Option<u64>,
+    /// The time from that round to the last settlement, ms; null if a release before 0.13.0 saved it.
     pub age_ms: Option<u64>,
+    /// Set if it has only the fields from this byte of each row on. A rollback has given the earlier ones to a version that
+    /// adds other fields.
+    pub waiting_from: Option<u32>,
 }
 
 /// The layout of a memory.
@@ -71,43 +98,79 @@ pub struct MemorySchemaView {
     pub component: String,
 }
 
-impl From<Memories> for MemoriesView {
-    fn from(memories: Memories) -> Self {
-        let schema = |schema: MemorySchema| MemorySchemaView {
+impl From<&MemorySchema> for MemorySchemaView {
+    fn from(schema: &MemorySchema) -> Self {
+        Self {
             name: super::non_empty(&schema.declaration),
             bytes: schema.bytes,
             component: schema.component.to_string(),
-        };
-        Self {
-            present: memories.present.map(|present| PresentMemoryView {
-                schema: schema(present.schema),
-                has_bytes: present.has_bytes,
-                members_with_strikes: present.members_with_strikes,
-            }),
-            saved: memories.saved.map(|saved| SavedMemoryView { schema: schema(saved.schema), age_ms: saved.age_ms }),
         }
+    }
+}
+
+impl From<Memories> for MemoriesView {
+    fn from(memories: Memories) -> Self {
+        let shared_by = |layout: &Layout| layout.schemas().map(MemorySchemaView::from).collect();
+        let present = memories.present.map(|present| PresentMemoryView {
+            schema: (&present.schema).into(),
+            shared_by: shared_by(&present.layout),
+            updated_round: present.updated_round.map(|round| round.0),
+            age_ms: present.age_ms,
+            has_bytes: present.has_bytes,
+            members_with_strikes: present.members_with_strikes,
+        });
+
+        let mut all_saved = memories.saved.iter().map(|saved| SavedMemoryView {
+            schema: (&saved.layout.newest).into(),
+            shared_by: shared_by(&saved.layout),
+            updated_round: super::nonzero_round(saved.updated_round),
+            age_ms: saved.age_ms,
+            waiting_from: saved.waiting_from,
+        });
+        let saved = all_saved.next();
+        Self { present, saved, earlier: memories.saves_several.then(|| all_saved.collect()) }
     }
 }
 
 impl MemoriesView {
     /// Lets a client apply the kernel's rule to a policy that the cluster does not know. `None` if a digest is invalid.
     pub fn to_memories(&self) -> Option<Memories> {
-        let schema = |view: &MemorySchemaView| {
-            let declaration = view.name.clone().unwrap_or_default();
-            Some(MemorySchema { declaration, bytes: view.bytes, component: view.component.parse().ok()? })
-        };
+        let saves_several = self.earlier.is_some();
         let present = match &self.present {
             Some(present) => Some(PresentMemory {
-                schema: schema(&present.schema)?,
+                schema: present.schema.to_schema()?,
+                layout: to_layout(&present.shared_by, &present.schema)?,
                 has_bytes: present.has_bytes,
                 members_with_strikes: present.members_with_strikes,
+                updated_round: present.updated_round.map(RoundId),
+                // An earlier release takes the present memory for up to date.
+                age_ms: if saves_several { present.age_ms } else { Some(0) },
             }),
             None => None,
         };
-        let saved = match &self.saved {
-            Some(saved) => Some(SavedMemory { schema: schema(&saved.schema)?, age_ms: saved.age_ms }),
-            None => None,
-        };
-        Some(Memories { present, saved })
+
+        let saved = self.saved.iter().chain(self.earlier.iter().flatten()).map(|saved| {
+            Some(SavedMemory {
+                layout: to_layout(&saved.shared_by, &saved.schema)?,
+                updated_round: RoundId(saved.updated_round.unwrap_or(0)),
+                age_ms: saved.age_ms,
+                waiting_from: saved.waiting_from,
+            })
+        });
+        Some(Memories { present, saved: saved.collect::<Option<_>>()?, saves_several })
     }
+}
+
+impl MemorySchemaView {
+    fn to_schema(&self) -> Option<MemorySchema> {
+        let declaration = self.name.clone().unwrap_or_default();
+        Some(MemorySchema { declaration, bytes: self.bytes, component: self.component.parse().ok()? })
+    }
+}
+
+/// An earlier release sends only `schema`.
+fn to_layout(shared_by: &[MemorySchemaView], schema: &MemorySchemaView) -> Option<Layout> {
+    let (newest, earlier) = shared_by.split_last().unwrap_or((schema, &[]));
+    let earlier = earlier.iter().map(MemorySchemaView::to_schema).collect::<Option<_>>()?;
+    Some(Layout { newest: newest.to_schema()?, earlier })
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use kernel::base::format::format_utc;
 use kernel::policies::decide::{Fault, FaultKind, Slot};
-use kernel::policies::handover::Handover;
+use kernel::policies::handover::{Handover, Switch};
 use kernel::policies::{PolicyFailure, PolicyRow, SlotRow};
 use kernel::records::validators::Validator;
 use kernel::{Digest, Feature, RoundId, RoundRecord, State};
@@ -165,13 +165,15 @@ pub struct PolicyView {
     pub version: Option<String>,
     /// Bytes that it stores per member.
     pub memory_bytes: u32,
-    /// Name of the memory's layout, followed by ` extends NAME` for each older layout that the policy takes over.
+    /// Name of the memory's layout, followed by ` adds to NAME` or ` extends NAME` for each older layout that the policy takes over.
     pub memory_schema: Option<String>,
     /// The memory with which it would begin if it replaced the active policy now: `taken_over` from that policy,
-    /// `restored` from the saved memory, or `empty`. Null for the active policy, and for one without memory.
+    /// `restored` from a saved memory, or `empty`. Null for the active policy, and for one without memory.
     pub incoming_memory: Option<Cow<'static, str>>,
     /// More about that memory, and about strikes. Null for the active policy.
     pub handover: Option<HandoverView>,
+    /// The same for a rollback, which prefers the memory of the policy's own schema. Null unless a rollback would return to it.
+    pub rollback_handover: Option<HandoverView>,
     /// How a check reaches a service: `http`, `https`, `tcp`, `tls` or `udp`. Null in other slots.
     pub transport: Option<Cow<'static, str>>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
@@ -411,7 +413,13 @@ impl SlotView {
 
 impl PolicyView {
     fn of(digest: &Digest, row: &PolicyRow, place: PolicyState, state: &State) -> Self {
-        let handover = (place != PolicyState::Active).then(|| state.handover_to(row.slot, *digest, row.schema()));
+        let slot = &state.slot(row.slot).row;
+        let handover_by = |switch| state.handover_to(row.slot, *digest, row.schema(), switch);
+        let scheduled = slot.scheduled.filter(|_| place == PolicyState::Scheduled);
+        let switch = scheduled.map_or(Switch::Activation, |scheduled| slot.switch_of(scheduled));
+        let handover = (place != PolicyState::Active).then(|| handover_by(switch));
+        let is_rollback_target = place == PolicyState::Previous && slot.rollback_target() == Some(*digest);
+
         Self {
             digest: digest.to_string(),
             component: row.component.to_string(),
@@ -423,9 +431,10 @@ impl PolicyView {
             memory_schema: non_empty(&row.description.memory_schema),
             incoming_memory: handover.as_ref().and_then(Handover::incoming_memory).map(|memory| memory.name().into()),
             handover: handover.map(HandoverView::from),
+            rollback_handover: is_rollback_target.then(|| handover_by(Switch::Rollback).into()),
             transport: row.description.transport.map(|transport| transport.name().into()),
             state: place.name().into(),
-            builtin: state.slot(row.slot).row.builtin == Some(*digest),
+            builtin: slot.builtin == Some(*digest),
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),

@@ -25,10 +25,10 @@ pub struct StagedView {
     pub version: Option<String>,
     /// Bytes that the policy stores per member.
     pub memory_bytes: u32,
-    /// Name of the memory's layout, followed by ` extends NAME` for each older layout that the policy takes over.
+    /// Name of the memory's layout, followed by ` adds to NAME` or ` extends NAME` for each older layout that the policy takes over.
     pub memory_schema: Option<String>,
     /// The memory with which it would begin if it were activated now: `taken_over` from the active policy, `restored`
-    /// from the saved memory, or `empty`. Null if it has no memory.
+    /// from a saved memory, or `empty`. Null if it has no memory.
     pub incoming_memory: Option<Cow<'static, str>>,
     /// More about that memory, and about strikes. Its warnings are also in `warnings`.
     pub handover: Option<HandoverView>,

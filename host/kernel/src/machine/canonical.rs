@@ -30,7 +30,7 @@ impl State {
         let is_stored = |slot: &Slot| *slot != Slot::Check || self.slot(*slot).row != SlotRow::default();
         for slot in Slot::ALL.into_iter().filter(is_stored).map(|slot| self.slot(slot)) {
             add(&mut all, &slot.row);
-            for memory in [&slot.memory, &slot.saved_memory] {
+            for memory in [&slot.memory].into_iter().chain(slot.saved.values()) {
                 memory.blocks.iter().for_each(|(block, bytes)| add(&mut all, &(*block, bytes)));
             }
         }

@@ -22,7 +22,7 @@ use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
 use crate::points::payout::{Payout, PayoutRow, Share};
 use crate::policies::decide::Slot;
-use crate::policies::{PolicyRow, SlotRow};
+use crate::policies::{MemoryPlace, PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents, OrderResult};
 use crate::records::usage::{Usage, UsageKey};
 use crate::records::validators::Validators;
@@ -214,8 +214,7 @@ pub enum RowWrite {
     Memory {
         /// Slot of the policy.
         slot: Slot,
-        /// Whether it is the memory of the previous policy, stored for a rollback.
-        saved: bool,
+        place: MemoryPlace,
         /// Member number / 256.
         block: u32,
         /// One row of the same size for each of 256 member numbers; `None` = all zero.

@@ -6,16 +6,13 @@
 
 use alloc::vec::Vec;
 
-use crate::base::limits::{BLOCK_MEMBERS, REMOVED_MEMBERS};
+use crate::base::limits::REMOVED_MEMBERS;
 use crate::members::{Absence, Hot, Member, QueueState, network};
 use crate::points::payout::PayoutWait;
-use crate::policies::Memory;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::round::facts::RoundFacts;
-use crate::{
-    ClusterEvent, Effects, Feature, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Standing, State,
-};
+use crate::{ClusterEvent, Effects, Feature, MemberStatus, NodeId, Points, RoundId, RowWrite, Standing, State};
 
 /// What the settlement of one round does with the place of each member.
 #[derive(Clone, Copy)]
@@ -147,24 +144,7 @@ impl State {
         fx.writes.push(RowWrite::Profile(node, None));
         fx.store_hot(number);
         for slot in Slot::ALL {
-            for saved in [false, true] {
-                self.clear_memory(slot, saved, number, fx);
-            }
-        }
-    }
-
-    /// Clears a policy's memory of a member. `saved`: whether to clear the saved memory instead of the present one.
-    pub(crate) fn clear_memory(&mut self, slot: Slot, saved: bool, number: MemberNumber, fx: &mut Effects) {
-        let block = number.0 / BLOCK_MEMBERS;
-        let state = self.slot_mut(slot);
-        let memory = if saved { &mut state.saved_memory } else { &mut state.memory };
-        if memory.clear(number) {
-            memory.drop_if_zero(block);
-            if saved && memory.blocks.is_empty() {
-                // The row size of saved memory follows from its blocks. Without blocks it is 0, as after a restart.
-                *memory = Memory::default();
-            }
-            fx.cleared_blocks.insert((slot, saved, block));
+            self.clear_memories(slot, number, fx);
         }
     }
 
@@ -187,6 +167,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::policies::MemoryPlace;
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::{Command, Operation, Settings};
 
@@ -218,7 +199,7 @@ mod tests {
 
         let lifted = world.operate("", Operation::LiftNodes(vec![node("A")]));
         assert!(world.state.slot(Slot::Ban).memory.blocks.is_empty());
-        let deletion = RowWrite::Memory { slot: Slot::Ban, saved: false, block: 0, bytes: None };
+        let deletion = RowWrite::Memory { slot: Slot::Ban, place: MemoryPlace::PRESENT, block: 0, bytes: None };
         assert!(lifted.writes.contains(&deletion));
     }
 
@@ -238,6 +219,9 @@ mod tests {
         assert!(stored.is_some(), "the memory of C stays");
         let is_memory = |write: &&RowWrite| matches!(write, RowWrite::Memory { .. });
         let writes: Vec<_> = lifted.writes.iter().filter(is_memory).collect();
-        assert_eq!(writes, [&RowWrite::Memory { slot: Slot::Ban, saved: false, block: 0, bytes: stored }]);
+        assert_eq!(
+            writes,
+            [&RowWrite::Memory { slot: Slot::Ban, place: MemoryPlace::PRESENT, block: 0, bytes: stored }]
+        );
     }
 }

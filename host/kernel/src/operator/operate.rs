@@ -9,6 +9,7 @@ use alloc::string::{String, ToString};
 
 use crate::operator::properties::RequiredFeature;
 use crate::points::payout::PayoutRequest;
+use crate::policies::Switch;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
 use crate::policies::{Activation, ShadowRun, SlotRow};
@@ -202,8 +203,8 @@ impl State {
 
         let since = fx.index;
         let settled = self.meta.settled;
-        let memory_empty = policy.map_or(0, |policy| self.memory_empty(slot, policy));
-        let strikes_reset = policy.map_or(0, |policy| self.strikes_reset(slot, policy));
+        let memory_empty = policy.map_or(0, |policy| self.memory_empty(slot, policy, Switch::Activation));
+        let strikes_reset = policy.map_or(0, |policy| self.strikes_reset(slot, policy, Switch::Activation));
         let row = &mut self.slot_mut(slot).row;
         if policy.is_some() && policy == row.active {
             let what = "digest: this policy is active; name a staged one";

@@ -280,7 +280,7 @@ impl PolicySnapshot {
         let mut memory = Vec::with_capacity(row_bytes * report.len());
         if row_bytes > 0 {
             let numbers = state.queued().map(|(_, member)| member.profile.summary().number);
-            state.slot(slot).memory.read_rows(numbers, &mut memory);
+            state.slot(slot).memory.read_rows(numbers, row_bytes, &mut memory);
         }
         memory.resize(row_bytes * report.len(), 0);
 

@@ -29,19 +29,19 @@ impl Memory {
 
     /// Appends a member's row to `out`; zeros if no row is stored.
     pub fn read(&self, number: MemberNumber, out: &mut Vec<u8>) {
-        self.read_rows([number].into_iter(), out);
+        self.read_rows([number].into_iter(), self.row_bytes, out);
     }
 
-    /// The rows of these members, one after the other. Neighbours in one block share its lookup.
-    pub(crate) fn read_rows(&self, numbers: impl Iterator<Item = MemberNumber>, out: &mut Vec<u8>) {
+    /// The first `len` bytes of these members' rows, one after the other. Neighbours in one block share its lookup.
+    pub(crate) fn read_rows(&self, numbers: impl Iterator<Item = MemberNumber>, len: usize, out: &mut Vec<u8>) {
         let mut last = None;
         for number in numbers {
             let (block, range) = self.locate(number);
             last.take_if(|(last, _)| *last != block);
             let (_, bytes) = last.get_or_insert_with(|| (block, self.blocks.get(&block)));
-            match bytes.and_then(|bytes| bytes.get(range)) {
+            match bytes.and_then(|bytes| bytes.get(range)?.get(..len)) {
                 Some(row) => out.extend_from_slice(row),
-                None => out.resize(out.len() + self.row_bytes, 0),
+                None => out.resize(out.len() + len, 0),
             }
         }
     }
@@ -59,6 +59,37 @@ impl Memory {
         {
             to.copy_from_slice(row);
         }
+    }
+
+    /// A memory with rows of `row_bytes`, which begin with these rows. They go on with the later bytes of the rows of
+    /// `rest`, or with zeros.
+    pub(crate) fn followed_by(&self, rest: Option<&Self>, row_bytes: usize) -> Self {
+        let mut joined = Self::new(row_bytes);
+        let mut row = Vec::with_capacity(row_bytes);
+        let mut other = Vec::new();
+        let blocks = self.blocks.keys().chain(rest.iter().flat_map(|rest| rest.blocks.keys()));
+        for number in blocks.flat_map(|block| block * BLOCK_MEMBERS..(block + 1) * BLOCK_MEMBERS).map(MemberNumber) {
+            row.clear();
+            self.read(number, &mut row);
+            if let Some(rest) = rest {
+                other.clear();
+                rest.read(number, &mut other);
+                row.extend(other.iter().skip(self.row_bytes));
+            }
+
+            row.resize(row_bytes, 0);
+            joined.store(number, &row);
+        }
+        joined
+    }
+
+    /// Sets all bytes of each row to zero, except for those in a range.
+    pub(crate) fn keep_only(&mut self, kept: core::ops::Range<usize>) {
+        for bytes in self.blocks.values_mut() {
+            let dropped = bytes.iter_mut().enumerate().filter(|(at, _)| !kept.contains(&(at % self.row_bytes)));
+            dropped.for_each(|(_, byte)| *byte = 0);
+        }
+        self.blocks.retain(|_, bytes| bytes.iter().any(|byte| *byte != 0));
     }
 
     /// The rows of a block, for writing. Creates the block if necessary.

@@ -9,7 +9,7 @@ use alloc::boxed::Box;
 
 use minicbor::{Decode, Encode};
 
-use super::{IncomingMemory, ScheduledActivation, SlotRow};
+use super::{IncomingMemory, ScheduledActivation, SlotRow, Switch};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::policies::decide::Slot;
 use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
@@ -34,8 +34,21 @@ impl SlotRow {
         self.last_rollback.as_ref().filter(|last| (last.from, Some(last.to)) == (self.previous, self.active))
     }
 
+    /// How a scheduled policy of this slot becomes active.
+    pub fn switch_of(&self, scheduled: ScheduledActivation) -> Switch {
+        let is_requested = |last: &LastRollback| {
+            scheduled.policy == Some(last.to)
+                && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
+        };
+        if scheduled.is_rollback || self.last_rollback.as_ref().is_some_and(is_requested) {
+            Switch::Rollback
+        } else {
+            Switch::Activation
+        }
+    }
+
     /// The policy that a rollback activates: the previous one, unless it was rolled back itself.
-    pub(super) fn rollback_target(&self) -> Option<Digest> {
+    pub fn rollback_target(&self) -> Option<Digest> {
         self.previous.filter(|_| self.completed_rollback().is_none())
     }
 }
@@ -45,14 +58,8 @@ impl State {
     pub fn cancellable(&self, slot: Slot) -> Option<ScheduledActivation> {
         let row = &self.slot(slot).row;
         // A repeated activation of the active policy is no step. Cancelling it would keep the policy that should go.
-        let is_step = |it: &ScheduledActivation| !it.is_rollback && it.policy != row.active;
-        let scheduled = row.scheduled.filter(|it| is_step(it) && self.has(Feature::OneStepRollback))?;
-
-        let is_rollback = |last: &LastRollback| {
-            scheduled.policy == Some(last.to)
-                && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
-        };
-        if row.last_rollback.as_ref().is_some_and(is_rollback) { None } else { Some(scheduled) }
+        let is_step = |it: &ScheduledActivation| row.switch_of(*it) == Switch::Activation && it.policy != row.active;
+        row.scheduled.filter(|it| is_step(it) && self.has(Feature::OneStepRollback))
     }
 
     /// Drops the scheduled activation, and returns its line for the change log.
@@ -75,7 +82,7 @@ impl State {
         self.check_approved(&previous)?;
 
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
-        let strikes_reset = self.strikes_reset(slot, previous);
+        let strikes_reset = self.strikes_reset(slot, previous, Switch::Rollback);
         // A rollback is already scheduled, automatically or by an earlier request.
         let reply = match scheduled.filter(|s| s.is_rollback || s.policy == Some(previous) && s.round <= round) {
             Some(back) => {
@@ -87,8 +94,9 @@ impl State {
                 Reply::From { round: back.round, memory_empty: 0, strikes_reset }
             }
             None => {
-                let is_restored = self.handover(slot, previous).is_some_and(|it| it.source == IncomingMemory::Restored);
-                let memory_empty = if is_restored { 0 } else { self.memory_empty(slot, previous) };
+                let handover = self.handover(slot, previous, Switch::Rollback);
+                let is_restored = handover.is_some_and(|it| it.source() == IncomingMemory::Restored);
+                let memory_empty = if is_restored { 0 } else { self.memory_empty(slot, previous, Switch::Rollback) };
                 self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), fx);
                 Reply::From { round, memory_empty, strikes_reset }
             }

@@ -1,7 +1,14 @@
 //! The schema of a policy's memory, which decides who can read that memory.
 //!
 //! A description names its schema in `memory-schema`. A new version lists the older layouts that it can read there too,
-//! as in `answers/2 extends answers/1`. That keeps the contract's types as they are, and works in every language.
+//! which keeps the contract's types as they are, and works in every language:
+//!
+//! ```text
+//! credit/2 adds to credit/1    the old fields keep their meaning, so both versions share one memory
+//! credit/2 extends credit/1    the new version may convert the old fields, so it gets a copy
+//! ```
+//!
+//! A declaration reads as a chain. In `v3 extends v2 adds to v1`, version 3 shares its memory with neither.
 
 use alloc::string::String;
 use core::fmt;
@@ -13,8 +20,10 @@ use crate::base::format::pluralize;
 use crate::policies::decide::Description;
 use crate::{Digest, Feature};
 
-/// Stands before each older layout in `memory-schema`.
-pub(super) const EXTENDS: &str = " extends ";
+/// Stands before an older layout that a policy shares.
+pub(crate) const ADDS_TO: &str = " adds to ";
+/// Stands before an older layout that a policy copies.
+pub(crate) const EXTENDS: &str = " extends ";
 
 /// Longest `memory-schema` that earlier releases admit, characters.
 const EARLIER_MAX_CHARS: usize = 64;
@@ -39,11 +48,15 @@ impl MemorySchema {
     }
 
     pub fn name(&self) -> &str {
-        self.declaration.split_once(EXTENDS).map_or(&self.declaration, |(name, _)| name)
+        let shared = self.shared_part();
+        shared.split_once(ADDS_TO).map_or(shared, |(name, _)| name)
     }
 
     /// The feature that every super needs to understand the declaration.
     pub fn feature(&self) -> Feature {
+        if self.declaration.contains(ADDS_TO) {
+            return Feature::SharedMemory;
+        }
         let is_new = self.declaration.contains(EXTENDS) || self.declaration.chars().count() > EARLIER_MAX_CHARS;
         if is_new { Feature::MemoryBySchema } else { Feature::Original }
     }
@@ -54,15 +67,20 @@ impl MemorySchema {
         is_identified && self.name() == other.name() && self.bytes == other.bytes
     }
 
-    /// Whether a policy with this schema can begin with memory of the schema `stored`.
-    pub fn fits(&self, stored: &Self) -> bool {
-        let has_room = self.bytes >= stored.bytes;
-        self.is_same(stored) || (self.extends(stored) && has_room)
+    /// Whether the declaration names `older` as a layout whose fields it shares.
+    pub(super) fn adds_to(&self, older: &Self) -> bool {
+        self.shared_part().split(ADDS_TO).skip(1).any(|name| name == older.name())
     }
 
-    /// Whether the declaration names `stored` as an older layout.
-    pub(super) fn extends(&self, stored: &Self) -> bool {
-        self.declaration.split(EXTENDS).skip(1).any(|older| older == stored.name())
+    /// Whether the declaration names `older` as a layout that it shares or copies.
+    pub fn declares(&self, older: &Self) -> bool {
+        let names = self.declaration.split(EXTENDS).flat_map(|part| part.split(ADDS_TO));
+        names.skip(1).any(|name| name == older.name())
+    }
+
+    /// The declaration up to the first layout that is copied.
+    fn shared_part(&self) -> &str {
+        self.declaration.split_once(EXTENDS).map_or(&self.declaration, |(shared, _)| shared)
     }
 }
 
@@ -89,38 +107,39 @@ mod tests {
     #[test]
     fn a_schema_is_its_name_and_size() {
         let first = schema("answers", 4, "first");
-        assert!(schema("answers", 4, "second").fits(&first));
-        assert!(!schema("answers", 8, "first").fits(&first));
-        assert!(!schema("misses", 4, "first").fits(&first));
+        assert!(schema("answers", 4, "second").is_same(&first));
+        assert!(!schema("answers", 8, "first").is_same(&first));
+        assert!(!schema("misses", 4, "first").is_same(&first));
     }
 
     #[test]
     fn strikes_without_a_schema_belong_to_their_component() {
         let first = schema("", 0, "first");
-        assert!(schema("", 0, "first").fits(&first));
-        assert!(!schema("", 0, "second").fits(&first));
+        assert!(schema("", 0, "first").is_same(&first));
+        assert!(!schema("", 0, "second").is_same(&first));
     }
 
     #[test]
-    fn a_version_takes_over_the_layouts_that_it_declares() {
-        let third = schema("v3 extends v2 extends v1", 8, "third");
-        assert!(third.fits(&schema("v1", 4, "first")));
-        assert!(third.fits(&schema("v2 extends v1", 8, "second")));
-        assert!(!third.fits(&schema("v0", 4, "earlier")));
-        assert!(!third.fits(&schema("v2", 9, "larger")), "no byte is cut off");
-        assert!(!schema("v1", 4, "first").fits(&third));
+    fn a_declaration_is_a_chain_in_which_a_copy_ends_the_sharing() {
+        let fourth = schema("v4 adds to v3 extends v2 adds to v1", 8, "fourth");
+        let older = ["v4", "v3", "v2", "v1", "v0"].map(|name| schema(name, 4, ""));
+        assert_eq!(older.each_ref().map(|older| fourth.adds_to(older)), [false, true, false, false, false]);
+        assert_eq!(older.each_ref().map(|older| fourth.declares(older)), [false, true, true, true, false]);
     }
 
     #[test]
     fn earlier_releases_know_only_short_names() {
-        let features =
-            ["a".repeat(64), "a".repeat(65), "b extends a".into()].map(|text| schema(&text, 4, "").feature());
-        assert_eq!(features, [Feature::Original, Feature::MemoryBySchema, Feature::MemoryBySchema]);
+        let features = ["a".repeat(64), "a".repeat(65), "b extends a".into(), "b adds to a".into()];
+        assert_eq!(
+            features.map(|text| schema(&text, 4, "").feature()),
+            [Feature::Original, Feature::MemoryBySchema, Feature::MemoryBySchema, Feature::SharedMemory]
+        );
     }
 
     #[test]
     fn a_declaration_is_no_part_of_the_name() {
-        assert!(schema("v2", 8, "later").is_same(&schema("v2 extends v1", 8, "second")));
-        assert!(schema("answers extends answers", 8, "second").fits(&schema("answers", 4, "first")));
+        for declaration in ["v2 extends v1", "v2 adds to v1"] {
+            assert!(schema("v2", 8, "later").is_same(&schema(declaration, 8, "second")));
+        }
     }
 }

@@ -14,6 +14,7 @@ use crate::base::limits::{
     SMALL_COMPONENT_BYTES, UNUSED_COMPONENTS,
 };
 use crate::operator::names::OperatorRole;
+use crate::policies::Switch;
 use crate::policies::decide::Slot;
 use crate::policies::decide::WasiAnswers;
 use crate::policies::{PolicyRow, SlotRow};
@@ -143,8 +144,8 @@ impl State {
             detail: stage.description.name.clone(),
         });
 
-        let memory_empty = self.memory_empty(stage.slot, policy);
-        let strikes_reset = self.strikes_reset(stage.slot, policy);
+        let memory_empty = self.memory_empty(stage.slot, policy, Switch::Activation);
+        let strikes_reset = self.strikes_reset(stage.slot, policy, Switch::Activation);
         let removed = evicted.map(|(policy, row)| Removed { policy, name: row.description.name });
         Ok(Reply::Staged { policy, memory_empty, strikes_reset, removed })
     }

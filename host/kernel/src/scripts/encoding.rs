@@ -82,6 +82,8 @@ fn the_encoding_of_rows_does_not_change() {
         last_rollback: None,
         faults_in_a_row: None,
         failures: None,
+        only_saved: None,
+        present: None,
         saved: None,
     };
 

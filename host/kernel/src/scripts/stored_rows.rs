@@ -12,7 +12,7 @@ use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
 use crate::points::payout::{Payout, PayoutRow};
 use crate::policies::decide::Slot;
-use crate::policies::{PolicyRow, SlotRow};
+use crate::policies::{MemoryPlace, PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
 use crate::records::usage::{Usage, UsageKey};
 use crate::records::validators::Validators;
@@ -30,7 +30,7 @@ pub(crate) struct StoredRows {
     policies: BTreeMap<Digest, Box<PolicyRow>>,
     components: BTreeMap<Digest, std::sync::Arc<[u8]>>,
     uploads: BTreeMap<(Digest, u32), (u32, Vec<u8>)>,
-    memory: BTreeMap<(Slot, bool, u32), Vec<u8>>,
+    memory: BTreeMap<(Slot, MemoryPlace, u32), Vec<u8>>,
     validators: Option<Box<Validators>>,
     batches: BTreeMap<u64, std::sync::Arc<Batch>>,
     contents: BTreeMap<u64, std::sync::Arc<BatchContents>>,
@@ -55,7 +55,7 @@ impl StoredRows {
                 RowWrite::Policy(digest, row) => put(&mut self.policies, digest, row),
                 RowWrite::Component(digest, bytes) => put(&mut self.components, digest, bytes),
                 RowWrite::Upload(digest, offset, upload) => put(&mut self.uploads, (digest, offset), upload),
-                RowWrite::Memory { slot, saved, block, bytes } => put(&mut self.memory, (slot, saved, block), bytes),
+                RowWrite::Memory { slot, place, block, bytes } => put(&mut self.memory, (slot, place, block), bytes),
                 RowWrite::Validators(row) => self.validators = Some(row),
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
                 RowWrite::Contents(number, row) => put(&mut self.contents, number, row),
@@ -109,8 +109,8 @@ impl StoredRows {
         for ((digest, offset), upload) in &self.uploads {
             state.load(RowWrite::Upload(*digest, *offset, Some(upload.clone())));
         }
-        for ((slot, saved, block), bytes) in &self.memory {
-            state.load(RowWrite::Memory { slot: *slot, saved: *saved, block: *block, bytes: Some(bytes.clone()) });
+        for ((slot, place, block), bytes) in &self.memory {
+            state.load(RowWrite::Memory { slot: *slot, place: *place, block: *block, bytes: Some(bytes.clone()) });
         }
 
         if let Some(row) = &self.validators {

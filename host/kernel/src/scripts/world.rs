@@ -147,7 +147,7 @@ impl World {
         assert!(state.wallets.values().all(|wallet| wallet.balance >= Points::ZERO));
         assert!(state.queue.is_sorted());
 
-        let memories = state.slots.iter().flat_map(|slot| [&slot.memory, &slot.saved_memory]);
+        let memories = state.slots.iter().flat_map(|slot| [&slot.memory].into_iter().chain(slot.saved.values()));
         for block in memories.flat_map(|memory| memory.blocks.values()) {
             assert!(block.iter().any(|byte| *byte != 0), "a block of memory is all zero");
         }

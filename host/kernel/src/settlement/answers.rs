@@ -5,8 +5,8 @@ use alloc::collections::BTreeSet;
 
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::Member;
-use crate::policies::Memory;
 use crate::policies::decide::{Description, Fault, Slot};
+use crate::policies::{Memory, MemoryPlace};
 use crate::settlement::settle::Settlement;
 use crate::{Answer, Digest, Effects, Mode, NodeId, RowWrite, Settings};
 
@@ -50,22 +50,24 @@ impl<'a> Settlement<'a> {
 }
 
 /// Applies the change of a policy's memory to the members that `applies_to` selects. The change is the XOR of the old
-/// and the new memory, so it is zero for most members.
-pub(crate) fn apply_memory_change(
+/// and the new memory, so it is zero for most members. It does not reach the fields that wait for a later version.
+pub(crate) fn apply_memory_change<T>(
     slot: Slot,
     memory: &mut Memory,
-    change: &[u8],
+    answer: &CheckedAnswer<'_, T>,
     rows: &[(&NodeId, &mut Member)],
     applies_to: impl Fn(&Member) -> bool,
     fx: &mut Effects,
 ) {
     let row_bytes = memory.row_bytes;
-    if row_bytes == 0 {
+    let policy_bytes = answer.description.memory_bytes as usize;
+    if policy_bytes == 0 {
         return;
     }
 
-    let mut changes = change
-        .chunks_exact(row_bytes)
+    let mut changes = answer
+        .memory_change
+        .chunks_exact(policy_bytes)
         .zip(rows)
         // Unlike `all`, this has no branch for each byte, and so it is vectorised.
         .filter(|(xor, (_, member))| xor.iter().fold(0, |bits, byte| bits | byte) != 0 && applies_to(member))
@@ -87,7 +89,7 @@ pub(crate) fn apply_memory_change(
 
     fx.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {
         slot,
-        saved: false,
+        place: MemoryPlace::PRESENT,
         block,
         bytes: memory.block_to_store(block),
     }));

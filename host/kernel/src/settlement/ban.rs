@@ -22,7 +22,9 @@ use alloc::vec::Vec;
 use crate::base::limits::SELECTED_NODES;
 use crate::members::{Member, QueueState};
 use crate::operator::operate::Decision;
+use crate::policies::MemoryPlace;
 use crate::policies::decide::Slot;
+use crate::policies::layout::Layout;
 use crate::round::Presence;
 use crate::{
     ChangeSubject, ClusterEvent, Digest, Effects, Feature, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection,
@@ -143,9 +145,7 @@ impl State {
 
         // Misses from before the ban must not cause another ban.
         if starts_afresh {
-            for saved in [false, true] {
-                self.clear_memory(Slot::Ban, saved, number, fx);
-            }
+            self.clear_memories(Slot::Ban, number, fx);
         }
     }
 
@@ -239,9 +239,7 @@ impl State {
         for node in &nodes {
             self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
             let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
-            for saved in [false, true] {
-                self.clear_memory(Slot::Ban, saved, number, fx);
-            }
+            self.clear_memories(Slot::Ban, number, fx);
         }
 
         if let Some(node) = nodes.first()
@@ -305,28 +303,25 @@ impl State {
     /// Clears a member's row in each memory that a ban policy may have written to.
     fn clear_memory_of(&mut self, policy: Digest, node: NodeId, fx: &mut Effects) {
         let Some(number) = self.members.get(&node).map(|member| member.profile.number) else { return };
-        let (present, saved) = if self.has(Feature::MemoryBySchema) {
-            self.lifted_memories(policy)
-        } else {
-            self.legacy_lifted_memories(policy)
-        };
-
-        if present {
-            self.clear_memory(Slot::Ban, false, number, fx);
-        }
-        if saved {
-            self.clear_memory(Slot::Ban, true, number, fx);
+        for place in self.lifted_places(policy) {
+            self.slot_mut(Slot::Ban).clear_row(Slot::Ban, place, number, fx);
         }
     }
 
-    /// Whether the present memory, and the saved one, have a ban policy's schema or extend it.
-    fn lifted_memories(&self, policy: Digest) -> (bool, bool) {
-        // The schema of a dropped policy is unknown, so either memory may have its bytes.
-        let Some(lifted) = self.schema_of(Some(policy)) else { return (true, true) };
-        let row = &self.slot(Slot::Ban).row;
-        let present = self.schema_of(row.active).is_some_and(|schema| schema.fits(&lifted));
-        let saved = row.saved.as_ref().is_some_and(|saved| saved.schema.fits(&lifted));
-        (present, saved)
+    /// The memories that have a ban policy's schema, or were made from it.
+    fn lifted_places(&self, policy: Digest) -> Vec<MemoryPlace> {
+        if !self.has(Feature::SharedMemory) {
+            return self.legacy_lifted_places(policy);
+        }
+
+        // The schema of a dropped policy is unknown, so any memory may have its bytes.
+        let state = self.slot(Slot::Ban);
+        let Some(lifted) = self.schema_of(Some(policy)) else { return state.places() };
+        let is_related = |layout: &Layout| layout.schemas().any(|own| own.is_same(&lifted) || own.declares(&lifted));
+
+        let present = self.present_layout(Slot::Ban).map(|layout| (MemoryPlace::PRESENT, layout));
+        let saved = state.saved_rows().into_iter().map(|row| (row.place, row.layout));
+        present.into_iter().chain(saved).filter(|(_, layout)| is_related(layout)).map(|(place, _)| place).collect()
     }
 
     /// Sets a member's standing for an operator. The queue changes only at the next settlement.

@@ -43,7 +43,7 @@ impl Settlement<'_> {
         // The policy must not remember a payment to a member to which its answer did not apply.
         let Self { rows, reward, .. } = self;
         let applies_to = |member: &Member| eligibility.includes(member);
-        apply_memory_change(Slot::Reward, &mut reward.memory, &answer.memory_change, rows, applies_to, fx);
+        apply_memory_change(Slot::Reward, &mut reward.memory, &answer, rows, applies_to, fx);
     }
 
     fn pay_nobody(&mut self) {

@@ -10,14 +10,13 @@
 //! the last settlement, is not judged. Only the host begins and ends probation.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
-use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::{Member, QueueState};
 use crate::policies::decide::{Description, Slot};
-use crate::policies::{Memory, STRIKES_BYTES};
+use crate::policies::{MemoryPlace, STRIKES_BYTES};
 use crate::round::Presence;
 use crate::settlement::answers::{CheckedAnswer, apply_memory_change};
 use crate::settlement::guardrails;
@@ -65,7 +64,7 @@ impl<'a> Settlement<'a> {
         // The policy must not remember a miss of a member that was not judged.
         let Self { rows, ban, meta, .. } = self;
         let applies_to = |member: &Member| judgement_applies(member, meta.settled);
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, applies_to, fx);
+        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, applies_to, fx);
         self.note_held(fx);
     }
 
@@ -80,32 +79,24 @@ impl<'a> Settlement<'a> {
         }
     }
 
-    /// If the memory that is saved for an earlier policy has nothing but strikes, clears those of members that answered.
-    /// That policy may count consecutive misses, and an answer ends the series.
+    /// Clears the strikes of members that answered, in each saved memory that has nothing but strikes. Its policy may count
+    /// consecutive misses, and an answer ends the series.
     fn drop_answered_strikes(&mut self, fx: &mut Effects) {
+        let rows = self.ban.saved_rows();
         let previous = self.ban.row.previous.and_then(|digest| self.policies.get(&digest));
-        let only_strikes = match &self.ban.row.saved {
-            Some(saved) => saved.schema.bytes == 0,
+        let has_only_strikes = |place: MemoryPlace| match rows.iter().find(|row| row.place == place) {
+            Some(row) => row.layout.bytes() == 0,
             // Below feature level 12, the saved memory is that of the previous policy.
             None => previous.is_some_and(|row| row.description.memory_bytes == 0),
         };
-        if !only_strikes || self.ban.saved_memory.row_bytes != STRIKES_BYTES {
-            return;
-        }
+        let saved = self.ban.saved.iter().filter(|(_, memory)| memory.row_bytes == STRIKES_BYTES);
+        let places: Vec<MemoryPlace> =
+            saved.map(|(place, _)| *place).filter(|place| has_only_strikes(*place)).collect();
 
-        let mut changed_blocks = BTreeSet::new();
-        for (_, member) in self.rows.iter().filter(|(_, member)| member.hot.presence == Presence::Up) {
-            if self.ban.saved_memory.clear(member.profile.summary().number) {
-                changed_blocks.insert(member.profile.summary().number.0 / BLOCK_MEMBERS);
+        for place in places {
+            for (_, member) in self.rows.iter().filter(|(_, member)| member.hot.presence == Presence::Up) {
+                self.ban.clear_row(Slot::Ban, place, member.profile.summary().number, fx);
             }
-        }
-
-        for block in changed_blocks {
-            let bytes = self.ban.saved_memory.block_to_store(block);
-            fx.writes.push(RowWrite::Memory { slot: Slot::Ban, saved: true, block, bytes });
-        }
-        if self.ban.saved_memory.blocks.is_empty() {
-            self.ban.saved_memory = Memory::default();
         }
     }
 

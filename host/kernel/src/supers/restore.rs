@@ -119,6 +119,9 @@ impl State {
         self.restart_high_sequences(level_before, fx);
         self.upgrade_checks(level_before, fx);
         self.upgrade_hold(level_before, fx);
+        if restore.level.has(Feature::SharedMemory) {
+            self.upgrade_memory(level_before, fx);
+        }
         self.begin_paid_lines(level_before);
         self.keep_restored_pool(fx);
         self.forget_passes(u8::MAX, fx);

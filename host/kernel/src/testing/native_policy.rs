@@ -26,7 +26,7 @@ type Ruling = (u16, Standing, i64, u16);
 impl NativePolicy {
     /// Two ban policies with the same schema take over each other's memory: `strikes` and `lenient`, and `keeps` and
     /// `clears`. Of the reward policies, `count` and `tally` have memory. `count2` and `strikes2` are second versions,
-    /// which extend the layout of the first.
+    /// which extend the layout of the first. `strikes3` and the later versions of `credit` add to an earlier layout.
     pub fn parse(text: &str) -> Self {
         let (name, numbers) = text.split_once(':').unwrap_or((text, ""));
         let numbers = numbers.split(',').filter(|n| !n.is_empty()).map(|n| n.parse().unwrap()).collect();
@@ -43,6 +43,11 @@ impl NativePolicy {
             "count" => (4, "count", vec!["counted"]),
             "count2" => (6, "count2 extends count", vec!["counted"]),
             "tally" => (1, "tally", vec!["counted"]),
+            "credit" => (1, "credit", vec!["saved up"]),
+            "credit2" => (2, "credit2 adds to credit", vec!["saved up"]),
+            "credit2b" => (3, "credit2b adds to credit", vec!["saved up"]),
+            "credit3" => (4, "credit3 adds to credit2", vec!["saved up"]),
+            "strikes3" => (2, "misses3 adds to misses", vec!["missed", "too many misses", "not observed"]),
             "strikes2" => (3, "misses2 extends misses", vec!["missed", "too many misses", "not observed"]),
             _ => (0, "", vec!["paid"]),
         };
@@ -65,7 +70,7 @@ impl NativePolicy {
     pub fn slot(&self) -> Slot {
         match self.name.as_str() {
             "strikes" | "streak" | "careful-streak" | "tyrant" | "lenient" | "creep" | "broken-ban" | "odd-ban"
-            | "keeps" | "clears" | "row" | "score" | "strikes2" => Slot::Ban,
+            | "keeps" | "clears" | "row" | "score" | "strikes2" | "strikes3" => Slot::Ban,
             "sign" | "sign-all" | "quota" => Slot::Signing,
             "check" => Slot::Check,
             _ => Slot::Reward,
@@ -84,7 +89,7 @@ impl NativePolicy {
 
         Some(match self.name.as_str() {
             // `strikes:WARN,SUSPEND,BAN,ROUNDS` adds a strike for each miss, and removes one for each round up.
-            "strikes" | "strikes2" => {
+            "strikes" | "strikes2" | "strikes3" => {
                 let strikes = strikes.saturating_add(is_down.into()).saturating_sub((seen == presence::UP).into());
                 if let Some(misses) = memory.first_mut() {
                     *misses = misses.saturating_add(is_down.into());
@@ -218,6 +223,10 @@ impl Policy for NativePolicy {
                     }
                     10 * i64::from(is_up)
                 }
+                "credit" | "credit2" | "credit2b" | "credit3" => {
+                    let is_pay_day = call.round.number.is_multiple_of(self.number(0, 10) as u64);
+                    save_up(memory_of(&mut reward.memory, call.members, at), is_up, is_pay_day)
+                }
                 _ => return Evaluation::native(Err(Fault::new(FaultKind::Trap, "divide by zero"))),
             });
             reward.reasons.push(if is_up { reason } else { 0 });
@@ -230,6 +239,16 @@ impl Policy for NativePolicy {
         }
         Evaluation::native(Ok(reward))
     }
+}
+
+/// `credit:ROUNDS` owes a point for each answer, and pays once in that many rounds. Its first byte is the credit. The later
+/// versions also count the answers in their last byte. Returns the pay.
+fn save_up(memory: &mut [u8], is_up: bool, is_pay_day: bool) -> i64 {
+    memory[0] += u8::from(is_up);
+    if let [_, .., answers] = memory {
+        *answers = answers.saturating_add(is_up.into());
+    }
+    if is_pay_day { core::mem::take(&mut memory[0]).into() } else { 0 }
 }
 
 /// The part of a policy's memory that belongs to the member at a position.

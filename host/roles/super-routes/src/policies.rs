@@ -17,7 +17,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use kernel::Digest;
 use kernel::State as Cluster;
 use kernel::policies::decide::Slot;
-use kernel::policies::handover::Memories;
+use kernel::policies::memories::Memories;
 use rest::input::{QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 
@@ -42,8 +42,9 @@ fn variant(state: &Cluster) -> u64 {
 
 /// Covers what rounds change about the memory of a slot.
 fn memory_variant(memories: &Memories) -> u64 {
-    let present = memories.present.as_ref().map(|present| (present.has_bytes, present.members_with_strikes));
-    let saved = memories.saved.as_ref().map(|saved| saved.age_ms);
+    let present =
+        memories.present.as_ref().map(|present| (present.has_bytes, present.members_with_strikes, present.age_ms));
+    let saved: Vec<_> = memories.saved.iter().map(|saved| saved.age_ms).collect();
     BuildHasherDefault::<DefaultHasher>::default().hash_one((present, saved))
 }
 

@@ -304,7 +304,9 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             format!("cancelled the activation of {}, which was just scheduled; {active} stays active", field(digest))
         }
         _ if let Some(target) = target => {
-            let memory = handover_text(Some(target), answer);
+            // A super of an earlier release gives a rollback the same memory as an activation.
+            let handover = target.rollback_handover.clone().or_else(|| target.handover.clone());
+            let memory = handover_text(Some(&PolicyView { handover, ..target.clone() }), answer);
             let changes = diff_lines(&target.diff);
             let signers = signers_line(target.approvals.as_ref());
             format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")

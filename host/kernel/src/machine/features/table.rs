@@ -382,6 +382,8 @@ features! {
     DampingByShare = 13,
     /// Followers get time to adapt to shorter rounds. See [`shortening`](crate::round::shortening).
     RoundLengthGrace = 13,
+    /// A slot saves several memories, a schema can [add to](crate::policies::layout) another, and a restore returns the reward policy's memory with the points.
+    SharedMemory = 13,
 }
 
 #[cfg(test)]

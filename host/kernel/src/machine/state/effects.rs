@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::State;
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::{Hot, Member};
+use crate::policies::MemoryPlace;
 use crate::policies::decide::Slot;
 use crate::{Author, ChangeLogEntry, ClusterEvent, LedgerLine, LogIndex, MemberNumber, Move, NodeId, Points, RowWrite};
 
@@ -40,9 +41,9 @@ pub(crate) struct Effects {
     pub(crate) events: Vec<ClusterEvent>,
     /// By block: whether [`Effects::store_hot`] has marked one of its members.
     changed_blocks: Vec<bool>,
-    /// Blocks of policy memory in which rows were cleared: slot, whether it is saved memory, and the block's number.
+    /// Blocks of policy memory in which rows were cleared: slot, place and the block's number.
     /// They are stored once, at the end, because one command can clear many rows of a block.
-    pub(crate) cleared_blocks: BTreeSet<(Slot, bool, u32)>,
+    pub(crate) cleared_blocks: BTreeSet<(Slot, MemoryPlace, u32)>,
     line_count: u32,
     change_count: u32,
 }
@@ -134,11 +135,9 @@ impl State {
     pub(super) fn store_blocks(&self, fx: &mut Effects, shared: &mut SharedRows) {
         let marks = (0..).zip(&fx.changed_blocks);
         shared.member_blocks.extend(marks.filter(|(_, is_changed)| **is_changed).map(|(block, _)| block));
-        for (slot, saved, block) in core::mem::take(&mut fx.cleared_blocks) {
-            let state = self.slot(slot);
-            let memory = if saved { &state.saved_memory } else { &state.memory };
-            let bytes = memory.blocks.get(&block).cloned();
-            fx.writes.push(RowWrite::Memory { slot, saved, block, bytes });
+        for (slot, place, block) in core::mem::take(&mut fx.cleared_blocks) {
+            let bytes = self.slot(slot).memory_at(place).and_then(|memory| memory.blocks.get(&block)).cloned();
+            fx.writes.push(RowWrite::Memory { slot, place, block, bytes });
         }
     }
 

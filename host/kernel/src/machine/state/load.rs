@@ -3,11 +3,12 @@
 use alloc::collections::BTreeMap;
 
 use super::{NetworkGroup, State};
+use crate::RowWrite;
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::{Member, network};
+use crate::policies::MemoryPlace;
 use crate::policies::decide::Slot;
 use crate::records::order::RecordIndex;
-use crate::{Digest, RowWrite};
 
 impl State {
     /// Loads a stored row. To restore a state, load the latest rows into an empty one, profiles first, and then call
@@ -48,9 +49,10 @@ impl State {
                 upload.1.extend(part);
             }
             RowWrite::Upload(digest, _, None) => drop(self.uploads.remove(&digest)),
-            RowWrite::Memory { slot, saved, block, bytes } => {
+            RowWrite::Memory { slot, place, block, bytes } => {
                 let slot = self.slot_mut(slot);
-                let memory = if saved { &mut slot.saved_memory } else { &mut slot.memory };
+                let memory =
+                    if place == MemoryPlace::PRESENT { &mut slot.memory } else { slot.saved.entry(place).or_default() };
                 if let Some(bytes) = &bytes {
                     memory.row_bytes = bytes.len() / BLOCK_MEMBERS as usize;
                 }
@@ -110,17 +112,11 @@ impl State {
 
     fn restore_memory_row_sizes(&mut self) {
         for slot in Slot::ALL {
-            let bytes = |digest: Option<Digest>| {
-                digest.and_then(|d| self.policies.get(&d)).map_or(0, |row| row.description.memory_bytes as usize)
-            };
-            let active = bytes(self.slot(slot).row.active);
-
+            // The size of saved rows follows from their blocks. The present memory may have none.
+            let row_bytes = self.present_layout(slot).map_or(0, |layout| layout.bytes() as usize);
             let state = self.slot_mut(slot);
-            state.memory.row_bytes = active;
-            // Rows of saved memory may also contain strikes, so their size follows from the stored blocks.
-            if state.saved_memory.blocks.is_empty() {
-                state.saved_memory.row_bytes = 0;
-            }
+            state.memory.row_bytes = row_bytes;
+            state.drop_empty_memories();
         }
     }
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::policies::memories::PresentMemory;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -6,83 +7,133 @@ fn schema(declaration: &str, bytes: u32) -> MemorySchema {
     MemorySchema { declaration: declaration.into(), bytes, component: Digest::of(declaration.as_bytes()) }
 }
 
-/// A slot in which two members have strikes. Its saved memory is five minutes old.
-fn slot(present: MemorySchema, saved: Option<MemorySchema>) -> Memories {
-    Memories {
-        present: Some(PresentMemory { has_bytes: present.bytes > 0, schema: present, members_with_strikes: 2 }),
-        saved: saved.map(|schema| SavedMemory { schema, age_ms: Some(5 * MINUTE_MS) }),
+/// A slot in which two members have strikes. Its saved memories are 5 minutes old, 10 minutes and so on.
+fn slot<const N: usize>(present: MemorySchema, saved: [MemorySchema; N]) -> Memories {
+    let saved = saved.into_iter().zip(1..).map(|(schema, age)| SavedMemory {
+        layout: schema.into(),
+        updated_round: RoundId(100 - age),
+        age_ms: Some(5 * age * MINUTE_MS),
+        waiting_from: None,
+    });
+    let present = PresentMemory {
+        has_bytes: present.bytes > 0,
+        layout: present.clone().into(),
+        schema: present,
+        members_with_strikes: 2,
+        updated_round: None,
+        age_ms: Some(0),
+    };
+    Memories { present: Some(present), saved: saved.collect(), saves_several: true }
+}
+
+impl Memories {
+    fn activate(&self, declaration: &str, bytes: u32) -> Handover {
+        self.handover(schema(declaration, bytes), Switch::Activation)
+    }
+
+    /// Lets a later version have used the present memory.
+    fn shared_with(mut self, later: MemorySchema) -> Self {
+        let present = self.present.as_mut().unwrap();
+        present.layout = present.layout.fit(&later).unwrap().layout;
+        self
     }
 }
 
 #[test]
 fn a_larger_memory_without_the_declaration_warns_and_names_it() {
-    let handover = slot(schema("v1", 4), None).handover(schema("v2", 8));
+    let handover = slot(schema("v1", 4), []).activate("v2", 8);
 
     assert_eq!(handover.summary().unwrap(), "its memory starts empty; strikes of 2 nodes start at 0");
     assert_eq!(
         handover.warnings(),
         ["the policy does not take over the present memory `v1` (4 bytes per node), which is saved for later; \
-          if it can read these bytes, set its memory schema to `v2 extends v1`"]
+          if it is a new version that appends fields, set its memory schema to `v2 adds to v1`"]
     );
 }
 
 #[test]
-fn a_series_of_migrations_abandons_nothing() {
-    let handover = slot(schema("v2 extends v1", 8), Some(schema("v1", 4))).handover(schema("v3 extends v2", 9));
+fn a_version_that_adds_fields_needs_neither_note_nor_warning() {
+    let handover = slot(schema("v1", 4), []).activate("v2 adds to v1", 8);
 
     assert_eq!(
         handover.summary().unwrap(),
-        "it takes over the memory of the active policy, which is up to date, padded with zeros from 8 to 9 bytes"
+        "it takes over the memory of the active policy, which is up to date, padded with zeros from 4 to 8 bytes"
     );
-    assert_eq!((handover.age_ms(), handover.warnings()), (Some(0), Vec::new()));
+    assert_eq!((handover.notes(), handover.warnings()), (Vec::new(), Vec::new()));
 }
 
 #[test]
-fn a_policy_that_ends_a_series_of_migrations_warns_about_both_memories() {
-    let warnings = slot(schema("v2 extends v1", 8), Some(schema("v1", 4))).handover(schema("", 0)).warnings();
+fn a_copy_gets_a_note_and_no_warning() {
+    let handover = slot(schema("v2 extends v1", 8), [schema("v1", 4)]).activate("v3 extends v2", 9);
 
+    assert_eq!((handover.age_ms(), handover.warnings()), (Some(0), Vec::new()));
     assert_eq!(
-        warnings,
+        handover.notes(),
         [
-            "the policy does not take over the present memory `v2` (8 bytes per node), which is saved for later",
-            "the change deletes the memory `v1` (4 bytes per node) that was saved 5 min ago"
+            "the policy gets a copy of the memory `v2`: a rollback will find today's memory, and may pay its credit again; \
+          if the policy only appends fields, set its memory schema to `v3 adds to v2`"
         ]
     );
 }
 
 #[test]
-fn a_smaller_layout_is_told_why_its_declaration_has_no_effect() {
-    let warnings = slot(schema("v1", 4), None).handover(schema("v2 extends v1", 2)).warnings();
+fn other_added_fields_replace_the_waiting_ones_after_a_warning_but_not_in_a_rollback() {
+    let memories = slot(schema("v1", 4), []).shared_with(schema("v2 adds to v1", 8));
 
-    assert!(warnings.concat().ends_with("a layout cannot shrink, so give it at least as many bytes"), "{warnings:?}");
+    assert!(memories.activate("v1", 4).summary().unwrap().ends_with("where the further fields of `v2` wait"));
+    assert_eq!(
+        memories.activate("other adds to v1", 6).warnings(),
+        [
+            "the change deletes the fields that `v2` has added, because `other` adds others; to keep them, append to them, \
+          and set the memory schema to `other adds to v2`"
+        ]
+    );
+    assert!(memories.handover(schema("other adds to v1", 6), Switch::Rollback).warnings().is_empty());
+}
+
+#[test]
+fn a_smaller_layout_is_told_why_its_declaration_has_no_effect() {
+    for declaration in ["v2 extends v1", "v2 adds to v1"] {
+        let warnings = slot(schema("v1", 4), []).activate(declaration, 2).warnings();
+        assert!(
+            warnings.concat().ends_with("a layout cannot shrink, so give it at least as many bytes"),
+            "{warnings:?}"
+        );
+    }
 }
 
 #[test]
 fn restored_memory_has_an_age() {
-    let handover = slot(schema("", 0), Some(schema("v1", 4))).handover(schema("v1", 4));
+    let handover = slot(schema("", 0), [schema("other", 1), schema("v1", 4)]).activate("v1", 4);
 
     assert_eq!(
         handover.summary().unwrap(),
-        "its memory is restored as it was 5 min ago; strikes return to the values that were saved 5 min ago"
+        "its memory is restored as it was 10 min ago; strikes return to the values that were saved 10 min ago"
     );
-    assert_eq!((handover.age_ms(), handover.warnings()), (Some(5 * MINUTE_MS), Vec::new()));
+    assert_eq!((handover.age_ms(), handover.warnings()), (Some(10 * MINUTE_MS), Vec::new()));
 }
 
 #[test]
-fn a_change_that_deletes_saved_memory_warns() {
-    let memories = slot(schema("", 0), Some(schema("v1", 4)));
+fn an_activation_makes_room_by_deleting_strikes_or_else_the_oldest_memory() {
+    let full = slot(schema("", 0), [schema("a", 1), schema("b", 2), schema("c", 4)]);
+    let warning = "the change deletes the memory `c` (4 bytes per node) that was saved 15 min ago";
+    assert_eq!(full.activate("other", 0).warnings(), [warning]);
+    assert!(full.activate("", 0).warnings().is_empty(), "another config needs no place");
+    assert!(full.activate("c", 4).warnings().is_empty(), "its place becomes free");
+    assert!(full.handover(schema("other", 0), Switch::Rollback).deleted.is_empty());
 
-    let warnings = memories.handover(schema("other", 0)).warnings();
-    assert_eq!(warnings, ["the change deletes the memory `v1` (4 bytes per node) that was saved 5 min ago"]);
-    assert!(memories.handover(schema("", 0)).warnings().is_empty(), "another config needs no place");
+    let with_strikes = slot(schema("", 0), [schema("strikes", 0), schema("b", 2), schema("c", 4)]).activate("other", 0);
+    assert_eq!((with_strikes.warnings(), with_strikes.deleted), (Vec::new(), vec![0]));
 }
 
 #[test]
-fn a_second_migration_warns_that_it_deletes_the_result_of_the_first() {
+fn an_activation_takes_the_latest_memory_and_a_rollback_its_own() {
     let second = schema("v2 extends v1", 8);
-    let handover = slot(schema("v1", 4), Some(second.clone())).handover(second);
+    let mut memories = slot(schema("v1", 4), [second.clone()]);
 
-    assert_eq!(handover.source, IncomingMemory::TakenOver);
+    assert_eq!(memories.handover(second.clone(), Switch::Rollback).source(), IncomingMemory::Restored);
+    let handover = memories.handover(second.clone(), Switch::Activation);
+    assert_eq!(handover.source(), IncomingMemory::TakenOver);
     assert_eq!(
         handover.warnings(),
         [
@@ -90,4 +141,22 @@ fn a_second_migration_warns_that_it_deletes_the_result_of_the_first() {
           memory schema to just `v2`"
         ]
     );
+
+    // The first version has returned with its old copy, and has failed in every round since.
+    memories.present.as_mut().unwrap().updated_round = Some(RoundId(50));
+    assert_eq!(memories.handover(second, Switch::Activation).source(), IncomingMemory::Restored);
+}
+
+#[test]
+fn at_level_12_the_present_memory_replaces_the_saved_one() {
+    let memories = Memories { saves_several: false, ..slot(schema("v2 extends v1", 8), [schema("v1", 4)]) };
+
+    assert_eq!(
+        memories.activate("", 0).warnings(),
+        [
+            "the policy does not take over the present memory `v2` (8 bytes per node), which is saved for later",
+            "the change deletes the memory `v1` (4 bytes per node) that was saved 5 min ago"
+        ]
+    );
+    assert_eq!(memories.activate("v3 adds to v2", 9).source(), IncomingMemory::Empty);
 }

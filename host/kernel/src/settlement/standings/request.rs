@@ -168,14 +168,14 @@ impl<'a> Settlement<'a> {
         let Some((_, member)) = self.rows.get(at) else { return false };
 
         // A policy without memory remembers only strikes.
-        let bytes = self.ban.memory.row_bytes;
+        let bytes = answer.description.memory_bytes as usize;
         if bytes == 0 {
             return member.hot.strikes > 0 && answer.columns.strikes.get(at) == Some(&0);
         }
 
         // The change is the XOR of before and after, so it equals `before` when the result is all zeros.
         let mut before = Vec::with_capacity(bytes);
-        self.ban.memory.read(member.profile.summary().number, &mut before);
+        self.ban.memory.read_rows([member.profile.summary().number].into_iter(), bytes, &mut before);
         let had_memory = before.iter().any(|byte| *byte != 0);
         let is_zero_afterwards = answer.memory_change.get(at * bytes..(at + 1) * bytes) == Some(&before);
         had_memory && is_zero_afterwards

@@ -68,7 +68,7 @@ impl Settlement<'_> {
         // For all other members, the policy must not remember that this round took place.
         let Self { rows, ban, .. } = self;
         let was_judged = |member: &Member| judged.contains(&member.profile.summary().number);
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer.memory_change, rows, was_judged, fx);
+        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, was_judged, fx);
     }
 }
 

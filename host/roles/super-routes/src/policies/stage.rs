@@ -21,6 +21,7 @@ use kernel::base::limits::{COMPONENT_BYTES, COMPONENT_TRANSFER_S, CONFIG_BYTES};
 use kernel::base::plain::shortened;
 use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
+use kernel::policies::Switch;
 use kernel::policies::decide::Slot;
 use kernel::policies::schema::MemorySchema;
 use kernel::{Command, Digest, NodeId, OperateOnce, Operation};
@@ -142,7 +143,7 @@ async fn stage_policy(
 
     let view = app.read(Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
-        let handover = state.handover_to(slot, staged.policy, row.schema());
+        let handover = state.handover_to(slot, staged.policy, row.schema(), Switch::Activation);
         Some(StagedView {
             slot: slot.name().into(),
             digest: staged.policy.to_string(),
@@ -195,8 +196,8 @@ async fn stage_once(
         by.repeat.set();
         let describe = move |state: &Cluster| Staged {
             policy,
-            memory_empty: state.memory_empty(slot, policy),
-            strikes_reset: state.strikes_reset(slot, policy),
+            memory_empty: state.memory_empty(slot, policy, Switch::Activation),
+            strikes_reset: state.strikes_reset(slot, policy, Switch::Activation),
             removed: None,
         };
         return Ok(app.read(Freshness::LOCAL, describe).await?.body);
@@ -264,7 +265,9 @@ async fn preview(
             approvals: ApprovalsView::of(&digest, state),
             about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
             diff: Difference::to_active(slot, policy, state),
-            handover: Some(state.handover_to(slot, digest, MemorySchema::new(&description, component)).into()),
+            handover: Some(
+                state.handover_to(slot, digest, MemorySchema::new(&description, component), Switch::Activation).into(),
+            ),
             trial: None,
         }
     };

@@ -6,6 +6,7 @@ use std::time::Instant;
 use api::problem::{Code, Problem};
 use api::view::{PolicyWarnings, Rehearsed};
 use axum::extract::State;
+use kernel::policies::Switch;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::policies::handover::Handover;
 use kernel::records::fee::FeeChange;
@@ -63,7 +64,8 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     let mut answer = rehearse(app, slot, digest, config).await?;
 
     // These warnings need no compiled policy, so they also appear while this super is compiling it.
-    let handover = app.read(Freshness::LOCAL, move |state| state.handover(slot, digest)).await?.body;
+    let handover =
+        app.read(Freshness::LOCAL, move |state| state.handover(slot, digest, Switch::Activation)).await?.body;
     answer.warnings.extend(handover.iter().flat_map(Handover::warnings));
     Ok(answer)
 }

@@ -352,6 +352,9 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
                 slot, component, policy = %s.policy, name = s.name, from = s.first_round.0, memory,
                 "policy scheduled"
             );
+            for note in s.handover.notes() {
+                tracing::info!(slot, component, note, "the scheduled policy copies memory");
+            }
             for why in s.handover.warnings() {
                 tracing::warn!(slot, component, why, "the scheduled policy abandons memory");
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use config::PolicySource;
 use futures_util::FutureExt as _;
 use kernel::operator::config_file::{FileKey, FileValue};
+use kernel::policies::Switch;
 use kernel::policies::decide::Slot;
 use kernel::{AuthMethod, Digest, Operation, Rejection, Reply, RoundId, State};
 use parking_lot::Mutex;
@@ -143,7 +144,7 @@ impl PolicyManager {
         let described = group.read(|state| {
             let row = state.policies.get(&policy)?;
             let name = format!("{} {}", row.description.name, row.description.version);
-            Some((name, Box::new(state.handover_to(slot, policy, row.schema()))))
+            Some((name, Box::new(state.handover_to(slot, policy, row.schema(), Switch::Activation))))
         });
         let Some((name, handover)) = described else {
             return Err(PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy });

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kernel::policies::MemoryPlace;
 use kernel::policies::decide::Slot;
 use kernel::records::usage::UsageKey;
 use kernel::{ClusterId, Command, Digest, Entry, Feature, FeatureLevel, LogIndex, Meta, NodeId, RowWrite};
@@ -34,7 +35,7 @@ pub(crate) enum Row {
     Policy(Digest),
     Component(Digest),
     Upload(Digest, u32),
-    Memory(Slot, bool, u32),
+    Memory(Slot, MemoryPlace, u32),
     Validators,
     Batch(u64),
     Contents(u64),
@@ -235,7 +236,7 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Policy(digest, _) => Some(Row::Policy(*digest)),
         RowWrite::Component(digest, _) => Some(Row::Component(*digest)),
         RowWrite::Upload(digest, offset, _) => Some(Row::Upload(*digest, *offset)),
-        RowWrite::Memory { slot, saved, block, bytes: _ } => Some(Row::Memory(*slot, *saved, *block)),
+        RowWrite::Memory { slot, place, block, bytes: _ } => Some(Row::Memory(*slot, *place, *block)),
         RowWrite::Validators(_) => Some(Row::Validators),
         RowWrite::Batch(number, _) => Some(Row::Batch(*number)),
         RowWrite::Contents(number, _) => Some(Row::Contents(*number)),
@@ -267,8 +268,8 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         RowWrite::Policy(digest, row) => policy::write(transaction, digest, row.as_deref()),
         RowWrite::Component(digest, bytes) => component::write(transaction, digest, bytes.as_ref()),
         RowWrite::Upload(digest, offset, row) => upload::write(transaction, digest, *offset, row.as_ref()),
-        RowWrite::Memory { slot, saved, block, bytes } => {
-            memory::write(transaction, *slot, *saved, *block, bytes.as_deref())
+        RowWrite::Memory { slot, place, block, bytes } => {
+            memory::write(transaction, *slot, *place, *block, bytes.as_deref())
         }
         RowWrite::Validators(row) => validators::write(transaction, row),
         RowWrite::Batch(number, row) => batch::write(transaction, *number, row.as_deref()),

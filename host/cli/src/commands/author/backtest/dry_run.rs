@@ -6,6 +6,7 @@ use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::policies::PolicyRow;
+use kernel::policies::Switch;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Run, Score};
 use kernel::replay::simulation::Rules;
@@ -102,7 +103,7 @@ async fn compare_with_active(
     let handover = match &policies.slots.get(row.slot).memory {
         Some(view) => {
             let memories = view.to_memories().ok_or_else(|| Failure::plain("the super sent an invalid digest"))?;
-            Some(memories.handover(row.schema()).into())
+            Some(memories.handover(row.schema(), Switch::Activation).into())
         }
         None => None,
     };

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
-use api::view::{Difference, DryRunView, PoliciesView, StagedView, to_json};
+use api::view::{Difference, DryRunView, HandoverView, PoliciesView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -234,7 +234,13 @@ fn staged_text(answer: &StagedView) -> String {
             field(&removed.digest)
         )
     });
-    pairs(&rows) + &changes_text(&answer.diff) + &warnings_text(&answer.warnings) + &removed.unwrap_or_default()
+    let remarks = notes_text(answer.handover.as_ref()) + &warnings_text(&answer.warnings);
+    pairs(&rows) + &changes_text(&answer.diff) + &remarks + &removed.unwrap_or_default()
+}
+
+fn notes_text(handover: Option<&HandoverView>) -> String {
+    let notes = handover.iter().flat_map(|handover| &handover.notes);
+    notes.map(|note| sentences(&format!("note: {}", field(note)))).collect()
 }
 
 /// `options` are those that the suggested commands need.
@@ -277,7 +283,9 @@ fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
     let memory = match &answer.handover {
         Some(handover) => {
             let summary = handover.summary.iter().map(|text| format!("if it is activated now, {}", field(text)));
-            summary.map(|text| sentences(&text)).collect::<String>() + &warnings_text(&handover.warnings)
+            summary.map(|text| sentences(&text)).collect::<String>()
+                + &notes_text(Some(handover))
+                + &warnings_text(&handover.warnings)
         }
         None => "until all supers are upgraded, only staging shows which memory the policy gets\n".into(),
     };

@@ -106,6 +106,7 @@ function checkJson(config) {
 
 /** The sentence about the memory and the strikes that a policy gets, after a space; empty if there is nothing to say. */
 const describeHandover = ({ handover }) => (handover?.summary ? ` At the switch, ${handover.summary}.` : "");
+const describeRollback = (policy) => describeHandover({ handover: policy.rollback_handover });
 
 const warningParagraph = (warning) => html`<p role="alert"><strong>Warning:</strong> ${withCode(warning)}.</p>`;
 
@@ -130,6 +131,7 @@ export const stage = (slot, active) => ({
       ${decidesRounds(slot) ? dryRunReport(candidate) : SIGNING_DRY_RUN}`;
     return {
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
+        ${candidate.handover.notes.map((note) => html`<p>Note: ${note}.</p>`)}
         ${candidate.handover.warnings.map(warningParagraph)}
         ${slot === "check" ? checkPreview(candidate.diff, () => component, config) : changes}
         <${Reasons} reasons=${candidate.about.reasons} />`,
@@ -206,14 +208,14 @@ export const rollBack = (slot) => ({
       effect: !previous
         ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${active ? `${policyName(active)} stays active.` : "The slot stays empty."}</p>
             ${slot === "check" && !active && html`<p>While checks are enforced, nobody is paid without a check.</p>`}`
-        : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.${describeHandover(previous)}</p>
+        : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.${describeRollback(previous)}</p>
             ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
             <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
         const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, tag: await readTag() });
         return confirmChanges(
           previous && !from.cancelled
-            ? `The rollback applies from round ${from.round}.${describeHandover(previous)}`
+            ? `The rollback applies from round ${from.round}.${describeRollback(previous)}`
             : "The switch is cancelled.",
           previous?.diff ?? [],
         );

@@ -1,6 +1,7 @@
 //! The memory that a policy has stored for 256 members, without further encoding.
 
 use kernel::RowWrite;
+use kernel::policies::MemoryPlace;
 use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -11,21 +12,22 @@ use crate::state::rows::slot;
 
 const TABLE: &str = "memory";
 
-/// The key of a row. The lower 32 bits are the block (member number / 256), and the slot begins at bit 33. Bit 32 is
-/// `saved`: whether this is the memory of the previous policy, stored for a rollback.
-fn key(slot: Slot, saved: bool, block: u32) -> u64 {
-    slot::number(slot) << 33 | u64::from(saved) << 32 | u64::from(block)
+/// The key of a row. The lower 32 bits are the block (member number / 256), and the slot has the bits 33 to 39. The place
+/// was once a single bit, so its lowest bit is bit 32, and the others begin at bit 40.
+fn key(slot: Slot, MemoryPlace(place): MemoryPlace, block: u32) -> u64 {
+    u64::from(place >> 1) << 40 | slot::number(slot) << 33 | u64::from(place & 1) << 32 | u64::from(block)
 }
 
-fn of_key(key: u64) -> Option<(Slot, bool, u32)> {
-    let slot = slot::of_number(key >> 33)?;
-    Some((slot, key & 1 << 32 != 0, u32::try_from(key & u64::from(u32::MAX)).ok()?))
+fn of_key(key: u64) -> Option<(Slot, MemoryPlace, u32)> {
+    let slot = slot::of_number(key >> 33 & 0x7f)?;
+    let place = u8::try_from(key >> 40 << 1 | key >> 32 & 1).ok()?;
+    Some((slot, MemoryPlace(place), u32::try_from(key & u64::from(u32::MAX)).ok()?))
 }
 
 pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
     each_u64_row(reader, MEMORY, |key, bytes| {
-        let (slot, saved, block) = of_key(key).ok_or_else(|| StoreError::damaged(TABLE, key, "no such slot"))?;
-        take(RowWrite::Memory { slot, saved, block, bytes: Some(bytes.to_vec()) });
+        let (slot, place, block) = of_key(key).ok_or_else(|| StoreError::damaged(TABLE, key, "no such slot"))?;
+        take(RowWrite::Memory { slot, place, block, bytes: Some(bytes.to_vec()) });
         Ok(())
     })
 }
@@ -33,14 +35,14 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 pub(crate) fn write(
     transaction: &WriteTransaction,
     slot: Slot,
-    saved: bool,
+    place: MemoryPlace,
     block: u32,
     bytes: Option<&[u8]>,
 ) -> Result<(), StoreError> {
     let mut table = transaction.open_table(MEMORY)?;
     match bytes {
-        Some(bytes) => table.insert(key(slot, saved, block), bytes)?,
-        None => table.remove(key(slot, saved, block))?,
+        Some(bytes) => table.insert(key(slot, place, block), bytes)?,
+        None => table.remove(key(slot, place, block))?,
     };
     Ok(())
 }
@@ -53,10 +55,11 @@ mod tests {
 
     #[test]
     fn keys_of_memory_round_trip() {
-        let any = |draw: &mut Draw| (draw.one_of(&Slot::ALL), draw.coin(), draw.number() as u32);
-        let bytes = |(slot, saved, block): &(Slot, bool, u32)| key(*slot, *saved, *block).to_be_bytes().to_vec();
+        let any = |draw: &mut Draw| (draw.one_of(&Slot::ALL), MemoryPlace(draw.next() as u8), draw.number() as u32);
+        let bytes = |(slot, place, block): &(Slot, MemoryPlace, u32)| key(*slot, *place, *block).to_be_bytes().to_vec();
         let of_bytes = |bytes: &[u8]| of_key(u64::from_be_bytes(bytes.try_into().ok()?));
         check::keys(any, bytes, of_bytes);
+        assert_eq!(key(Slot::Ban, MemoryPlace::FIRST_SAVED, 7), 3 << 32 | 7, "as earlier releases stored it");
         assert_eq!(of_key(4 << 33), None, "no such slot");
     }
 }

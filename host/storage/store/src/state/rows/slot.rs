@@ -79,6 +79,8 @@ mod tests {
             last_rollback: None,
             faults_in_a_row: None,
             failures: None,
+            only_saved: None,
+            present: None,
             saved: None,
         }
     }

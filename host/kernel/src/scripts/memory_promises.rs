@@ -1,0 +1,219 @@
+//! Changes policies in every way, in a random order, and checks what the reference promises about their memory.
+
+use std::collections::BTreeSet;
+
+use test_support::seeds;
+
+use super::world::{SimulatedRound, World, node};
+use crate::base::random::Random;
+use crate::operator::config_file::{FileEntry, FileKey, FileReading, FileValue};
+use crate::policies::decide::{FaultKind, Slot};
+use crate::policies::handover::MAX_MEMORIES;
+use crate::policies::layout::Layout;
+use crate::policies::{MemoryPlace, Switch};
+use crate::testing::{self, PolicyUpload};
+use crate::{AuthMethod, Command, Operate, Operation, Settings};
+
+const MEMBERS: [&str; 2] = ["A", "B"];
+
+/// The first policy of each list is the built-in one. No policy ever excludes a member.
+const CREDITS: [&str; 6] = ["flat:0", "credit:7", "credit:5", "credit2:7", "credit2b:9", "credit3:7"];
+const REWARDS: [&str; 8] = ["tally", "flat", "count:1", "count:2", "count2", "credit:99", "credit2:99", "credit2b:99"];
+const BANS: [&str; 7] = [
+    "row:900",
+    "strikes:900,901,902",
+    "strikes:903,904,905",
+    "strikes2:900,901,902",
+    "strikes3:900,901,902",
+    "streak:900,901,902",
+    "keeps:900",
+];
+
+/// A byte that is not zero: its member, the schema that has added its field, its position in the row, and its value.
+type StoredByte = (&'static str, String, usize, u8);
+
+struct Run {
+    world: World,
+    slot: Slot,
+    policies: &'static [&'static str],
+    random: Random,
+    /// Each member's answers in the rounds that a policy with a credit has decided.
+    answers: [i64; MEMBERS.len()],
+    /// Whether an activation has warned that it deletes a memory.
+    was_warned: bool,
+    /// What the runs have covered.
+    cases: BTreeSet<&'static str>,
+}
+
+impl Run {
+    fn new(slot: Slot, policies: &'static [&'static str], seed: u64) -> Self {
+        let mut world = World::create(Settings::default(), &[policies[0]]);
+        let policy = PolicyUpload::native(policies[0]).digest();
+        world.operate("", Operation::SetBuiltin { slot, policy }).reply.unwrap();
+        for name in MEMBERS {
+            world.apply(Command::Join(world.join(name))).reply.unwrap();
+        }
+        world.settle(&SimulatedRound::default());
+
+        let random = Random::new(seed);
+        Self { world, slot, policies, random, answers: [0; 2], was_warned: false, cases: BTreeSet::new() }
+    }
+
+    fn step(&mut self) {
+        let next = PolicyUpload::native(self.policies[self.random.index(self.policies.len())]);
+        match self.random.below(8) {
+            0..3 => {
+                self.stage(&next);
+                self.world.operate("", next.activation()).reply.unwrap();
+            }
+            3 => self.edit_file(&next),
+            // The slot may have no policy to return to.
+            4 => drop(self.world.operate("", Operation::Rollback(self.slot))),
+            // A lasting cause also hits the policies that return, down to the neutral slot.
+            5 | 6 => {
+                for _ in 0..4 * (1 + self.random.below(3)) {
+                    self.settle(Some(FaultKind::Trap));
+                }
+            }
+            _ => self.world.restore([]),
+        }
+
+        for _ in 0..2 + self.random.below(3) {
+            self.settle(None);
+        }
+    }
+
+    fn stage(&mut self, policy: &PolicyUpload) {
+        for command in policy.staging(&[0], self.world.now_ms) {
+            self.world.apply(command).reply.unwrap();
+        }
+    }
+
+    /// Does what a super does after an edit of its file.
+    fn edit_file(&mut self, policy: &PolicyUpload) {
+        let by_file = |world: &mut World, operation| {
+            let operate = Operate { by: AuthMethod::File, ..testing::decision(operation, "", world.now_ms) };
+            world.apply(Command::Operate(operate)).reply
+        };
+        let value = FileValue::Policy(policy.digest());
+        let mut reading = FileReading::new(node("super"), &[]);
+        reading.entries.insert(FileKey::Policy(self.slot), FileEntry { written: value.clone(), effective: value });
+        by_file(&mut self.world, Operation::ReadFile(Box::new(reading))).unwrap();
+
+        // The activation is refused if the file said the same before. Then nothing must change.
+        self.stage(policy);
+        drop(by_file(&mut self.world, policy.activation()));
+    }
+
+    fn settle(&mut self, fault: Option<FaultKind>) {
+        let is_up = MEMBERS.map(|_| self.random.below(4) > 0);
+        let down = MEMBERS.iter().zip(is_up).filter(|(_, is_up)| !is_up).map(|(name, _)| node(name)).collect();
+        let state = &self.world.state;
+        let row = state.slot(self.slot).row.clone();
+        let bytes_before = self.stored_bytes();
+
+        let has_credit = state.active(self.slot).is_some_and(|(_, row)| row.description.name.starts_with("credit"));
+        if has_credit && fault.is_none() {
+            self.answers.iter_mut().zip(is_up).for_each(|(answers, is_up)| *answers += i64::from(is_up));
+        }
+        let switch = row.scheduled.map(|scheduled| row.switch_of(scheduled));
+        if let Some(policy) =
+            row.scheduled.and_then(|scheduled| scheduled.policy).filter(|_| switch == Some(Switch::Activation))
+        {
+            let warnings = state.handover(self.slot, policy, Switch::Activation).unwrap().warnings();
+            self.was_warned |= warnings.iter().any(|warning| warning.contains("deletes the memory"));
+        }
+
+        self.world.settle(&SimulatedRound { down, ban_fault: fault, reward_fault: fault, ..Default::default() });
+
+        let slot = self.world.state.slot(self.slot);
+        assert!(slot.saved.len() <= MAX_MEMORIES);
+        if fault.is_some() && switch != Some(Switch::Activation) {
+            let lost: Vec<_> = bytes_before.difference(&self.stored_bytes()).cloned().collect();
+            assert!(lost.is_empty(), "an automatic step has deleted {lost:?}");
+        }
+
+        if slot.row.active.is_none() {
+            self.cases.insert("a neutral slot");
+        }
+        if slot.saved.len() > 3 {
+            self.cases.insert("more than three saved memories");
+        }
+        if slot.saved_rows().iter().any(|row| row.waiting_from.is_some()) {
+            self.cases.insert("fields that wait apart");
+        }
+    }
+
+    /// The layout of each memory, with a member's row.
+    fn rows_of(&self, member: &str) -> Vec<(Layout, Vec<u8>)> {
+        let state = &self.world.state;
+        let slot = state.slot(self.slot);
+        let present = state.present_layout(self.slot).map(|layout| (MemoryPlace::PRESENT, layout));
+        let saved = slot.saved_rows().into_iter().map(|row| (row.place, row.layout));
+
+        let row_at = |(place, layout): (MemoryPlace, Layout)| {
+            let mut row = Vec::new();
+            slot.memory_at(place).unwrap().read(state.members[&node(member)].profile.number, &mut row);
+            row.truncate(layout.bytes() as usize);
+            (layout, row)
+        };
+        present.into_iter().chain(saved).map(row_at).collect()
+    }
+
+    fn stored_bytes(&self) -> BTreeSet<StoredByte> {
+        let mut all = BTreeSet::new();
+        for member in MEMBERS {
+            for (layout, row) in self.rows_of(member) {
+                for (at, value) in row.into_iter().enumerate().filter(|(_, value)| *value != 0) {
+                    // The first byte belongs to the first version, even if that has never used this memory.
+                    let owner = layout.schemas().find(|schema| at < schema.bytes as usize).unwrap();
+                    let is_shared = at == 0 && owner.declaration.contains(" adds to ");
+                    let name = if is_shared { owner.name().trim_end_matches(['2', '3', 'b']) } else { owner.name() };
+                    all.insert((member, name.to_owned(), at, value));
+                }
+            }
+        }
+        all
+    }
+
+    /// Each answer is paid once or still owed, unless a warning has said that the credit is deleted.
+    fn check_credit(&self) {
+        for (member, answers) in MEMBERS.into_iter().zip(self.answers) {
+            let paid = self.world.state.members[&node(member)].hot.earned.0;
+            let owed: i64 = self.rows_of(member).iter().filter_map(|(_, row)| Some(i64::from(*row.first()?))).sum();
+            assert!(paid + owed <= answers, "{member}: {answers} answers, {paid} paid and {owed} owed");
+            assert!(paid + owed == answers || self.was_warned, "{member} has lost credit without a warning");
+        }
+    }
+}
+
+#[test]
+fn versions_that_add_to_each_other_pay_no_answer_twice() {
+    let mut cases = BTreeSet::new();
+    for seed in 0..seeds(12, 100, 1_000) {
+        let mut run = Run::new(Slot::Reward, &CREDITS, seed);
+        for _ in 0..40 {
+            run.step();
+            run.check_credit();
+        }
+        assert!(run.world.state.members[&node("A")].hot.earned.0 > 0, "seed {seed} has no pay day");
+        cases.append(&mut run.cases);
+    }
+    assert!(cases.contains("fields that wait apart"), "{cases:?}");
+}
+
+#[test]
+fn no_automatic_step_deletes_a_counted_answer() {
+    for (slot, policies) in [(Slot::Reward, &REWARDS[..]), (Slot::Ban, &BANS[..])] {
+        let mut cases = BTreeSet::new();
+        for seed in 0..seeds(8, 100, 1_000) {
+            let mut run = Run::new(slot, policies, seed);
+            (0..40).for_each(|_| run.step());
+            cases.append(&mut run.cases);
+        }
+        assert!(
+            cases.contains("a neutral slot") && cases.contains("more than three saved memories"),
+            "{slot}: {cases:?}"
+        );
+    }
+}
