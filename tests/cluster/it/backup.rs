@@ -219,6 +219,32 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
 }
 
 #[test]
+fn the_reward_policys_memory_returns_with_the_points() {
+    // The policy stores a member's time until that is worth a point, which takes a minute.
+    let policy = "[policy.reward]\ncomponent = \"builtin:ripe-atlas\"\nconfig = { credits_per_minute = 1 }\n";
+    let folder = tempfile::tempdir().unwrap();
+    let (site, process) = start_super(folder.path(), policy);
+    let memory = || get(&site.api, "/v1/policies")["slots"]["reward"]["memory"]["present"].take();
+    until("the policy", || (memory()["schema"]["name"] == "ripe-atlas/1").then_some(()));
+    site.run_ok(&["cluster", "backup", "lab.backup"]);
+
+    let node = Site::of_follower(folder.path(), "follower-1", &site).start();
+    until("a stored byte", || (memory()["has_bytes"] == true).then_some(()));
+    node.kill();
+    process.stop();
+
+    site.run_ok(&["cluster", "restore", "lab.backup", "--replace"]);
+    let _process = site.start();
+    wait_for_round(&site.api, last_round(&site.api) + 1);
+    assert_eq!(memory()["has_bytes"], true);
+
+    let listed = site.run_ok(&["cluster", "confirm-restore", "--dry-run"]);
+    assert!(listed.contains("reward memory (1):\n    ripe-atlas/1\n"), "{listed}");
+    assert!(!listed.contains("credit may be paid again"), "{listed}");
+    assert_eq!(json(&site, &["audit"])["result"], "confirmed");
+}
+
+#[test]
 fn the_manuals_commands_restore_backups_in_any_order_with_each_point_once() {
     let folder = tempfile::tempdir().unwrap();
     let (site, mut process) = start_super(folder.path(), "");

@@ -18,6 +18,8 @@ pub const LOST_HISTORY_HINT: &str = "stop all supers, and put back their newer d
     `pingward cluster rejoin`. Act on the restore's report, then run `pingward cluster confirm-restore`";
 /// The main step of [`LOST_HISTORY_HINT`], for messages that must be short.
 pub const LOST_HISTORY_COMMAND: &str = "pingward cluster restore --replace --keep-supers";
+/// What the loss of a reward policy's memory means.
+const LOST_MEMORY_DETAIL: &str = "it may not fit the points, so credit may be paid again, or be missing";
 
 /// The report of the last restore from a backup. Both reports are null if the cluster was never restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -111,7 +113,8 @@ pub struct ChangesAfterBackup {
     /// About points: `payouts`, `returns`, `points`, `compensations`, `claims`, `deductions` or `wallets`. About members:
     /// `joins`, `removals`, `retirements`, `admissions`, `expulsions`, `key_replacements`, `owners_and_addresses`,
     /// `maintenance`, `endpoints`, `lists`, `labels`, `classes`, `bans` or `objections`. About the cluster: `approvers`, `requests`, `settings`,
-    /// `policies`, `supers`, `validators`, `signers`, `operators`, `tokens`, `records`, `history`, `unconfirmed_restores` or `conflicts`.
+    /// `policies`, `reward_memory`, `supers`, `validators`, `signers`, `operators`, `tokens`, `records`, `history`,
+    /// `unconfirmed_restores` or `conflicts`.
     pub kind: Cow<'static, str>,
     /// Number of changes.
     pub count: u32,
@@ -160,6 +163,9 @@ fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesA
     for difference in state.restore_differences().filter(|it| it.is_applied == is_applied) {
         let Difference { subject, name, detail, points, .. } = difference;
         let member = difference.node().and_then(|node| state.members.get(&state.latest_key(&node)));
+
+        let is_lost_memory = *subject == Subject::RewardMemory && !is_applied;
+        let detail = if is_lost_memory { LOST_MEMORY_DETAIL } else { detail.as_str() };
 
         let (count, changes) = kinds.entry(*subject).or_default();
         *count += 1;

@@ -3,7 +3,8 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 
-use super::ScheduledActivation;
+use super::schema::MemorySchema;
+use super::{IncomingMemory, ScheduledActivation, Switch};
 use crate::policies::decide::Slot;
 use crate::settlement::guardrails;
 use crate::{ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, RowWrite, State};
@@ -20,9 +21,7 @@ impl State {
         } else if is_another_policy && !self.has(Feature::SharedMemory) {
             self.move_memory_with_one_saved(slot, scheduled.policy, fx);
         } else if is_another_policy && Slot::OF_ROUNDS.contains(&slot) {
-            let switch = before.row.switch_of(scheduled);
-            let handover = self.memories(slot).plan(self.schema_of(scheduled.policy), switch);
-            self.move_memory(slot, &handover, fx);
+            self.hand_over_memory(slot, self.schema_of(scheduled.policy), before.row.switch_of(scheduled), fx);
         }
         if is_another_policy {
             self.forget_decisions(slot, fx);
@@ -46,6 +45,19 @@ impl State {
             round: next,
             detail: String::new(),
         });
+    }
+
+    /// Arranges a slot's memories for a policy with this schema, and returns the one that it gets. `None` is the neutral slot.
+    pub(crate) fn hand_over_memory(
+        &mut self,
+        slot: Slot,
+        incoming: Option<MemorySchema>,
+        switch: Switch,
+        fx: &mut Effects,
+    ) -> IncomingMemory {
+        let handover = self.memories(slot).plan(incoming, switch);
+        self.move_memory(slot, &handover, fx);
+        handover.source()
     }
 
     /// Drops what the replaced policy has asked for: its deferred bans, or the number of members that its pay was for.

@@ -11,6 +11,7 @@ use crate::policies::decide::{FaultKind, Slot};
 use crate::policies::handover::MAX_MEMORIES;
 use crate::policies::layout::Layout;
 use crate::policies::{MemoryPlace, Switch};
+use crate::supers::restore::report::Subject;
 use crate::testing::{self, PolicyUpload};
 use crate::{AuthMethod, Command, Operate, Operation, Settings};
 
@@ -32,15 +33,28 @@ const BANS: [&str; 7] = [
 /// A byte that is not zero: its member, the schema that has added its field, its position in the row, and its value.
 type StoredByte = (&'static str, String, usize, u8);
 
+/// What has happened in the past of a cluster. A restore takes it from the same sources as the points.
+#[derive(Clone, Default)]
+struct Past {
+    /// The answers in the rounds that a policy with a credit has decided: the member, and the round's number in the run.
+    answers: BTreeSet<(&'static str, u32)>,
+    /// Whether an activation has warned that it deletes a memory, or a restore has listed one as lost.
+    was_warned: bool,
+    /// Whether a restore has merged the points of a fork, and has said that credit may be paid again.
+    may_pay_again: bool,
+}
+
 struct Run {
     world: World,
+    past: Past,
+    /// The latest backups, also of incarnations that were given up.
+    backups: Vec<(World, Past)>,
     slot: Slot,
     policies: &'static [&'static str],
     random: Random,
-    /// Each member's answers in the rounds that a policy with a credit has decided.
-    answers: [i64; MEMBERS.len()],
-    /// Whether an activation has warned that it deletes a memory.
-    was_warned: bool,
+    /// Number of rounds in all incarnations.
+    rounds: u32,
+    restores: u8,
     /// What the runs have covered.
     cases: BTreeSet<&'static str>,
 }
@@ -56,7 +70,9 @@ impl Run {
         world.settle(&SimulatedRound::default());
 
         let random = Random::new(seed);
-        Self { world, slot, policies, random, answers: [0; 2], was_warned: false, cases: BTreeSet::new() }
+        let past = Past::default();
+        let backups = vec![(world.clone(), past.clone())];
+        Self { world, past, backups, slot, policies, random, rounds: 0, restores: 0, cases: BTreeSet::new() }
     }
 
     fn step(&mut self) {
@@ -83,6 +99,53 @@ impl Run {
         }
     }
 
+    /// Sometimes makes a backup or restores one.
+    fn back_up_or_restore(&mut self) {
+        match self.random.below(12) {
+            0..3 => {
+                self.backups.insert(0, (self.world.clone(), self.past.clone()));
+                self.backups.truncate(3);
+            }
+            3..6 => self.restore(true),
+            6 => self.restore(false),
+            _ => {}
+        }
+    }
+
+    fn restore(&mut self, have_files_survived: bool) {
+        let (mut world, mut past) = self.backups[self.random.index(self.backups.len())].clone();
+        let uses_files = have_files_survived && self.world.state.complements(&world.state);
+        self.restores += 1;
+        world.restore_backup(100 + self.restores, uses_files.then_some(&self.world));
+
+        let is_memory_lost =
+            world.state.restore_differences().any(|it| it.subject == Subject::RewardMemory && !it.is_applied);
+        let is_fork = uses_files && world.state.unconfirmed_restore().unwrap().recovered_until_ms.is_none();
+        if is_fork {
+            past.answers.extend(&self.past.answers);
+            past.was_warned |= self.past.was_warned;
+            past.may_pay_again |= self.past.may_pay_again || is_memory_lost;
+            self.cases.insert("a fork");
+        } else if uses_files {
+            // Versions that add to each other never have a copy, so even a listed memory must pay nothing again.
+            past = self.past.clone();
+            if !is_memory_lost && !past.may_pay_again {
+                self.cases.insert("a restore without a loss");
+            }
+        }
+        past.was_warned |= is_memory_lost;
+
+        world.now_ms = world.state.meta.stamp_ms;
+        world.start_restored();
+        world.operate("", Operation::ConfirmRestore).reply.unwrap();
+        for name in MEMBERS {
+            world.apply(Command::Join(world.join(name))).reply.unwrap();
+        }
+        self.world = world;
+        self.past = past;
+        self.settle(None);
+    }
+
     fn stage(&mut self, policy: &PolicyUpload) {
         for command in policy.staging(&[0], self.world.now_ms) {
             self.world.apply(command).reply.unwrap();
@@ -96,7 +159,7 @@ impl Run {
             world.apply(Command::Operate(operate)).reply
         };
         let value = FileValue::Policy(policy.digest());
-        let mut reading = FileReading::new(node("super"), &[]);
+        let mut reading = FileReading::new(self.world.state.meta.seats[0].holder.node, &[]);
         reading.entries.insert(FileKey::Policy(self.slot), FileEntry { written: value.clone(), effective: value });
         by_file(&mut self.world, Operation::ReadFile(Box::new(reading))).unwrap();
 
@@ -113,15 +176,19 @@ impl Run {
         let bytes_before = self.stored_bytes();
 
         let has_credit = state.active(self.slot).is_some_and(|(_, row)| row.description.name.starts_with("credit"));
-        if has_credit && fault.is_none() {
-            self.answers.iter_mut().zip(is_up).for_each(|(answers, is_up)| *answers += i64::from(is_up));
+        self.rounds += 1;
+        for (member, is_up) in MEMBERS.into_iter().zip(is_up) {
+            if has_credit && fault.is_none() && is_up && state.queue.contains(&node(member)) {
+                self.past.answers.insert((member, self.rounds));
+            }
         }
+
         let switch = row.scheduled.map(|scheduled| row.switch_of(scheduled));
         if let Some(policy) =
             row.scheduled.and_then(|scheduled| scheduled.policy).filter(|_| switch == Some(Switch::Activation))
         {
             let warnings = state.handover(self.slot, policy, Switch::Activation).unwrap().warnings();
-            self.was_warned |= warnings.iter().any(|warning| warning.contains("deletes the memory"));
+            self.past.was_warned |= warnings.iter().any(|warning| warning.contains("deletes the memory"));
         }
 
         self.world.settle(&SimulatedRound { down, ban_fault: fault, reward_fault: fault, ..Default::default() });
@@ -176,30 +243,42 @@ impl Run {
         all
     }
 
-    /// Each answer is paid once or still owed, unless a warning has said that the credit is deleted.
+    /// Each answer is paid once or still owed, unless a warning or a restore has said otherwise.
     fn check_credit(&self) {
-        for (member, answers) in MEMBERS.into_iter().zip(self.answers) {
+        if self.past.may_pay_again {
+            return;
+        }
+
+        for member in MEMBERS {
+            let answers = self.past.answers.iter().filter(|(name, _)| *name == member).count() as i64;
             let paid = self.world.state.members[&node(member)].hot.earned.0;
             let owed: i64 = self.rows_of(member).iter().filter_map(|(_, row)| Some(i64::from(*row.first()?))).sum();
             assert!(paid + owed <= answers, "{member}: {answers} answers, {paid} paid and {owed} owed");
-            assert!(paid + owed == answers || self.was_warned, "{member} has lost credit without a warning");
+            assert!(paid + owed == answers || self.past.was_warned, "{member} has lost credit without a warning");
         }
     }
 }
 
 #[test]
-fn versions_that_add_to_each_other_pay_no_answer_twice() {
+fn versions_that_add_to_each_other_pay_no_answer_twice_unless_a_restore_says_so() {
     let mut cases = BTreeSet::new();
     for seed in 0..seeds(12, 100, 1_000) {
         let mut run = Run::new(Slot::Reward, &CREDITS, seed);
+        let mut was_paid = false;
         for _ in 0..40 {
             run.step();
             run.check_credit();
+            was_paid |= run.world.state.members[&node("A")].hot.earned.0 > 0;
+
+            run.back_up_or_restore();
+            run.check_credit();
         }
-        assert!(run.world.state.members[&node("A")].hot.earned.0 > 0, "seed {seed} has no pay day");
+        assert!(was_paid, "seed {seed} has no pay day");
         cases.append(&mut run.cases);
     }
-    assert!(cases.contains("fields that wait apart"), "{cases:?}");
+    for case in ["fields that wait apart", "a restore without a loss", "a fork"] {
+        assert!(cases.contains(case), "{cases:?}");
+    }
 }
 
 #[test]
@@ -208,7 +287,13 @@ fn no_automatic_step_deletes_a_counted_answer() {
         let mut cases = BTreeSet::new();
         for seed in 0..seeds(8, 100, 1_000) {
             let mut run = Run::new(slot, policies, seed);
-            (0..40).for_each(|_| run.step());
+            for step in 0..60 {
+                run.step();
+                // A restore must leave room for the rollbacks that follow it.
+                if step >= 40 {
+                    run.back_up_or_restore();
+                }
+            }
             cases.append(&mut run.cases);
         }
         assert!(

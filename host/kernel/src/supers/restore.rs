@@ -32,6 +32,7 @@ pub mod contents;
 pub mod hold;
 pub mod lineage;
 mod losses;
+pub mod memory;
 pub mod missed;
 pub mod plan;
 pub mod recovery;

@@ -24,8 +24,9 @@ struct Comparison<'a> {
     lost: Vec<Difference>,
 }
 
-/// The losses of `now`, which is recovered from `later`, in the order of their subjects.
-pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
+/// The losses of `now`, which is recovered from `later`, in the order of their subjects. The plan for the
+/// [memories](super::memory) has already found `lost_memories`.
+pub(super) fn between(now: &State, later: &State, lost_memories: Vec<Difference>) -> Vec<Difference> {
     let State {
         meta,
         members,
@@ -57,7 +58,7 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         answered_requests: _,
     } = later;
 
-    let mut it = Comparison { now, later, lost: Vec::new() };
+    let mut it = Comparison { now, later, lost: lost_memories };
     it.compare_meta(meta);
     members.iter().for_each(|(node, member)| it.compare_member(&now.latest_key(node), member));
     let keys: BTreeSet<&NodeId> = wallets.keys().chain(now.wallets.keys()).collect();

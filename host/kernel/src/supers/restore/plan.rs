@@ -16,7 +16,7 @@ use core::cmp::Reverse;
 use super::branches::{self, BRANCH_ROWS, Branch, Corrections, Totals};
 use super::recovery::{ClaimAgain, Recovery};
 use super::report::{Difference, PREVIOUS_FOLDER, Subject};
-use super::{balances, seals};
+use super::{balances, memory, seals};
 use crate::base::limits::{COMPENSATIONS, LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
 use crate::machine::settings::Purpose;
 use crate::members::Member;
@@ -137,7 +137,11 @@ impl State {
         run(self, steps)?;
         run(self, store_branches(branches, corrections))?;
 
-        let lost = [describe_fork(backup, &later), overdrafts, super::losses::between(self, &later)].concat();
+        let (steps, lost_memories) = memory::plan(self, backup, &later);
+        run(self, steps)?;
+
+        let losses = super::losses::between(self, &later, lost_memories);
+        let lost = [describe_fork(backup, &later), overdrafts, losses].concat();
         run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
     }
 

@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::branches::{Branch, Corrections};
+use super::memory::{MemoryBlock, MemoryLayouts};
 use super::report::{Difference, Finding, Subject};
-use crate::base::format::{format_utc, pluralize};
 use crate::checks::service::Endpoint;
 use crate::machine::attachment::Attachment;
 use crate::members::admission::{FormerMember, KeyStatus};
@@ -36,6 +36,8 @@ use crate::{
     ChangeSubject, ClusterEvent, Effects, Feature, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
     RoundId, RowWrite, SettingChange, State, Super,
 };
+
+mod differences;
 
 /// One step; see [`Operation::Recover`](crate::Operation::Recover).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -125,6 +127,11 @@ pub enum Recovery {
     /// An earlier feature level may have paid any line up to this round.
     #[n(31)]
     UnknownLines(#[n(0)] RoundId),
+    /// The reward slot gets these memories in place of its own. They are empty until their blocks follow.
+    #[n(32)]
+    MemoryLayouts(#[n(0)] Box<MemoryLayouts>),
+    #[n(33)]
+    MemoryBlock(#[n(0)] MemoryBlock),
 }
 
 /// The claims of a member since the backup, as one.
@@ -140,78 +147,6 @@ pub struct ClaimAgain {
     /// The member's last claim in the later state, which has the total of its claims.
     #[n(3)]
     pub last: Option<Box<LastClaim>>,
-}
-
-impl Recovery {
-    /// The lines of the report for this step.
-    fn differences(&self, now_ms: u64) -> Vec<Difference> {
-        let Self::Validators(set) = self else { return Vec::from_iter(self.difference(now_ms)) };
-        let line =
-            |it: &Validator| Difference::applied(Subject::Validators, &it.name, format!("{}@{}", it.node, it.address));
-        set.iter().map(line).collect()
-    }
-
-    fn difference(&self, now_ms: u64) -> Option<Difference> {
-        Some(match self {
-            Self::Begin(..)
-            | Self::Lost(_)
-            | Self::Branch(_)
-            | Self::Corrections(_)
-            | Self::Validators(_)
-            | Self::PaidLines(_)
-            | Self::UnknownLines(_)
-            | Self::Seals(_) => {
-                return None;
-            }
-            Self::Super(it) => {
-                Difference::applied(Subject::Supers, it.display_name(), format!("{}@{}", it.node, it.address))
-            }
-            Self::Records(facts) => Difference::applied(Subject::Signers, facts.sets.last()?.genesis, ""),
-            Self::Owner(node, ..) => Difference::applied(Subject::Owners, node, ""),
-            Self::Key(old, KeyStatus::Replaced { by, .. }) | Self::NextKey(old, by) => {
-                Difference::applied(Subject::KeyReplacements, old, format!("by {by}"))
-            }
-            Self::Key(node, _) => Difference::applied(Subject::Expulsions, node, ""),
-            Self::Approvers(list) => Difference::applied(Subject::Approvers, format!("version {}", list.version), ""),
-            Self::Setting(SettingChange { key, value }) => {
-                Difference::applied(Subject::Settings, format!("{key} = {value}"), "")
-            }
-            Self::Payout(payout, _) => Difference::applied(Subject::Payouts, &payout.name, payout.paid.describe()),
-            Self::Return(name, rows, _) => {
-                Difference::applied(Subject::Returns, name, pluralize(&rows.len(), "row", "rows"))
-            }
-            Self::Member(join, _) => Difference::applied(Subject::Joins, join.node, ""),
-            Self::Removal(node) => Difference::applied(Subject::Removals, node, ""),
-            Self::Claim(claim) => Difference::applied(Subject::Claims, claim.node, "").with_points(claim.points),
-            Self::Credit(node, points) => Difference::applied(Subject::Points, node, "").with_points(*points),
-            Self::CompensationKey(paid) => Difference::applied(Subject::Compensations, format_utc(paid.now_ms), ""),
-            Self::Deduction(node, points) => Difference::applied(Subject::Deductions, node, "").with_points(*points),
-            Self::Wallet(key, points) => Difference::applied(Subject::Wallets, key, "its balance").with_points(*points),
-            Self::Maintenance(node, windows) => {
-                let next = windows.iter().find(|window| window.end_ms > now_ms);
-                let describe = |it: &Window| format!("from {} to {}", format_utc(it.start_ms), format_utc(it.end_ms));
-                Difference::applied(Subject::Maintenance, node, next.map(describe).unwrap_or_default())
-            }
-            Self::Retirement(node, _) => Difference::applied(Subject::Retirements, node, ""),
-            Self::Class(node, class) => Difference::applied(Subject::Classes, node, format!("class {class}")),
-            Self::Endpoint(node, Some(endpoint)) => {
-                Difference::applied(Subject::Endpoints, node, format!("{endpoint}"))
-            }
-            Self::Endpoint(node, None) => Difference::applied(Subject::Endpoints, node, "none"),
-            Self::Ban(node, rounds, _) => {
-                Difference::applied(Subject::Bans, node, format!("banned for {}", pluralize(rounds, "round", "rounds")))
-            }
-            Self::List(ListChange { list, dropped, rows }) => {
-                Difference::applied(Subject::Lists, list, pluralize(&(dropped.len() + rows.len()), "row", "rows"))
-            }
-            Self::Labels(node, labels) => Difference::applied(
-                Subject::Labels,
-                node,
-                labels.as_ref().map_or_else(|| "none".into(), |it| format!("{it}")),
-            ),
-            Self::Lift(node) => Difference::applied(Subject::Bans, node, "lifted"),
-        })
-    }
 }
 
 impl State {
@@ -283,6 +218,8 @@ impl State {
             }
             Recovery::PaidLines(lines) => self.add_paid_lines(lines.iter().copied(), fx),
             Recovery::UnknownLines(through) => self.meta.unknown_lines_through = Some(*through),
+            Recovery::MemoryLayouts(layouts) => return self.recover_memory_layouts(layouts, fx),
+            Recovery::MemoryBlock(block) => return self.recover_memory_block(block, fx),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {

@@ -90,6 +90,9 @@ crate::named_enum! {
         Settings = "settings",
         #[n(7)]
         Policies = "policies",
+        /// A [memory](super::memory) of the reward slot, by its schema. A lost one may not fit the points.
+        #[n(34)]
+        RewardMemory = "reward_memory",
         #[n(24)]
         Supers = "supers",
         #[n(25)]
