@@ -9,17 +9,17 @@
 use alloc::vec::Vec;
 
 use super::layout::{Fit, FitKind, Layout};
-use super::memories::{Memories, SavedMemory};
+use super::memories::{Memories, PresentMemory, SavedMemory};
 use super::schema::MemorySchema;
 use crate::policies::decide::Slot;
 use crate::{Digest, Feature, RoundId, State};
 
 mod words;
 
-/// Most memories that stay saved after an activation.
+/// Most memories that stay saved after an activation, beside the strikes of a replaced policy that stores nothing else.
 pub const KEPT_MEMORIES: usize = 3;
 /// Most saved memories of a slot. Three rollbacks can follow an activation: to the previous policy, to the built-in one,
-/// and to the neutral slot. Each saves at most one memory.
+/// and to the neutral slot. Each saves at most one memory, and the first takes such strikes back.
 pub const MAX_MEMORIES: usize = KEPT_MEMORIES + 3;
 
 crate::named_enum! {
@@ -81,7 +81,7 @@ impl Memories {
         }
 
         handover.saves_replaced_fields = switch == Switch::Rollback && handover.replaced_fields().is_some();
-        handover.deleted = handover.make_room(switch);
+        handover.deleted = handover.displaced_memories(switch);
         handover
     }
 
@@ -142,12 +142,17 @@ impl Handover {
 
     /// Whether a memory is saved after the change, as a whole or in part, unless it is [deleted](Self::deleted).
     pub(crate) fn stays_saved(&self, memory: Source) -> bool {
-        let is_empty = memory == Source::Present && !self.before.present.as_ref().is_some_and(|it| it.has_content());
+        let is_worth_saving = |present: &PresentMemory| present.has_content() || present.layout.keeps_zeros();
+        let is_empty = memory == Source::Present && !self.before.present.as_ref().is_some_and(is_worth_saving);
+        !is_empty && !self.is_moved(memory)
+    }
+
+    /// Whether the policy goes on with all of a memory.
+    fn is_moved(&self, memory: Source) -> bool {
         let has_returned = self.waiting_fields.is_some_and(|at| memory == Source::Saved(at));
-        let is_moved = self.taken.as_ref().is_some_and(|(source, fit)| {
-            *source == memory && fit.kind != FitKind::Copies && !self.saves_replaced_fields
-        });
-        !is_empty && !has_returned && !is_moved
+        let is_taken =
+            self.taken.as_ref().is_some_and(|(source, fit)| *source == memory && fit.kind != FitKind::Copies);
+        has_returned || (is_taken && !self.saves_replaced_fields)
     }
 
     /// The layout of the memory that the policy gets, before the change.
@@ -158,13 +163,12 @@ impl Handover {
         }
     }
 
-    /// The schema whose added fields make way for those of the policy; `None` if no stored byte does.
+    /// The schema whose added fields the policy replaces with its own.
     fn replaced_fields(&self) -> Option<&MemorySchema> {
-        let (source, fit) = self.taken.as_ref()?;
+        let (_, fit) = self.taken.as_ref()?;
         let layout = self.taken_layout()?;
-        let has_bytes = *source != Source::Present || self.before.present.as_ref().is_some_and(|it| it.has_bytes);
         let is_cut = fit.kind == FitKind::Appends && fit.kept_bytes < layout.bytes();
-        if is_cut && has_bytes { Some(&layout.newest) } else { None }
+        if is_cut { Some(&layout.newest) } else { None }
     }
 
     fn find_waiting_fields(&self, incoming: &MemorySchema) -> Option<usize> {
@@ -175,9 +179,12 @@ impl Handover {
     }
 
     /// The saved memories that have to go. The present one and the source of a copy stay, because a rollback needs them.
-    fn make_room(&self, switch: Switch) -> Vec<usize> {
+    fn displaced_memories(&self, switch: Switch) -> Vec<usize> {
         let staying = self.before.saved.iter().enumerate().filter(|(at, _)| self.stays_saved(Source::Saved(*at)));
-        let count = staying.clone().count() + usize::from(self.stays_saved(Source::Present));
+
+        // Rounds pass between the warning and the switch, so the result must not depend on what the present memory contains.
+        let has_bytes = self.before.present.as_ref().is_some_and(|present| present.layout.bytes() > 0);
+        let count = staying.clone().count() + usize::from(has_bytes && !self.is_moved(Source::Present));
         let is_taken = |at: usize| self.taken.as_ref().is_some_and(|(source, _)| *source == Source::Saved(at));
         let mut others: Vec<(usize, &SavedMemory)> = staying.filter(|(at, _)| !is_taken(*at)).collect();
 
@@ -190,8 +197,8 @@ impl Handover {
 
         // Then go those that have only strikes, and then the oldest.
         others.sort_by_key(|(_, saved)| (!is_outdated(saved), saved.layout.bytes() > 0, saved.updated_round));
-        let room = if is_rollback { MAX_MEMORIES } else { KEPT_MEMORIES };
-        others.truncate(outdated.max(count.saturating_sub(room)));
+        let capacity = if is_rollback { MAX_MEMORIES } else { KEPT_MEMORIES };
+        others.truncate(outdated.max(count.saturating_sub(capacity)));
         others.into_iter().map(|(at, _)| at).collect()
     }
 }

@@ -57,6 +57,12 @@ impl Layout {
         self.newest.bytes
     }
 
+    /// Whether a memory with this layout is saved even if it is all zeros. A later version has then paid its credit, and
+    /// must not get an older memory in its place.
+    pub(crate) fn keeps_zeros(&self) -> bool {
+        self.newest.has_predecessor()
+    }
+
     /// All schemas, the oldest first.
     pub fn schemas(&self) -> impl DoubleEndedIterator<Item = &MemorySchema> {
         self.earlier.iter().chain([&self.newest])

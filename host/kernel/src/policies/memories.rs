@@ -93,7 +93,7 @@ pub struct SavedMemory {
 pub struct Memories {
     /// `None` if the slot is neutral.
     pub present: Option<PresentMemory>,
-    /// The one that was saved last comes first. Memory that is all zeros is left out.
+    /// The one that was saved last comes first.
     pub saved: Vec<SavedMemory>,
     /// False below feature level 13, where the slot saves only one.
     pub saves_several: bool,
@@ -123,11 +123,13 @@ impl SlotState {
         if place == MemoryPlace::PRESENT { Some(&self.memory) } else { self.saved.get(&place) }
     }
 
-    /// The rows of the saved memories that have bytes, in the order of [`Memories::saved`].
+    /// The rows of the saved memories, in the order of [`Memories::saved`]. Memory that is all zeros is left out, unless it
+    /// [matters](Layout::keeps_zeros).
     pub(crate) fn saved_rows(&self) -> Vec<SavedRow> {
-        let only_saved = self.row.only_saved.clone().map(SavedRow::from);
-        let rows = self.row.saved.iter().flatten().cloned().chain(only_saved);
-        rows.filter(|row| self.saved.contains_key(&row.place)).collect()
+        let has_bytes = |row: &SavedRow| self.saved.contains_key(&row.place);
+        let only_saved = self.row.only_saved.clone().map(SavedRow::from).filter(has_bytes);
+        let rows = self.row.saved.iter().flatten().filter(|row| has_bytes(row) || row.layout.keeps_zeros());
+        rows.cloned().chain(only_saved).collect()
     }
 
     /// Clears a member's whole row in one memory, including the fields that wait for another version.

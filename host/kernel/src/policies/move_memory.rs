@@ -62,7 +62,9 @@ impl State {
 
         let mut saved = core::mem::take(&mut self.slot_mut(slot).saved);
         for (at, row) in saved_rows.into_iter().enumerate() {
-            all.extend(saved.remove(&row.place).map(|bytes| Stored { source: Source::Saved(at), row, bytes }));
+            // Memory that is all zeros has only its row.
+            let bytes = saved.remove(&row.place).unwrap_or_else(|| Memory::new(0));
+            all.push(Stored { source: Source::Saved(at), row, bytes });
         }
         all
     }

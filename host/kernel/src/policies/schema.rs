@@ -78,6 +78,11 @@ impl MemorySchema {
         names.skip(1).any(|name| name == older.name())
     }
 
+    /// Whether the declaration names any older layout.
+    pub(super) fn has_predecessor(&self) -> bool {
+        self.name() != self.declaration
+    }
+
     /// The declaration up to the first layout that is copied.
     fn shared_part(&self) -> &str {
         self.declaration.split_once(EXTENDS).map_or(&self.declaration, |(shared, _)| shared)

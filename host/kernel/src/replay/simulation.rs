@@ -57,7 +57,15 @@ impl State {
         let settled = self.meta.settled;
         self.policies.entry(policy).or_insert_with(|| row.clone());
         self.slot_mut(slot).row.scheduled = Some(ScheduledActivation::activation(settled.next(), policy));
-        self.activate_scheduled(slot, settled.next(), &mut Effects::default());
+
+        // The rounds may be from before an upgrade, whose rules would misread the candidate's schema.
+        let fx = &mut Effects::default();
+        let level = self.meta.level;
+        self.meta.level = level.max(row.schema().feature().level());
+        self.upgrade_memory(level, fx);
+        self.activate_scheduled(slot, settled.next(), fx);
+        self.meta.level = level;
+
         // Members that the active policy excluded do not count towards the new policy's cap.
         self.slot_mut(slot).row.moves_accepted = settled;
     }

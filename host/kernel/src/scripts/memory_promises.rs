@@ -146,10 +146,14 @@ impl Run {
         self.settle(None);
     }
 
+    /// Stages a policy, and reads the warnings as an operator would.
     fn stage(&mut self, policy: &PolicyUpload) {
         for command in policy.staging(&[0], self.world.now_ms) {
             self.world.apply(command).reply.unwrap();
         }
+
+        let warnings = self.world.state.handover(self.slot, policy.digest(), Switch::Activation).unwrap().warnings();
+        self.past.was_warned |= warnings.iter().any(|warning| warning.contains("deletes the memory"));
     }
 
     /// Does what a super does after an edit of its file.
@@ -184,17 +188,10 @@ impl Run {
         }
 
         let switch = row.scheduled.map(|scheduled| row.switch_of(scheduled));
-        if let Some(policy) =
-            row.scheduled.and_then(|scheduled| scheduled.policy).filter(|_| switch == Some(Switch::Activation))
-        {
-            let warnings = state.handover(self.slot, policy, Switch::Activation).unwrap().warnings();
-            self.past.was_warned |= warnings.iter().any(|warning| warning.contains("deletes the memory"));
-        }
-
         self.world.settle(&SimulatedRound { down, ban_fault: fault, reward_fault: fault, ..Default::default() });
 
         let slot = self.world.state.slot(self.slot);
-        assert!(slot.saved.len() <= MAX_MEMORIES);
+        assert!(slot.saved_rows().len() <= MAX_MEMORIES);
         if fault.is_some() && switch != Some(Switch::Activation) {
             let lost: Vec<_> = bytes_before.difference(&self.stored_bytes()).cloned().collect();
             assert!(lost.is_empty(), "an automatic step has deleted {lost:?}");
@@ -203,7 +200,7 @@ impl Run {
         if slot.row.active.is_none() {
             self.cases.insert("a neutral slot");
         }
-        if slot.saved.len() > 3 {
+        if slot.saved_rows().len() > 3 {
             self.cases.insert("more than three saved memories");
         }
         if slot.saved_rows().iter().any(|row| row.waiting_from.is_some()) {
@@ -220,7 +217,9 @@ impl Run {
 
         let row_at = |(place, layout): (MemoryPlace, Layout)| {
             let mut row = Vec::new();
-            slot.memory_at(place).unwrap().read(state.members[&node(member)].profile.number, &mut row);
+            if let Some(memory) = slot.memory_at(place) {
+                memory.read(state.members[&node(member)].profile.number, &mut row);
+            }
             row.truncate(layout.bytes() as usize);
             (layout, row)
         };

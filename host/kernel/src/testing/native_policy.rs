@@ -45,6 +45,7 @@ impl NativePolicy {
             "tally" => (1, "tally", vec!["counted"]),
             "credit" => (1, "credit", vec!["saved up"]),
             "credit2" => (2, "credit2 adds to credit", vec!["saved up"]),
+            "credit-copy" => (1, "copy extends credit", vec!["saved up"]),
             "credit2b" => (3, "credit2b adds to credit", vec!["saved up"]),
             "credit3" => (4, "credit3 adds to credit2", vec!["saved up"]),
             "strikes3" => (2, "misses3 adds to misses", vec!["missed", "too many misses", "not observed"]),
@@ -223,7 +224,7 @@ impl Policy for NativePolicy {
                     }
                     10 * i64::from(is_up)
                 }
-                "credit" | "credit2" | "credit2b" | "credit3" => {
+                "credit" | "credit2" | "credit2b" | "credit3" | "credit-copy" => {
                     let is_pay_day = call.round.number.is_multiple_of(self.number(0, 10) as u64);
                     save_up(memory_of(&mut reward.memory, call.members, at), is_up, is_pay_day)
                 }

@@ -1,5 +1,4 @@
 use super::*;
-use crate::policies::memories::PresentMemory;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -114,15 +113,18 @@ fn restored_memory_has_an_age() {
 }
 
 #[test]
-fn an_activation_makes_room_by_deleting_strikes_or_else_the_oldest_memory() {
-    let full = slot(schema("", 0), [schema("a", 1), schema("b", 2), schema("c", 4)]);
+fn an_activation_displaces_saved_strikes_or_else_the_oldest_memory() {
+    let mut full = slot(schema("now", 1), [schema("a", 1), schema("b", 2), schema("c", 4)]);
+    // The warning must come although the present memory is still empty, because it may fill before the switch.
+    full.present.as_mut().unwrap().has_bytes = false;
     let warning = "the change deletes the memory `c` (4 bytes per node) that was saved 15 min ago";
     assert_eq!(full.activate("other", 0).warnings(), [warning]);
-    assert!(full.activate("", 0).warnings().is_empty(), "another config needs no place");
+    assert!(full.activate("now", 1).warnings().is_empty(), "another config needs no place");
     assert!(full.activate("c", 4).warnings().is_empty(), "its place becomes free");
     assert!(full.handover(schema("other", 0), Switch::Rollback).deleted.is_empty());
 
-    let with_strikes = slot(schema("", 0), [schema("strikes", 0), schema("b", 2), schema("c", 4)]).activate("other", 0);
+    full.saved[0].layout = schema("strikes", 0).into();
+    let with_strikes = full.activate("other", 0);
     assert_eq!((with_strikes.warnings(), with_strikes.deleted), (Vec::new(), vec![0]));
 }
 

@@ -70,12 +70,17 @@ impl Handover {
 
     fn copy_note(&self) -> Option<String> {
         self.taken.as_ref().filter(|(_, fit)| fit.kind == FitKind::Copies && fit.kept_bytes > 0)?;
-        let old = self.taken_layout()?.newest.name();
-        let new = self.incoming.as_ref()?.name();
-        Some(format!(
-            "the policy gets a copy of the memory `{old}`: a rollback will find today's memory, and may pay its credit \
-             again; if the policy only appends fields, set its memory schema to `{new}{ADDS_TO}{old}`"
-        ))
+        let incoming = self.incoming.as_ref()?;
+        let old = self.taken_layout()?.schemas().rfind(|schema| incoming.declares(schema))?.name();
+
+        let note = format!(
+            "the policy gets a copy of the memory `{old}`: a rollback will find today's memory, and may pay its credit again"
+        );
+        if !self.before.saves_several {
+            return Some(note);
+        }
+        let declaration = format!("{}{ADDS_TO}{old}", incoming.name());
+        Some(format!("{note}; if the policy only appends fields, set its memory schema to `{declaration}`"))
     }
 
     /// One warning for each memory that the change abandons. Strikes alone cause none: a real network always has some, and
