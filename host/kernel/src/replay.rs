@@ -7,6 +7,7 @@
 //! ```text
 //! audit       Do the signed reports and the policies really give the settlements in the log?
 //! shadow      What would another policy decide in this cluster's rounds?
+//! dry_run     Which past rounds show what an activation would do?
 //! backtest    How would policies have compared over a history or an uptime trace?
 //! rehearsal   Does one call of a staged policy work with the present members?
 //! outlook     What will happen to a member that stays away?
@@ -16,6 +17,7 @@
 
 pub mod audit;
 pub mod backtest;
+pub mod dry_run;
 pub mod outlook;
 pub mod rehearsal;
 pub mod shadow;

@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::builtin;
+use kernel::policies::decide::{Description, Slot};
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, TOKEN};
@@ -218,6 +219,18 @@ async fn a_dry_run_returns_differences_and_stages_nothing() {
     assert_eq!(rig.fingerprint(), before);
     assert_eq!(rig.read("/v1/policies").await["slots"]["ban"]["staged"], json!([]));
     assert_eq!(upload(&rig, "/v1/policies/ban?dry=1", &[]).await.code(), "bad_query");
+
+    // Rounds that an earlier policy has decided are not compared.
+    let reasons = vec!["missed".into(), "answered".into()];
+    rig.install(Slot::Ban, "{}", Description { name: "second".into(), reasons, ..Description::default() }).await;
+    let first = rig.read("/v1/policies").await["slots"]["ban"]["scheduled"]["round"].as_u64().unwrap();
+    while rig.settle(&[]).await.0 < first {}
+    let run = upload(&rig, "/v1/policies/ban?dry_run=true", &[("component", strikes())]).await.json();
+    assert_eq!(json!([run["differences"]["since_round"], run["differences"]["rounds"]]), json!([first - 1, 1]));
+
+    let changes = rig.read("/v1/changes?kind=activation&limit=1").await;
+    let replaced = &changes["changes"][0]["replaced"];
+    assert_eq!(json!([replaced["name"], replaced["config"]]), json!(["rule", { "level": 3 }]), "{changes}");
 }
 
 #[tokio::test]

@@ -4,8 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 
-use cluster::kit::{program, run, run_err, run_ok};
+use cluster::kit::{program, repository_file, run, run_err, run_ok};
 
 /// Runs a command that must succeed. Returns its standard error.
 fn run_ok_stderr(folder: &Path, arguments: &[&str]) -> String {
@@ -57,6 +58,27 @@ fn tools_run_in_the_project() {
         let project = folder.path().join(language).canonicalize().unwrap();
         let folders = fs::read_to_string(&calls).unwrap();
         assert!(!folders.is_empty() && folders.lines().all(|line| Path::new(line) == project), "{folders}");
+    }
+}
+
+#[test]
+fn a_folder_is_built_before_its_test_and_an_old_component_gets_a_note() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path();
+    run_ok(here, &["policy", "new", "rule", "--slot", "ban", "--lang", "c"]);
+
+    let component = here.join("rule/rule.wasm");
+    fs::write(&component, fs::read(repository_file("plugins/prebuilt/ban-strikes.wasm")).unwrap()).unwrap();
+    fs::write(here.join("rule/cases.toml"), "[[case]]\nname = 'up'\nmembers = [{ }]\nexpect.strikes = [0]").unwrap();
+    fs::File::open(&component).unwrap().set_modified(UNIX_EPOCH).unwrap();
+    let stderr = run_ok_stderr(here, &["policy", "test", "rule/rule.wasm"]);
+    assert!(stderr.contains("rule/rule.wasm is older than its source rule/"), "{stderr}");
+
+    // A failed build must not fall back to the old component.
+    fs::write(here.join("rule/pingward.toml"), "broken").unwrap();
+    for command in [&["policy", "test", "rule"][..], &["policy", "stage", "ban", "rule"]] {
+        let (_, stderr) = run_err(here, command);
+        assert!(stderr.starts_with("building rule\n") && stderr.contains("pingward.toml"), "{stderr}");
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use cluster::kit::ban_policy::{misbehave, policy_config, swap_policy};
-use cluster::kit::{Site, get, run_with_leader, start_followers, start_super, until};
+use cluster::kit::ban_policy::{active_digest, misbehave, policy_config, policy_of_round, swap_policy};
+use cluster::kit::{Site, get, run_with_leader, start_followers, start_super, until, wait_for_rounds};
 use serde_json::{Value, json};
 
 const UNUSED: &str = "does not take over the present memory `v1` (4 bytes per node)";
@@ -61,7 +61,7 @@ fn every_entrance_says_which_memory_a_policy_gets() {
 
     let addition = r#"{ memory = 7, schema = "v4 adds to v3" }"#;
     for text in [stage(addition, "--dry-run"), stage(addition, "--activate")] {
-        assert!(text.contains("from 6 to 7 bytes") && !text.contains("ote:") && !text.contains("arning"), "{text}");
+        assert!(text.contains("from 6 to 7 bytes") && !text.contains("a copy") && !text.contains("arning"), "{text}");
     }
     let text = change(&site, &["policy", "rollback", "ban"]);
     assert!(text.contains("where the further fields of `v4` wait"), "{text}");
@@ -78,7 +78,7 @@ fn every_entrance_says_which_memory_a_policy_gets() {
 }
 
 #[test]
-fn a_new_build_keeps_the_active_config() {
+fn a_new_build_keeps_the_config_of_its_name_and_is_compared_with_the_active_policy() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _process) = start_super(folder.path(), &policy_config(&misbehave(), "{ memory = 4 }"));
     let config = || ban_slot(&site)["active"]["config"].take();
@@ -93,8 +93,22 @@ fn a_new_build_keeps_the_active_config() {
     }
     assert_eq!(config(), json!({ "memory": 4 }));
 
-    let text = change(&site, &["policy", "stage", "ban", "builtin:ban-strikes"]);
-    assert!(!text.contains("keeping"), "another policy gets its defaults: {text}");
+    // Whether the active policy has decided the round before a dry run, and the first round of it.
+    let dry_run_start = || {
+        wait_for_rounds(&site.api, 2);
+        let answer = site.run_ok(&["policy", "stage", "ban", "rebuilt.wasm", "--dry-run", "--output", "json"]);
+        let before = serde_json::from_str::<Value>(&answer).unwrap()["differences"]["since_round"].as_u64().unwrap();
+        [before, before + 1].map(|round| policy_of_round(&site.api, round) == active_digest(&site.api))
+    };
+    assert_eq!(dry_run_start(), [true, true], "the run begins with the active policy's memory");
+
+    let text = change(&site, &["policy", "stage", "ban", "builtin:ban-strikes", "--activate"]);
+    assert!(!text.contains("config of misbehave"), "another policy gets its defaults: {text}");
+    assert_eq!(dry_run_start(), [false, true], "without memory, it has all rounds of the active policy");
+
+    let text = change(&site, &["policy", "stage", "ban", &misbehave(), "--dry-run", "--from", "2"]);
+    assert!(text.contains(r#"keeping the last config of misbehave: {"memory":4}"#), "{text}");
+    assert!(text.contains("in earlier rounds, the dry run compares with other policies"), "{text}");
 
     change(&site, &["policy", "stage", "ban", "rebuilt.wasm", "--policy-config", "{}", "--activate"]);
     assert_eq!(config(), json!({}));

@@ -124,6 +124,8 @@ fn the_words_about_memory_are_those_of_the_incoming_policy() {
     swap(&stage("reward-flat"), "does not take over the present memory");
     swap("policy rollback reward", "its memory is restored");
     swap(&stage("reward-flat"), "decides the reward slot");
+    let (_, text) = operate(&site, r#"policy stage reward builtin:ripe-atlas --policy-config {"post_secs":3600}"#);
+    assert!(text.contains("rehearsed") && !text.contains("pay nobody"), "it waits for its pay day: {text}");
     swap(&stage("reward-table"), "decides the reward slot");
     swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; its memory is restored as it was");
 }

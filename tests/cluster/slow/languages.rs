@@ -112,7 +112,7 @@ fn has_target(target: &str) -> bool {
 }
 
 #[test]
-fn the_example_with_memory_counts_answers() {
+fn the_example_with_memory_counts_answers_and_traps_on_an_overflow() {
     if !has_target("wasm32-unknown-unknown") {
         return;
     }
@@ -122,8 +122,16 @@ fn the_example_with_memory_counts_answers() {
     fs::write(project.join("src/lib.rs"), example("struct Streak")).unwrap();
     let case = "[[case]]\nname = 'streaks'\nrounds = ['+++ x 2', '+-+', '+++']\nexpect.points = [10, 4, 10]";
     fs::write(project.join("cases.toml"), case).unwrap();
-    run_ok(&project, &["policy", "build", ".", "--target-dir", env!("CARGO_TARGET_TMPDIR")]);
-    run_ok(&project, &["policy", "test", "streak.wasm"]);
+    fs::create_dir(project.join(".cargo")).unwrap();
+    let shared_target = format!("build.target-dir = '{}'", env!("CARGO_TARGET_TMPDIR"));
+    fs::write(project.join(".cargo/config.toml"), shared_target).unwrap();
+    run_ok(&project, &["policy", "test", "."]);
+
+    // The same command builds an edit. Without overflow checks, this one would pay 10 points.
+    fs::write(project.join("src/lib.rs"), example("struct Streak").replace("bytes[0] + 1", "bytes[0] - 1")).unwrap();
+    let done = run(&project, &["policy", "test", "."]);
+    let output = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+    assert!(!done.status.success() && output.contains("attempt to subtract with overflow"), "{output}");
 }
 
 #[test]

@@ -167,6 +167,10 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             let policies = shell.json("pingward policy list");
             (policies["slots"]["ban"]["active"]["config"]["ban"] == 40).then_some(())
         });
+
+        let mut last_round = || shell.json("pingward status")["round"].as_u64();
+        let before = last_round();
+        until("a round of the new config", || (last_round() > before).then_some(()));
     }
     if line.starts_with("pingward cluster restore") {
         let pid = shell.send_signal("super-1", Signal::TERM);

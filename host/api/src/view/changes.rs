@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::policies::{NEUTRAL, PolicyRow};
 use kernel::{AuthMethod, ChangeLogEntry, ChangeSubject, Digest, NodeId, PolicyStep, Settings, State};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{Difference, HistoryLinks, PolicyParts, name_of, non_empty, operator_name};
@@ -82,6 +83,22 @@ pub struct ChangeView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
+    /// The policy that was active when an activation or a rollback was scheduled. Absent for other changes, if the slot
+    /// was neutral, and if the policy is no longer stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<Box<ReplacedPolicy>>,
+}
+
+/// The policy whose digest is in `from` of a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReplacedPolicy {
+    /// The policy's name, from its own description.
+    pub name: String,
+    /// SHA-256 of the component's bytes.
+    pub component: String,
+    /// The policy's config.
+    #[schema(value_type = Object)]
+    pub config: Value,
 }
 
 /// A node that a text names.
@@ -206,14 +223,25 @@ impl ChangeContext {
         let new = self.policy(to);
         // A policy that is no longer stored must not look like an empty slot.
         let is_complete = old.is_some() && (new.is_some() || to == NEUTRAL);
-        let replaces_policy =
-            matches!(subject, Some(ChangeSubject::Policy(_, PolicyStep::Scheduled { .. } | PolicyStep::Returned(_))));
-        if !is_complete || !replaces_policy {
+        if !is_complete || !replaces_policy(subject) {
             return Vec::new();
         }
 
         Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), interval_ms)
     }
+
+    fn replaced(&self, change: &ChangeLogEntry, subject: Option<&ChangeSubject>) -> Option<ReplacedPolicy> {
+        let row = self.policy(&change.from).filter(|_| replaces_policy(subject))?;
+        Some(ReplacedPolicy {
+            name: row.description.name.clone(),
+            component: row.component.to_string(),
+            config: serde_json::from_str(&row.config).unwrap_or_else(|_| Value::String(row.config.clone())),
+        })
+    }
+}
+
+const fn replaces_policy(subject: Option<&ChangeSubject>) -> bool {
+    matches!(subject, Some(ChangeSubject::Policy(_, PolicyStep::Scheduled { .. } | PolicyStep::Returned(_))))
 }
 
 const PUNCTUATION: [char; 3] = [',', ';', ':'];
@@ -237,6 +265,7 @@ impl ChangeView {
         let subject = change.about();
         let Sentence { topic, kind, text } = Sentence::of(subject.as_ref(), change);
         let diff = context.diff(change, subject.as_ref());
+        let replaced = context.replaced(change, subject.as_ref()).map(Box::new);
 
         let policy = if let Some(ChangeSubject::Policy(slot, step)) = subject { Some((slot, step)) } else { None };
         let (slot, step) = policy.unzip();
@@ -282,6 +311,7 @@ impl ChangeView {
             },
             nodes: keys.iter().filter_map(|key| context.named_node(key)).collect(),
             diff,
+            replaced,
         }
     }
 }

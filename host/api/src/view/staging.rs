@@ -1,6 +1,6 @@
 //! The answers to the upload of a policy, as JSON.
 
-use kernel::base::format::pluralize;
+use kernel::base::format::{format_duration, pluralize};
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
@@ -70,6 +70,9 @@ pub struct Rehearsed {
     pub past_rounds: Option<u64>,
     /// Whether the member that stays down was banned. Null unless it is a ban policy.
     pub reached_ban: Option<bool>,
+    /// The longest time for which the policy has saved up points before a simulated pay day, ms. A busy super reaches
+    /// less. Null unless it is a reward policy with memory.
+    pub pay_period_ms: Option<u64>,
     /// Recently signed records. Null unless it is a signing policy.
     pub records: Option<u64>,
 }
@@ -94,7 +97,15 @@ impl Rehearsed {
             Some(false) => ", which ended before any ban; try one with `pingward policy test`",
             None => "",
         };
-        format!("on {simulated}{past}{ban}")
+        let pay_day = match self.pay_period_ms {
+            Some(0) => ", which ended before any pay day; try one with `pingward policy test`".into(),
+            Some(period_ms) => format!(
+                ", with a pay day after {}; try a longer period with `pingward policy test`",
+                format_duration(period_ms)
+            ),
+            None => String::new(),
+        };
+        format!("on {simulated}{past}{ban}{pay_day}")
     }
 }
 
@@ -125,7 +136,7 @@ pub struct DryRunView {
     pub name: Option<String>,
     /// The policy's version, from its own description.
     pub version: Option<String>,
-    /// How its decisions differ from the real ones; null if there are no past rounds to simulate, and in a preview.
+    /// How its decisions differ from the real ones; null if the active policy has decided no round yet, and in a preview.
     pub differences: Option<ShadowView>,
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
@@ -137,7 +148,7 @@ pub struct DryRunView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
-    /// The memory that it would get if it were activated now. `differences` begins in the past, and does not show that.
+    /// The memory that it would get if it were activated now. `differences` begins with the memory of a past round.
     pub handover: Option<HandoverView>,
     /// The result of `try_on`; absent without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -155,4 +166,19 @@ pub struct TrialView {
     pub url: Option<String>,
     /// The result.
     pub check: CheckView,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rehearsal_says_which_pay_day_it_has_reached() {
+        let text =
+            |pay_period_ms| Rehearsed { simulated_rounds: Some(9), pay_period_ms, ..Rehearsed::default() }.text();
+
+        assert_eq!(text(None), "on 9 simulated rounds");
+        assert!(text(Some(0)).contains("ended before any pay day"));
+        assert!(text(Some(7_200_000)).contains("with a pay day after 2 h; try a longer period"));
+    }
 }

@@ -8,9 +8,15 @@ use core::fmt;
 
 use crate::base::format::pluralize;
 use crate::policies::calls::{DecisionInputs, Inputs};
-use crate::policies::decide::{Fault, Policy, Slot, Tariff, presence};
+use crate::policies::decide::{Fault, Policy, Reward, Slot, Tariff, presence};
 use crate::round::Report;
 use crate::{Digest, NodeId, Standing, State};
+
+/// The time of a sample pay day: midnight UTC on 1 July 2027. It begins a month, and it is a multiple of 7 and of 30
+/// days, so most periods end there.
+pub const PAY_DAY_MS: u64 = 21_000 * 86_400_000;
+/// The number of that round, a multiple of the usual periods in rounds.
+pub const PAY_DAY_ROUND: u64 = 45_360_000;
 
 /// The inputs that a policy would get if it were activated, and the last round were repeated.
 #[derive(Clone, Debug)]
@@ -19,11 +25,10 @@ pub struct Rehearsal(Inputs);
 /// A result that the operator probably does not want.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Concern {
+    /// The policy neither pays nor waits for a pay day.
     PaysNobody {
         /// The members that were up, and could have been paid.
         payable: usize,
-        /// A policy with memory may save the points for a later round.
-        has_memory: bool,
     },
     ExcludesMost {
         excluded: usize,
@@ -87,18 +92,35 @@ impl Rehearsal {
 
     fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
         let members = &self.0.members;
-        let mut payable = 0;
         let rows = members.presence.iter().zip(&members.standing);
-        for ((seen, standing), points) in rows.zip(self.0.reward(policy).result?.points) {
-            if *seen != presence::UP || is_excluded(*standing) {
-                continue;
-            }
-            if points > 0 {
-                return Ok(None);
-            }
-            payable += 1;
+        let is_payable: Vec<bool> =
+            rows.map(|(seen, standing)| *seen == presence::UP && !is_excluded(*standing)).collect();
+        let pays = |reward: &Reward| reward.points.iter().zip(&is_payable).any(|(points, is)| *is && *points > 0);
+
+        let reward = self.0.reward(policy).result?;
+        if pays(&reward) || self.saves_up(&reward, &is_payable) {
+            return Ok(None);
         }
-        Ok(Some(Concern::PaysNobody { payable, has_memory: policy.description().memory_bytes > 0 }))
+
+        // A policy needs no memory to pay only on some days.
+        let mut pay_day = self.0.clone();
+        pay_day.round.number = PAY_DAY_ROUND;
+        pay_day.round.now_ms = PAY_DAY_MS;
+        // A fault is not one of the last round. The simulated rounds have a pay day too, and report it.
+        if pay_day.reward(policy).result.is_ok_and(|reward| pays(&reward)) {
+            return Ok(None);
+        }
+
+        Ok(Some(Concern::PaysNobody { payable: is_payable.iter().filter(|is| **is).count() }))
+    }
+
+    /// Whether the policy has counted the round in the memory of a member that it could have paid.
+    fn saves_up(&self, reward: &Reward, is_payable: &[bool]) -> bool {
+        let row_bytes = reward.memory.len().checked_div(is_payable.len()).filter(|bytes| *bytes > 0);
+        let Some(row_bytes) = row_bytes else { return false };
+
+        let rows = self.0.memory.chunks(row_bytes).zip(reward.memory.chunks(row_bytes));
+        rows.zip(is_payable).any(|((before, after), is)| *is && before != after)
     }
 }
 
@@ -110,15 +132,15 @@ impl fmt::Display for Concern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("in this cluster's last round, the policy would ")?;
         match self {
-            Self::PaysNobody { payable: 0, .. } => f.write_str(
+            Self::PaysNobody { payable: 0 } => f.write_str(
                 "pay nobody, like any other policy. A node must be up and not suspended, and one from a list \
                  needs an owner",
             ),
-            Self::PaysNobody { payable, has_memory } => {
-                write!(f, "pay nobody, although {} up. ", pluralize(payable, "node was", "nodes were"))?;
-                let check = if *has_memory { "Unless it saves points for a later round, check" } else { "Check" };
-                write!(f, "{check} that its config fits the nodes' labels, classes and checks")
-            }
+            Self::PaysNobody { payable } => write!(
+                f,
+                "pay nobody, although {} up. Check that its config fits the nodes' labels, classes and checks",
+                pluralize(payable, "node was", "nodes were")
+            ),
             Self::ExcludesMost { excluded, members } => write!(
                 f,
                 "suspend or ban {excluded} of {}, which would then get neither traffic nor pay. Check its limits, and \
@@ -133,12 +155,17 @@ impl fmt::Display for Concern {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::policies::decide::{Call, Description, Evaluation, Judgement};
     use crate::round::cause;
     use crate::scripts::world::{SimulatedRound, World, node, policy};
     use crate::testing::NativePolicy;
     use crate::{Command, Settings};
 
     fn concern(name: &str, down: &[&str], causes: u8) -> Option<Concern> {
+        rehearsal(name, down, causes).run(&NativePolicy::parse(name))
+    }
+
+    fn rehearsal(name: &str, down: &[&str], causes: u8) -> Rehearsal {
         let mut world = World::create(Settings::default(), &["flat", "strikes"]);
         for member in ["A", "B", "C", "D"] {
             world.apply(Command::Join(world.join(member))).reply.unwrap();
@@ -147,14 +174,38 @@ mod tests {
         world.stage(name, true).reply.unwrap();
 
         let round = SimulatedRound { down: down.iter().copied().map(node).collect(), causes, ..Default::default() };
-        let rehearsal =
-            Rehearsal::gather(&world.state, policy(name), &world.settlement(&round).report, &world.state.queue);
-        rehearsal.unwrap().run(&NativePolicy::parse(name))
+        Rehearsal::gather(&world.state, policy(name), &world.settlement(&round).report, &world.state.queue).unwrap()
+    }
+
+    /// Has no memory, and pays only at midnight.
+    struct MidnightPay(NativePolicy);
+
+    impl Policy for MidnightPay {
+        fn description(&self) -> &Description {
+            self.0.description()
+        }
+
+        fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+            self.0.judge(call)
+        }
+
+        fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+            let is_midnight = call.round.now_ms.is_multiple_of(86_400_000);
+            if is_midnight { self.0.reward(call) } else { NativePolicy::parse("flat:0").reward(call) }
+        }
+    }
+
+    #[test]
+    fn a_policy_that_waits_for_its_pay_day_is_no_concern() {
+        // The sample pay day is no multiple of 11 rounds, so only the memory shows that this policy will pay.
+        assert_eq!(concern("credit:11", &["A"], 0), None);
+        assert_eq!(concern("credit:11", &["A", "B", "C", "D"], 0), Some(Concern::PaysNobody { payable: 0 }));
+        assert_eq!(rehearsal("flat:1", &[], 0).run(&MidnightPay(NativePolicy::parse("flat:1"))), None);
     }
 
     #[test]
     fn a_policy_that_pays_nobody_is_a_concern() {
-        assert_eq!(concern("flat:0", &["A"], 0), Some(Concern::PaysNobody { payable: 3, has_memory: false }));
+        assert_eq!(concern("flat:0", &["A"], 0), Some(Concern::PaysNobody { payable: 3 }));
         assert_eq!(concern("flat:1", &["A", "B", "C"], 0), None);
     }
 

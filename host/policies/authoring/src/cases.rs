@@ -9,9 +9,9 @@
 //! - Replies: what services send to a check, and the expected verdict on each.
 
 use kernel::policies::decide::WasiAnswers;
-use kernel::policies::decide::{Fault, FaultKind, LogLine, Slot};
+use kernel::policies::decide::{Fault, FaultKind, LimitSettings, LogLine, Policy as _, Slot};
 use kernel::{Settings, Standing};
-use policy::{Engine, Environment, Findings, Purpose, admit, prepare};
+use policy::{Engine, Environment, Findings, Purpose, admit, check_description, prepare};
 use serde_json::Value as Json;
 use toml::Spanned;
 
@@ -361,6 +361,10 @@ impl Case {
         if self.is_call() {
             // `prepare` skips the self-test of `admit`: a case with one call may show why the policy fails that test.
             let policy = prepare(engine, slot, component, &config, Purpose::Live, environment).map_err(refused)?;
+
+            // An unknown column would pass as zeros. The size of the memory is no concern of a single call.
+            let limits = LimitSettings { state_bytes: u32::MAX, ..limits };
+            check_description(slot, policy.description(), &limits).map_err(refused)?;
             return self.run_call(slot, &config, settings, &policy);
         }
 

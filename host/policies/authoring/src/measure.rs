@@ -7,9 +7,10 @@ use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
 use kernel::records::author_facts::AuthorFacts;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
+use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
 use kernel::{Digest, NodeId, Settings};
 use policy::PreparedPolicy;
-use policy::samples::{self, NOW_MS, PAY_DAY_MS, PAY_DAY_ROUND};
+use policy::samples::{self, NOW_MS};
 
 use crate::minimize::FailedCall;
 

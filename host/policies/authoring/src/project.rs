@@ -213,9 +213,12 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
     let manifest = template.manifest.replace(cases(slot).0, name).replace("../../sdk", &format!("pingward/{SDK}"));
     let workspace_table =
         "# Keep this project and its SDK out of any surrounding workspace.\n[workspace]\nexclude = [\"pingward\"]\n";
+    // The build's profile inherits this. It must not set the key itself, which would change the digests of existing projects.
+    let profile_table = "# An integer overflow is a fault of the component, as it is a panic in `cargo test`.\n\
+                         [profile.release]\noverflow-checks = true\n";
 
     let mut files = vec![
-        ("Cargo.toml".into(), format!("{manifest}\n{workspace_table}")),
+        ("Cargo.toml".into(), format!("{manifest}\n{profile_table}\n{workspace_table}")),
         ("Cargo.lock".into(), lock::lock_file(cases(slot).0, name)?),
         (".gitignore".into(), "/target\n/*.wasm\n".into()),
         ("src/lib.rs".into(), template.source.into()),
@@ -386,6 +389,7 @@ mod tests {
             let manifest: Table = fs::read_to_string(dir.join("Cargo.toml")).unwrap().parse().unwrap();
             assert_eq!(manifest["package"]["name"].as_str(), Some("tempo-7"));
             assert_eq!(manifest["dependencies"]["pingward-sdk"]["path"].as_str(), Some("pingward/plugins/sdk"));
+            assert_eq!(manifest["profile"]["release"]["overflow-checks"].as_bool(), Some(true));
 
             let sdk: Table = fs::read_to_string(dir.join("pingward/Cargo.toml")).unwrap().parse().unwrap();
             let dependencies = sdk["workspace"]["dependencies"].as_table().unwrap();

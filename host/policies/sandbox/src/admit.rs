@@ -416,7 +416,8 @@ fn check_config(program: &Program, config: &str, limits: &LimitSettings) -> Resu
     })
 }
 
-fn check_description(slot: Slot, description: &Description, limits: &LimitSettings) -> Result<(), Findings> {
+/// The check `description` of the admission alone.
+pub fn check_description(slot: Slot, description: &Description, limits: &LimitSettings) -> Result<(), Findings> {
     let mut findings = Vec::new();
     let mut finding = |message: String, hint: &str| {
         findings.push(Finding { check: "description", message, hint: hint.into() });

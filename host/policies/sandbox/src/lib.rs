@@ -43,7 +43,7 @@ mod convert;
 
 pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, RehearsalResult, SyntheticRehearsal};
 pub use admit::self_test::round_calls;
-pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster};
+pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster, check_description};
 pub use annotations::annotation;
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};
 pub use compile::child::compile_for_parent;

@@ -5,11 +5,6 @@ use kernel::policies::decide::Policy;
 
 /// The time of sample calls: 2026-01-01, in ms since 1970.
 pub const NOW_MS: u64 = 1_767_225_600_000;
-/// The time of a sample pay day: midnight UTC on 1 July 2027. It begins a month, and it is a multiple of 7 and of 30
-/// days, so most periods end there.
-pub const PAY_DAY_MS: u64 = 21_000 * 86_400_000;
-/// The number of that round, a multiple of the usual periods in rounds.
-pub const PAY_DAY_ROUND: u64 = 45_360_000;
 /// Time from a sample request to its reply, µs.
 pub const ROUND_TRIP_US: u64 = 1_000;
 

@@ -31,7 +31,7 @@ use crate::policy_manager::PolicyManager;
 
 /// Number of rounds whose differences are stored individually.
 pub const RECENT: usize = 100;
-/// Number of rounds in a dry run on a super. The command line replays longer periods in its own process.
+/// Most rounds in a dry run on a super. The command line replays longer periods in its own process.
 pub const DRY_ROUNDS: u64 = 100;
 /// Time limit of a dry run, because a client waits for the result. In a large cluster, a dry run covers fewer rounds.
 const DRY_TIME: Duration = Duration::from_secs(15);
@@ -266,7 +266,7 @@ pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settl
     }
 }
 
-/// Repeats the last rounds with an admitted component. `settled` is the last settled round, and `last` the last log
+/// Repeats the last rounds of the active policy with an admitted component. `settled` is the last settled round, and `last` the last log
 /// index to apply. `None` if the history contains no round that can be repeated.
 ///
 /// # Errors
@@ -280,8 +280,9 @@ pub fn dry_run(
     config: &str,
     (settled, last): (RoundId, LogIndex),
 ) -> Result<Option<Shadow>, StoreError> {
+    let Some(first) = first_dry_round(group, store, slot, settled)? else { return Ok(None) };
     let oldest = store.oldest_round()?.unwrap_or(settled);
-    let mut from = RoundId(settled.0.saturating_sub(DRY_ROUNDS)).max(oldest);
+    let mut from = RoundId(first.0.saturating_sub(1)).max(oldest);
     let state = loop {
         if from >= settled {
             return Ok(None);
@@ -309,4 +310,23 @@ pub fn dry_run(
         Instant::now() < until
     })?;
     Ok(has_history.then_some(shadow))
+}
+
+/// `None` if the active policy has decided no round yet.
+fn first_dry_round(group: &Group, store: &Store, slot: Slot, last: RoundId) -> Result<Option<RoundId>, StoreError> {
+    let active = group.read(|state| state.active(slot).map(|(digest, row)| (digest, row.description.memory_bytes)));
+    let (policy, memory_bytes) = active.unzip();
+    let has_memory = memory_bytes.is_some_and(|bytes| bytes > 0);
+
+    // With memory, only the later half of the rounds is repeated.
+    let most_rounds = if has_memory { 2 * DRY_ROUNDS } else { DRY_ROUNDS };
+    let mut since = last.next();
+    for round in (1..=last.0).rev().take(most_rounds as usize).map(RoundId) {
+        let Some(record) = store.round(round)? else { break };
+        if !record.slots.iter().any(|part| part.slot == slot && part.policy == policy) {
+            break;
+        }
+        since = round;
+    }
+    Ok(kernel::replay::dry_run::first_round(since, last, has_memory))
 }

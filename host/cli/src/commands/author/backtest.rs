@@ -3,6 +3,7 @@
 //! The policies run in this process. [`kernel::replay::backtest`] simulates and counts; these modules read, schedule
 //! and print.
 
+mod active_rounds;
 mod candidates;
 mod document;
 mod dry_run;

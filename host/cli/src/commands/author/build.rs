@@ -1,7 +1,8 @@
 //! `policy build`: compiles a policy into a component.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use authoring::{BuildError, BuildOptions, BuiltComponent, Language};
 use clap::Args;
 use commands::failure::Failure;
 use commands::files::{Destination, Existing};
@@ -45,9 +46,7 @@ impl Build {
             || Failure::usage("a component cannot be written to a pipe or a device", "name a file in --out-file");
         let out = destination.as_ref().map(|destination| destination.file().ok_or_else(no_file)).transpose()?;
 
-        note(&format!("building {}", self.dir.display()));
-        let options = authoring::BuildOptions { locked: self.locked, target_dir: self.target_dir };
-        let built = authoring::build(&self.dir, out, &options).map_err(|error| Failure::plain(error.to_string()))?;
+        let built = build(&self.dir, out, &BuildOptions { locked: self.locked, target_dir: self.target_dir })?;
 
         let file = built.path.display().to_string();
         let digest = built.digest.to_string();
@@ -61,4 +60,20 @@ impl Build {
         ];
         self.output.print(&answer, |_| pairs(&rows))
     }
+}
+
+fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<BuiltComponent, Failure> {
+    note(&format!("building {}", dir.display()));
+    authoring::build(dir, out, options).map_err(|error| Failure::plain(error.to_string()))
+}
+
+/// Builds the project if `path` is the folder of one, and returns its component file. Returns any other path as it is.
+pub fn build_if_project(path: &Path) -> Result<PathBuf, Failure> {
+    if !path.is_dir() || matches!(Language::of(path), Err(BuildError::NoPackage { .. })) {
+        return Ok(path.to_owned());
+    }
+
+    let built = build(path, None, &BuildOptions::default())?;
+    note(&format!("wrote {}", built.path.display()));
+    Ok(built.path)
 }

@@ -69,8 +69,9 @@ impl Check {
         let description = &admitted.description;
         let rehearsal =
             SyntheticRehearsal { slot, policy: &admitted.policy, config: &config, settings: &settings, classes: &[] };
-        let RehearsalResult { fault, rounds, reached_ban } = rehearsal.run(REHEARSAL_TIME);
-        let rehearsed = Rehearsed { simulated_rounds: Some(rounds), reached_ban, ..Rehearsed::default() };
+        let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = rehearsal.run(REHEARSAL_TIME);
+        let rehearsed =
+            Rehearsed { simulated_rounds: Some(rounds), reached_ban, pay_period_ms, ..Rehearsed::default() };
         let warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
 
         let mut answer = description_json(description);

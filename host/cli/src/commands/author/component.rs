@@ -66,6 +66,7 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
         });
     }
 
+    note_newer_source(file);
     input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
         let similar = file.to_str().and_then(builtin::suggestion);
         let hint = if input::is_too_large(&error) {
@@ -79,6 +80,18 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
         };
         read_failure(&error, "the component", hint).at(file.display().to_string())
     })
+}
+
+fn note_newer_source(file: &Path) {
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    if let Some(source) = authoring::newer_source(folder, file) {
+        note(&format!(
+            "note: {} is older than its source {}; `pingward policy build {}` builds it again",
+            file.display(),
+            source.display(),
+            folder.display()
+        ));
+    }
 }
 
 /// What to name instead of a policy's folder.

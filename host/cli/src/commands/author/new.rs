@@ -12,7 +12,7 @@ use kernel::policies::decide::Slot;
 /// Create a policy project that builds and passes its own test cases
 ///
 /// The folder NAME gets the source of a small policy, its cases and the contract. Existing files are never overwritten.
-/// Edit the policy, then run `pingward policy build NAME`.
+/// Edit the policy, then run `pingward policy test NAME`, which builds it and runs its cases.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy new my-ban-rule --slot ban
@@ -59,7 +59,7 @@ impl New {
 
         note(&format!(
             "created {dir}; the policy is in {dir}/{source_file}\n{first_step}build it: pingward policy build {dir}\n\
-             try it:   pingward policy test {dir}/{name}.wasm"
+             try it:   pingward policy test {dir}"
         ));
         let answer = serde_json::json!({ "project": dir.to_string(), "slot": self.slot.name(), "source": source_file });
         self.output.print(&answer, |_| pairs(&[("project", dir.to_string()), ("slot", self.slot.to_string())]))

@@ -14,6 +14,7 @@ use kernel::Settings;
 use kernel::policies::decide::Slot;
 use serde_json::json;
 
+use super::build::build_if_project;
 use super::capture::MAX_CASES_BYTES;
 use super::fault::explain_fault;
 use crate::commands::author::check::explain_self_test_fault;
@@ -28,11 +29,11 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 /// fault are shown, and written as a case beside the component.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward policy test my-ban-rule/my-ban-rule.wasm
+  pingward policy test my-ban-rule      # build the project, and run its cases
   pingward policy test my-ban.wasm --cases cases.toml
   pingward policy test my-ban.wasm --cases ban-round-812.toml --policy-config '{\"ban\":5}'")]
 pub struct Test {
-    /// The component file, or builtin:NAME
+    /// The component file, builtin:NAME, or a project's folder, which is built first
     file: PathBuf,
     /// The file with the cases; the default is cases.toml beside the component
     #[arg(long, value_name = "FILE")]
@@ -49,8 +50,9 @@ pub struct Test {
 
 impl Test {
     pub fn run(self) -> Result<(), Failure> {
-        let bytes = read_component(&self.file)?;
-        let file = self.cases.unwrap_or_else(|| self.file.with_file_name("cases.toml"));
+        let component = build_if_project(&self.file)?;
+        let bytes = read_component(&component)?;
+        let file = self.cases.unwrap_or_else(|| component.with_file_name("cases.toml"));
         let location = file.display().to_string();
         let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
         let config = self.config.as_deref().map(read_config).transpose()?;
@@ -59,7 +61,7 @@ impl Test {
         let engine = create_engine()?;
         let slot = match self.slot {
             Some(slot) => slot,
-            None => slot_of(&engine, &bytes, &self.file)?,
+            None => slot_of(&engine, &bytes, &component)?,
         };
 
         let mut failed_count = 0;
@@ -77,7 +79,7 @@ impl Test {
                     if let CaseError::Refused { config, findings, .. } = &error {
                         let settings = Settings::default();
                         let call = (slot, config.as_str(), &settings);
-                        explain_self_test_fault(&engine, call, &bytes, &self.file, findings, self.output)?;
+                        explain_self_test_fault(&engine, call, &bytes, &component, findings, self.output)?;
                         if self.config.is_none() && config != "{}" {
                             let hint = "the config is from the case; use another one with `--policy-config JSON`, such as \
                                         `--policy-config '{}'`";
@@ -92,7 +94,7 @@ impl Test {
                 print(&result_text(&result))?;
             }
             if let Some(failing) = &result.failed_call {
-                explain_fault(&engine, &bytes, &self.file, failing, self.output)?;
+                explain_fault(&engine, &bytes, &component, failing, self.output)?;
             }
 
             failed_count += usize::from(!result.passed());

@@ -9,6 +9,7 @@ mod readiness;
 mod shadow;
 mod stage;
 mod status;
+pub mod switches;
 
 use api::kinds::PolicyState;
 use api::problem::Code;

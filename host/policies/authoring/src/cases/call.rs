@@ -7,6 +7,7 @@ use kernel::policies::columns::{Extra, Groups, Observed};
 use kernel::policies::decide::{
     Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
 };
+use kernel::policies::schema::MemorySchema;
 use kernel::round::fact;
 use kernel::{Digest, Settings, Standing};
 use policy::samples::NOW_MS;
@@ -102,7 +103,7 @@ impl Case {
         let rows: Vec<&Row> = self.rows().iter().map(|row| row.get_ref()).collect();
         let mut memory = Vec::with_capacity(rows.len() * description.memory_bytes as usize);
         for spanned in self.rows() {
-            let row = row_memory(spanned.get_ref(), description.memory_bytes as usize);
+            let row = row_memory(spanned.get_ref(), description);
             memory.extend(row.map_err(|invalid| self.error_at(spanned.span().start, invalid.to_string()))?);
         }
 
@@ -208,11 +209,10 @@ impl Case {
                 expect.reason.as_ref().and_then(|all| all.get(at)).map(|text| format!("\"{text}\"")),
                 result.reasons.get(at).map(|code| reason(*code)),
             );
-            compare(
-                "memory",
-                expect.memory.as_ref().and_then(|all| all.get(at)).cloned(),
-                result.memory.get(at * row_bytes..(at + 1) * row_bytes).map(|row| hex(row).to_string()),
-            );
+
+            let expected = expect.memory.as_ref().and_then(|all| all.get(at));
+            let memory = result.memory.get(at * row_bytes..(at + 1) * row_bytes);
+            compare("memory", expected.cloned(), memory.map(|row| comparable_memory(row, expected, description)));
         }
 
         if let Some(expected) = expect.tariff.filter(|expected| Some(*expected) != result.tariff) {
@@ -283,13 +283,34 @@ pub(super) fn bit(name: &str, names: &[&str], bits: u32) -> Option<u32> {
     at.or_else(|| name.strip_prefix("bit")?.parse().ok()).filter(|at| *at < bits)
 }
 
-fn row_memory(row: &Row, bytes: usize) -> Result<Vec<u8>, InvalidValue> {
-    let memory = unhex(&row.memory).unwrap_or_default();
-    match memory.len() {
-        0 => Ok(vec![0; bytes]),
-        length if length == bytes => Ok(memory),
-        found => Err(InvalidValue::MemoryLength { found, expected: bytes }),
+/// Whether the policy's schema names an earlier layout, whose rows it gets with zeros at their end.
+fn takes_earlier_rows(description: &Description) -> bool {
+    let schema = MemorySchema::new(description, Digest::default());
+    schema.name() != schema.declaration
+}
+
+fn row_memory(row: &Row, description: &Description) -> Result<Vec<u8>, InvalidValue> {
+    let mut memory = unhex(&row.memory).unwrap_or_default();
+    let found = memory.len();
+    let expected = description.memory_bytes as usize;
+    if found > expected {
+        return Err(InvalidValue::MemoryTooLong { found, expected });
     }
+    if found > 0 && found < expected && !takes_earlier_rows(description) {
+        return Err(InvalidValue::MemoryTooShort { found, expected });
+    }
+
+    memory.resize(expected, 0);
+    Ok(memory)
+}
+
+/// A member's memory after the call, in hex. If the `expected` one has an earlier layout, the added bytes are left out.
+fn comparable_memory(row: &[u8], expected: Option<&String>, description: &Description) -> String {
+    let mut text = hex(row).to_string();
+    if let Some(expected) = expected.filter(|expected| !expected.is_empty() && takes_earlier_rows(description)) {
+        text.truncate(expected.len());
+    }
+    text
 }
 
 fn round(keys: Option<&RoundKeys>, population: usize) -> RoundInput {

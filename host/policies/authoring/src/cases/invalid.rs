@@ -17,7 +17,13 @@ pub(super) enum InvalidValue {
          write {} hex digits",
         .expected * 2
     )]
-    MemoryLength { found: usize, expected: usize },
+    MemoryTooLong { found: usize, expected: usize },
+    #[error(
+        "`memory` has {found} bytes, but with this config the policy stores {expected} for each member: write {} hex \
+         digits. If the case is from an earlier version, name its layout in the policy's schema: `NEW adds to OLD`",
+        .expected * 2
+    )]
+    MemoryTooShort { found: usize, expected: usize },
     #[error("write either a `body` of text or bytes as `hex`, and not both")]
     TwoBodies,
     #[error("a record needs a `body`, or bytes as `hex`; either may be empty")]

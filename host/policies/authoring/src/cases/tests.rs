@@ -283,6 +283,37 @@ fn rows_that_do_not_fit_the_policy_are_rejected() {
 }
 
 #[test]
+fn a_case_of_an_earlier_layout_tests_a_later_version() {
+    const COUNTER: &[u8] = include_bytes!("../../../../../tests/misbehave/misbehave.wasm");
+    let engine = Engine::new().unwrap();
+    let run = |schema: &str, expected: &str| {
+        let text = format!(
+            "[[case]]\nname = 'c'\nconfig = {{ memory = 4, schema = '{schema}' }}\nmembers = [{{ memory = '0500' }}]\n\
+             expect.memory = ['{expected}']"
+        );
+        cases(&text).unwrap()[0].run(&engine, Slot::Ban, COUNTER).map(|result| result.differences)
+    };
+
+    for schema in ["v2 adds to v1", "v2 extends v1"] {
+        assert!(run(schema, "0600").unwrap().is_empty() && run(schema, "06000000").unwrap().is_empty());
+        assert_eq!(run(schema, "0700").unwrap(), ["member 1: memory should be 0700, but is 0600"]);
+    }
+    assert!(run("v2", "0600").unwrap_err().to_string().contains("`NEW adds to OLD`"));
+}
+
+#[test]
+fn a_case_with_members_names_a_mistyped_column() {
+    let mut component = include_bytes!("../../../../../plugins/prebuilt/cookbook/work-share.wasm").to_vec();
+    while let Some(at) = component.windows(7).position(|bytes| bytes == b"number.") {
+        component[at] = b'm';
+    }
+
+    let case = cases("[[case]]\nname = 'c'\nmembers = [{ }]\nexpect.points = [0]").unwrap().remove(0);
+    let error = case.run(&Engine::new().unwrap(), Slot::Reward, &component).unwrap_err().to_string();
+    assert!(error.contains("unknown extra column `mumber."), "{error}");
+}
+
+#[test]
 fn case_with_records_compares_verdicts() {
     let results = run_cases(
         Slot::Signing,

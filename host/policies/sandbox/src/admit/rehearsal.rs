@@ -9,9 +9,8 @@ use std::time::{Duration, Instant};
 use kernel::base::format::{format_duration, pluralize};
 use kernel::policies::calls::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
+use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
 use kernel::{Digest, Settings, Standing};
-
-use crate::samples::{PAY_DAY_MS, PAY_DAY_ROUND};
 
 /// The usual time limit of a rehearsal. Only reward policies with memory need all of it.
 pub const REHEARSAL_TIME: Duration = Duration::from_secs(1);
@@ -70,6 +69,9 @@ pub struct RehearsalResult {
     pub rounds: u64,
     /// Whether the member that stays down was banned; `None` unless it is a ban policy.
     pub reached_ban: Option<bool>,
+    /// The longest run that has reached its pay day, ms. It depends on the machine's speed. `None` unless the policy can
+    /// save up points.
+    pub pay_period_ms: Option<u64>,
 }
 
 impl SyntheticRehearsal<'_> {
@@ -79,20 +81,31 @@ impl SyntheticRehearsal<'_> {
         let mut result =
             RehearsalResult { reached_ban: (self.slot == Slot::Ban).then_some(false), ..Default::default() };
         if Slot::OF_ROUNDS.contains(&self.slot) {
-            let fault = self.run_healthy(Instant::now() + time, &mut result.rounds);
+            let fault = self.run_healthy(Instant::now() + time, &mut result);
             result.fault = fault.or_else(|| self.run_outages(time, &mut result));
         }
         result
     }
 
-    fn run_healthy(&self, deadline: Instant, tried: &mut u64) -> Option<RehearsalFault> {
+    fn run_healthy(&self, deadline: Instant, result: &mut RehearsalResult) -> Option<RehearsalFault> {
         let all = if self.classes.is_empty() { &[0; FEW_MEMBERS][..] } else { self.classes };
         let few: Vec<u32> = all.iter().step_by(all.len().div_ceil(FEW_MEMBERS)).copied().collect();
         // Only a policy with memory can save up points, so the others show their pay day in the shortest run.
         let saves_points = self.slot == Slot::Reward && self.policy.description().memory_bytes > 0;
         let runs = RUN_ROUNDS.into_iter().take(if saves_points { RUN_ROUNDS.len() } else { 1 });
-        let mut runs = [(all, FULL_ROUNDS)].into_iter().chain(runs.map(|rounds| (few.as_slice(), rounds)));
-        runs.find_map(|(classes, rounds)| self.run_until_pay_day(classes, rounds, deadline, tried))
+        let runs = [(all, FULL_ROUNDS)].into_iter().chain(runs.map(|rounds| (few.as_slice(), rounds)));
+
+        result.pay_period_ms = saves_points.then_some(0);
+        for (classes, rounds) in runs {
+            let rounds_before = result.rounds;
+            if let Some(fault) = self.run_until_pay_day(classes, rounds, deadline, &mut result.rounds) {
+                return Some(fault);
+            }
+            if saves_points && result.rounds - rounds_before == rounds {
+                result.pay_period_ms = Some(rounds * self.settings.interval_ms);
+            }
+        }
+        None
     }
 
     /// The first member stays down until it is banned, and then returns. The second is down for a few rounds. As in a
@@ -295,12 +308,14 @@ mod tests {
         }
     }
 
-    fn run(classes: &[u32], points_member: u64, time: Duration) -> Option<String> {
+    fn rehearse(classes: &[u32], points_member: u64, time: Duration) -> RehearsalResult {
         let policy = DailyPay(Description { memory_bytes: 4, ..Description::default() });
         let settings = Settings { points_member, interval_ms: 10_000, ..Settings::default() };
-        let rehearsal =
-            SyntheticRehearsal { slot: Slot::Reward, policy: &policy, config: "{}", settings: &settings, classes };
-        rehearsal.run(time).fault.map(|fault| fault.to_string())
+        SyntheticRehearsal { slot: Slot::Reward, policy: &policy, config: "{}", settings: &settings, classes }.run(time)
+    }
+
+    fn run(classes: &[u32], points_member: u64, time: Duration) -> Option<String> {
+        rehearse(classes, points_member, time).fault.map(|fault| fault.to_string())
     }
 
     /// Bans at the fifth strike, or fails there.
@@ -343,7 +358,7 @@ mod tests {
         };
 
         let rounds = FULL_ROUNDS + RUN_ROUNDS[0] + 5 + RETURN_ROUNDS;
-        assert_eq!(run(false), RehearsalResult { fault: None, rounds, reached_ban: Some(true) });
+        assert_eq!(run(false), RehearsalResult { fault: None, rounds, reached_ban: Some(true), pay_period_ms: None });
 
         let warning = run(true).fault.unwrap().to_string();
         assert!(warning.contains("one stays down, the policy failed after 5 rounds"), "{warning}");
@@ -356,7 +371,9 @@ mod tests {
         let warning = run(&[1, 1], 1_000, LONG).unwrap();
         assert!(warning.contains("4096 points for 2 members; guardrails.points_member allows 2000"), "{warning}");
         assert!(warning.contains("after 2048 rounds") && warning.contains("raise guardrails.points_member"));
-        assert_eq!(run(&[1], 8_640, LONG), None, "a day has 8,640 rounds");
+
+        let passed = rehearse(&[1], 8_640, LONG);
+        assert_eq!((passed.fault, passed.pay_period_ms), (None, Some(32_768 * 10_000)), "a day has 8,640 rounds");
     }
 
     #[test]
@@ -367,6 +384,7 @@ mod tests {
 
     #[test]
     fn a_rehearsal_ends_when_its_time_is_over() {
-        assert_eq!(run(&[1], 0, Duration::ZERO), None);
+        let result = rehearse(&[1], 0, Duration::ZERO);
+        assert_eq!((result.fault, result.pay_period_ms), (None, Some(0)));
     }
 }

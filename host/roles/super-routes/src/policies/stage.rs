@@ -69,8 +69,8 @@ pub struct StageBody {
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct StageQuery {
-    /// Do not stage the policy: simulate it on the last 100 rounds, and return how its decisions differ. Not available
-    /// in the slots `signing` and `check`.
+    /// Do not stage the policy: simulate it on up to 100 of the last rounds that the active policy has decided, and
+    /// return how its decisions differ. Not available in the slots `signing` and `check`.
     #[serde(default)]
     pub dry_run: bool,
     /// Do not stage the policy: check it, and return `about` and `diff`. Unlike `dry_run`, this works in every slot.

@@ -98,7 +98,7 @@ async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result
     blocking(move || {
         let synthetic =
             SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
-        let RehearsalResult { fault, rounds, reached_ban } = synthetic.run(REHEARSAL_TIME);
+        let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
         let round = last_round(&group, &store, digest).map_err(store_failed)?;
         let past_rounds = Some(round.is_some().into());
         let concern = round.as_ref().and_then(|round| round.run(&policy));
@@ -112,7 +112,8 @@ async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result
         }
         warnings.extend(group.read(|state| state.unreadable_numbers(&digest)).iter().map(ToString::to_string));
 
-        let rehearsed = Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, records: None };
+        let rehearsed =
+            Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, pay_period_ms, records: None };
         Ok(PolicyWarnings { warnings, rehearsed: Some(rehearsed) })
     })
     .await?

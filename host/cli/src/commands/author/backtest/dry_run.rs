@@ -11,8 +11,10 @@ use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Run, Score};
 use kernel::replay::simulation::Rules;
 use serde_json::Value;
+use store::RoundFilter;
 
-use super::candidates::{Library, require_replayable};
+use super::active_rounds::ActiveRounds;
+use super::candidates::{Candidate, Library, require_replayable};
 use super::history::{History, no_rounds};
 use super::runner::Plan;
 use super::{HOUR_MS, PeriodOptions, Results as _, signing};
@@ -35,29 +37,32 @@ pub fn dry_run(
     period: PeriodOptions,
 ) -> Result<DryRun, Failure> {
     require_replayable(slot)?;
+    if slot == Slot::Signing {
+        return on_records(api, (component, config), period);
+    }
 
-    let can_ask_super = slot != Slot::Signing && !period.is_given();
-    let mut history = match History::open(api, &period.filter()) {
-        Ok(None) if can_ask_super => return Ok(DryRun::AskSuper),
-        Err(failure) if can_ask_super && failure.has_code(Code::UnknownRoute) => {
-            return Ok(DryRun::AskSuper);
+    let active = block_on(ActiveRounds::read(api, slot))?;
+    let first_round = active.first_dry_round();
+    let mut history = if period.is_given() {
+        let history = History::open(api, &period.filter())?.ok_or_else(no_rounds)?;
+        active.note_earlier_policies(history.first_round());
+        history
+    } else {
+        // Even without a round to compare, the history has the limits that the component must meet.
+        let first = first_round.unwrap_or(active.last);
+        let filter = RoundFilter { first_round: Some(first.0), last_round: Some(active.last.0), ..Default::default() };
+        match History::open_stored_part(api, &filter) {
+            Ok(Some(history)) => history,
+            Ok(None) => return Ok(DryRun::AskSuper),
+            Err(failure) if failure.has_code(Code::UnknownRoute) => return Ok(DryRun::AskSuper),
+            Err(failure) => return Err(failure),
         }
-        history => history?.ok_or_else(no_rounds)?,
     };
 
     let library = Library::new(history.settings(), Some(api.clone()))?;
     let candidate = library.admit(slot, component, config)?;
-    let state = history.start_state()?;
-
-    if slot == Slot::Signing {
-        let report = signing::run(history, state, vec![None, Some(candidate)], None)?;
-        return Ok(DryRun::Records(report.json(1_000), report.document(10).text()));
-    }
-
-    let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
-    let run = Run::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
-    let runs = plan.run(vec![run], &mut history, &library)?;
-    let differences = runs.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
+    let has_rounds = period.is_given() || first_round.is_some();
+    let differences = if has_rounds { replay(&mut history, &library, &candidate)? } else { None };
 
     let description = &candidate.row.description;
     let name = non_empty(&description.name);
@@ -76,6 +81,26 @@ pub fn dry_run(
         handover,
         trial: None,
     })))
+}
+
+/// Runs a signing policy on the stored records.
+fn on_records(api: &ApiClient, (component, config): (&[u8], &str), period: PeriodOptions) -> Result<DryRun, Failure> {
+    let mut history = History::open(api, &period.filter())?.ok_or_else(no_rounds)?;
+    let library = Library::new(history.settings(), Some(api.clone()))?;
+    let candidate = library.admit(Slot::Signing, component, config)?;
+
+    let state = history.start_state()?;
+    let report = signing::run(history, state, vec![None, Some(candidate)], None)?;
+    Ok(DryRun::Records(report.json(1_000), report.document(10).text()))
+}
+
+fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Result<Option<ShadowView>, Failure> {
+    let state = history.start_state()?;
+    let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
+    let run = Run::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
+
+    let runs = plan.run(vec![run], history, library)?;
+    Ok(runs.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run))
 }
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.

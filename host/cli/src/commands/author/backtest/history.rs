@@ -33,8 +33,24 @@ pub fn no_rounds() -> Failure {
 }
 
 impl History {
-    /// `None` if the super has none of the selected rounds.
+    /// Opens the period that the user has chosen, and says if its beginning is missing. `None` if the super has none of
+    /// its rounds.
     pub fn open(api: &ApiClient, filter: &RoundFilter) -> Result<Option<Self>, Failure> {
+        let Some(history) = Self::open_stored_part(api, filter)? else { return Ok(None) };
+        super::period::check_end(filter, history.excerpt.last_round.0)?;
+
+        let has_start = filter.first_round.is_some() || filter.from_ms.is_some() || filter.span_ms.is_some();
+        if has_start && history.excerpt.lacks_start == Some(true) {
+            let first = history.first_round();
+            note(&format!(
+                "note: the super's history does not reach back to --from; the period begins with round {first}"
+            ));
+        }
+        Ok(Some(history))
+    }
+
+    /// Opens those of the selected rounds that the super has; `None` if it has none.
+    pub fn open_stored_part(api: &ApiClient, filter: &RoundFilter) -> Result<Option<Self>, Failure> {
         let bounds = [
             ("first_round", filter.first_round),
             ("last_round", filter.last_round),
@@ -55,16 +71,6 @@ impl History {
         };
 
         let excerpt = Excerpt::from_bytes(&bytes).map_err(|error| unreadable(&error))?;
-        super::period::check_end(filter, excerpt.last_round.0)?;
-
-        let has_start = filter.first_round.is_some() || filter.from_ms.is_some() || filter.span_ms.is_some();
-        if has_start && excerpt.lacks_start == Some(true) {
-            let first = excerpt.first_round.0;
-            note(&format!(
-                "note: the super's history does not reach back to --from; the period begins with round {first}"
-            ));
-        }
-
         Ok(Some(Self { api: api.clone(), excerpt, page: ExcerptPage::default(), position: LogIndex(0) }))
     }
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
-use api::view::{Difference, DryRunView, HandoverView, PoliciesView, StagedView, to_json};
+use api::view::{Difference, DryRunView, HandoverView, PoliciesView, ShadowView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -18,6 +18,7 @@ use commands::text::{field, note, pairs, pluralize, sentences, short};
 use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::decide::Slot;
+use kernel::replay::dry_run::FEW_ROUNDS;
 use serde_json::Value;
 
 use self::kept_config::{DEFAULT_CONFIG, config_for};
@@ -26,6 +27,7 @@ use super::approve::{approve_command, current_approvals, signers_line, signers_t
 use super::readiness::Progress;
 use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
+use crate::commands::author::build::build_if_project;
 use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{read_component, take_policy_config};
 use crate::commands::operator::change::diff_lines;
@@ -42,19 +44,19 @@ use crate::commands::operator::change::diff_lines;
 #[command(mut_group("activation", |group| group.requires("activate").conflicts_with("dry_run")))]
 #[command(after_help = "Examples:
   pingward policy stage ban --policy-config '{\"ban\":40}' --activate      # the active component with another config
-  pingward policy stage ban my-ban.wasm --dry-run      # only compare decisions over the stored history
+  pingward policy stage ban my-ban-rule --dry-run      # build the project, and only compare decisions in past rounds
   pingward policy stage ban my-ban.wasm --activate --in 7d --reason \"as announced\"
   pingward policy stage check builtin:check-http --policy-config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}' --activate")]
 pub struct Stage {
     /// The policy's slot
     #[arg(value_parser = slot)]
     slot: Slot,
-    /// The component file, or builtin:NAME; the default is the component of the active policy
+    /// The component file, builtin:NAME, or a project's folder, which is built first; the default is the component of the active policy
     file: Option<PathBuf>,
-    /// The policy's whole config, which is public: JSON or TOML, or a file with it. The default is the active config if the component has the active policy's name, or else {}
+    /// The policy's whole config, which is public: JSON or TOML, or a file with it. The default is the config with which a policy of this name was active last, or else {}
     #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
-    /// Stage nothing: run the policy on the stored history and show which decisions would differ
+    /// Stage nothing: run the policy on past rounds of the active one, with that one's memory, and show which decisions would differ
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -95,7 +97,8 @@ impl Stage {
             return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
         }
 
-        let component = self.file.as_deref().map(read_component).transpose()?;
+        let file = self.file.as_deref().map(build_if_project).transpose()?;
+        let component = file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
 
@@ -130,7 +133,7 @@ impl Stage {
             match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
                 DryRun::Rounds(mut answer) => {
                     answer.approvals = current_approvals(&api, self.slot, &answer.digest).await?;
-                    return self.connection.output.print(&to_json(&answer), |_| dry_run_text(self.slot, &answer));
+                    return self.connection.output.print(&to_json(&answer), |_| self.dry_run_text(&answer));
                 }
                 DryRun::Records(answer, text) => {
                     return self.connection.output.print(&answer, |_| text + "nothing was staged\n");
@@ -141,9 +144,18 @@ impl Stage {
 
         let answer = Box::pin(upload::send(&api, &route, &component, &config)).await?;
         if self.dry_run {
-            return self.connection.output.show(&answer, |answer| dry_run_text(self.slot, answer));
+            return self.connection.output.show(&answer, |answer| self.dry_run_text(answer));
         }
         Box::pin(self.finish(&api, answer, began.elapsed())).await
+    }
+
+    fn dry_run_text(&self, answer: &DryRunView) -> String {
+        let policy = format!("{} {} ({})", field(&answer.name), field(&answer.version), field(&answer.digest));
+        let signers = signers_line(answer.approvals.as_ref());
+        let changes = changes_text(&answer.diff);
+        let differences = differences_text(self.slot, answer.differences.as_ref(), self.period.is_given());
+        let memory = memory_text(answer.handover.as_ref());
+        format!("{policy}{signers}\n{changes}{differences}{memory}nothing was staged\n")
     }
 
     /// Shows the super's answer. Then waits and activates, if the options ask for that.
@@ -269,27 +281,30 @@ fn changes_text(diff: &[Difference]) -> String {
     }
 }
 
-fn dry_run_text(slot: Slot, answer: &DryRunView) -> String {
-    let signers = signers_line(answer.approvals.as_ref());
-    let policy = format!("{} {} ({}){signers}\n", field(&answer.name), field(&answer.version), field(&answer.digest));
-    let policy = policy + &changes_text(&answer.diff);
-
-    let differences = match answer.differences.as_ref() {
-        Some(differences) => shadow_text(slot, Some(differences)),
-        None => "the component is valid; there are no past rounds to compare yet\n".into(),
+fn differences_text(slot: Slot, differences: Option<&ShadowView>, is_period_given: bool) -> String {
+    let Some(differences) = differences else {
+        return "the component is valid; there are no past rounds of the active policy to compare yet\n".into();
     };
 
-    // The past rounds let the policy build up its own memory, so they hide what an activation would lose.
-    let memory = match &answer.handover {
-        Some(handover) => {
-            let summary = handover.summary.iter().map(|text| format!("if it is activated now, {}", field(text)));
-            summary.map(|text| sentences(&text)).collect::<String>()
-                + &notes_text(Some(handover))
-                + &warnings_text(&handover.warnings)
-        }
-        None => "until all supers are upgraded, only staging shows which memory the policy gets\n".into(),
+    // A run also ends early if its policy fails too often, and then more rounds would show no more.
+    let text = shadow_text(slot, Some(differences));
+    if is_period_given || differences.rounds >= FEW_ROUNDS || differences.returned.is_some() {
+        return text;
+    }
+    text + &sentences(
+        "these are few rounds, because the active policy has not decided many yet; repeat the dry run later, or choose \
+         earlier rounds with --from",
+    )
+}
+
+/// The run begins with the memory of a past round, so its differences may not show what an activation would lose.
+fn memory_text(handover: Option<&HandoverView>) -> String {
+    let Some(handover) = handover else {
+        return "until all supers are upgraded, only staging shows which memory the policy gets\n".into();
     };
-    format!("{policy}{differences}{memory}nothing was staged\n")
+
+    let summary = handover.summary.iter().map(|text| sentences(&format!("if it is activated now, {}", field(text))));
+    summary.collect::<String>() + &notes_text(Some(handover)) + &warnings_text(&handover.warnings)
 }
 
 #[cfg(test)]

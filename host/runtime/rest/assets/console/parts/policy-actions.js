@@ -51,7 +51,7 @@ async function upload(path, component, config) {
 const dryRun = (slot, component, config) => upload(`v1/policies/${slot}?dry_run=true`, component, config);
 const describe = (slot, component, config) => upload(`v1/policies/${slot}?preview=true`, component, config);
 const dryRunReport = ({ differences }) => html`<${Differences} report=${differences} />
-  <p class="muted">${withCode("For a longer past, run `pingward policy backtest`.")}</p>`;
+  <p class="muted">${withCode("Only rounds of the active policy are compared. For more, run `pingward policy backtest`.")}</p>`;
 
 /** The trial comes first, so that its result is in view. */
 function checkPreview(diff, readComponent, config) {

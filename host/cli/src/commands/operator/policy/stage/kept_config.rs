@@ -1,69 +1,163 @@
 //! Chooses the config of a component that is staged without one.
 //!
-//! A new build of the active policy keeps that policy's config. Its defaults could ban nodes that the operator has chosen to keep.
+//! A config belongs to its policy's name. A new build gets the config with which that name was active last, also after
+//! a rollback. Its defaults could ban nodes that the operator has chosen to keep.
 
-use api::view::{PoliciesView, PolicyView};
+use api::view::{PoliciesView, PolicyView, ReplacedPolicy};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::{field, note};
+use config::builtin;
 use config::json::canonical;
+use kernel::policies::NEUTRAL;
 use kernel::policies::decide::{FaultKind, Slot};
 use kernel::{Digest, Settings};
 use policy::DescribeError;
+use serde_json::Value;
 
 use crate::commands::author::component::{create_engine, rejected};
+use crate::commands::operator::policy::status::policies_of_slot;
+use crate::commands::operator::policy::switches::{PolicySwitch, read_switches};
 
 pub const DEFAULT_CONFIG: &str = "{}";
 
-/// The active config if the component has the active policy's name, or else the default config.
-pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result<String, Failure> {
-    let policies: PoliciesView = api.read("/v1/policies").await?;
-    let Some(active) = policies.slots.get(slot).active.clone() else { return Ok(DEFAULT_CONFIG.into()) };
-    let config = canonical(&active.config.to_string())
-        .map_err(|error| Failure::plain(format!("the active config cannot be read: {error}")))?;
-    if config == DEFAULT_CONFIG {
-        return Ok(config);
-    }
-
-    let component = component.to_vec();
-    let choice = tokio::task::spawn_blocking(move || {
-        if !is_build_of(&active, &component, &config)? {
-            return Ok(DEFAULT_CONFIG.into());
-        }
-        let name = field(&active.name);
-        note(&format!(
-            "note: keeping the active config of {name}: {}; --policy-config '{{}}' resets it",
-            field(&config)
-        ));
-        Ok(config)
-    });
-    choice.await.map_err(|error| Failure::plain(format!("the component cannot be examined: {error}")))?
+/// The last policy that was active under a name.
+#[derive(Debug)]
+struct NamedConfig {
+    name: String,
+    component: String,
+    /// Canonical JSON.
+    config: String,
+    is_active: bool,
 }
 
-/// Whether a component has the name of the active policy. Fails if it has, but rejects that policy's `config`.
-fn is_build_of(active: &PolicyView, component: &[u8], config: &str) -> Result<bool, Failure> {
-    if Digest::of(component).to_string() == active.component {
-        return Ok(true);
+/// The configs of a slot, one for each name, the latest first.
+#[derive(Debug)]
+struct KnownConfigs {
+    configs: Vec<NamedConfig>,
+    /// Whether the super could describe every policy that was active.
+    is_complete: bool,
+}
+
+/// The config with which the component's name was active last, or else the default config.
+pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result<String, Failure> {
+    let policies: PoliciesView = api.read("/v1/policies").await?;
+    let switches = read_switches(api, slot, |_| false).await?;
+    let KnownConfigs { configs, is_complete } = KnownConfigs::of(&policies, slot, switches.as_deref())?;
+
+    let component = component.to_vec();
+    let search = tokio::task::spawn_blocking(move || find_config(configs, &component));
+    let found =
+        search.await.map_err(|error| Failure::plain(format!("the component cannot be examined: {error}")))??;
+
+    if !is_complete && !found.as_ref().is_some_and(|found| found.is_active) {
+        note(
+            "note: the super is too old to send the configs of all earlier policies; if this policy was active before, \
+             give its config with --policy-config",
+        );
     }
 
-    // A component says its name only together with a config that it accepts.
+    let Some(found) = found.filter(|found| found.config != DEFAULT_CONFIG) else { return Ok(DEFAULT_CONFIG.into()) };
+    note(&format!(
+        "note: keeping the {} config of {}: {}; --policy-config '{{}}' resets it",
+        found.adjective(),
+        field(&found.name),
+        field(&found.config)
+    ));
+    Ok(found.config)
+}
+
+impl NamedConfig {
+    /// Every cluster has run built-in policies, whose configs spell out their defaults.
+    fn is_default(&self) -> bool {
+        let is_builtin = builtin::find(&self.name).is_some_and(|builtin| builtin.config == self.config);
+        self.config == DEFAULT_CONFIG || is_builtin && !self.is_active
+    }
+
+    const fn adjective(&self) -> &'static str {
+        if self.is_active { "active" } else { "last" }
+    }
+}
+
+impl KnownConfigs {
+    /// `switches` has the newest first, and is `None` if the super cannot list them.
+    fn of(policies: &PoliciesView, slot: Slot, switches: Option<&[PolicySwitch]>) -> Result<Self, Failure> {
+        let mut known = Self { configs: Vec::new(), is_complete: switches.is_some() };
+        if let Some(PolicyView { name: Some(name), component, config, .. }) = &policies.slots.get(slot).active {
+            known.add(name, component, config, true)?;
+        }
+
+        // Only `from` is sure to have been active, because a switch can be cancelled.
+        let stored = policies_of_slot(policies, slot);
+        for switch in switches.unwrap_or_default().iter().filter(|switch| switch.from != NEUTRAL) {
+            let in_state = stored.iter().find(|policy| policy.digest == switch.from);
+            match (&switch.replaced, in_state) {
+                (Some(ReplacedPolicy { name, component, config }), _)
+                | (None, Some(PolicyView { name: Some(name), component, config, .. })) => {
+                    known.add(name, component, config, false)?;
+                }
+                (None, _) => known.is_complete = false,
+            }
+        }
+        Ok(known)
+    }
+
+    /// Adds a config, unless its name has a later one.
+    fn add(&mut self, name: &str, component: &str, config: &Value, is_active: bool) -> Result<(), Failure> {
+        if self.configs.iter().any(|later| later.name == name) {
+            return Ok(());
+        }
+
+        let name = name.to_owned();
+        let config = canonical(&config.to_string())
+            .map_err(|error| Failure::plain(format!("the config of {} cannot be read: {error}", field(&name))))?;
+        self.configs.push(NamedConfig { name, component: component.into(), config, is_active });
+        Ok(())
+    }
+}
+
+/// The entry with the component's name. A default config may be missed: finding it is not worth a compilation.
+fn find_config(configs: Vec<NamedConfig>, component: &[u8]) -> Result<Option<NamedConfig>, Failure> {
+    let digest = Digest::of(component).to_string();
+    let is_same = |known: &NamedConfig| known.component == digest;
+    if configs.iter().any(is_same) {
+        return Ok(configs.into_iter().find(is_same));
+    }
+
+    let mut candidates = configs.into_iter().filter(|known| !known.is_default()).peekable();
+    if candidates.peek().is_none() {
+        return Ok(None);
+    }
+
     let engine = create_engine()?;
+    for known in candidates {
+        if is_build_of(&engine, &known, component)? {
+            return Ok(Some(known));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether a component has the name of a known policy. Fails if it has, but rejects that policy's config.
+fn is_build_of(engine: &policy::Engine, known: &NamedConfig, component: &[u8]) -> Result<bool, Failure> {
+    // A component says its name only together with a config that it accepts.
     let has_name_with = |config: &str| {
-        let inspection = policy::inspect(&engine, component, config, &Settings::default().policy_limits())
+        let inspection = policy::inspect(engine, component, config, &Settings::default().policy_limits())
             .map_err(|findings| rejected("nodes would reject this component", &findings))?;
-        Ok::<_, Failure>(inspection.describe_result.map(|description| Some(description.name) == active.name))
+        Ok::<_, Failure>(inspection.describe_result.map(|description| description.name == known.name))
     };
 
-    let refusal = match has_name_with(config)? {
+    let refusal = match has_name_with(&known.config)? {
         Ok(has_name) => return Ok(has_name),
         Err(refusal) => refusal,
     };
     match has_name_with(DEFAULT_CONFIG)? {
         Ok(true) => Err(Failure::new(
             format!(
-                "this build of {} rejects the active config {}: {refusal}",
-                field(&active.name),
-                field(&config.to_owned())
+                "this build of {} rejects the {} config {}: {refusal}",
+                field(&known.name),
+                known.adjective(),
+                field(&known.config)
             ),
             "give its whole config with --policy-config; '{}' chooses the defaults",
         )),
@@ -73,5 +167,48 @@ fn is_build_of(active: &PolicyView, component: &[u8], config: &str) -> Result<bo
         }
         // If the component rejects the default config too, the super refuses it and says why.
         Ok(false) | Err(_) => Ok(false),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::RoundId;
+    use serde_json::json;
+
+    use super::*;
+
+    fn stored(name: &str, number: u32) -> PolicyView {
+        let digest = format!("{name}-{number}");
+        PolicyView { digest, name: Some(name.into()), config: json!({ "n": number }), ..PolicyView::default() }
+    }
+
+    /// A switch away from a policy, as a super of this release or of an earlier one sends it.
+    fn switch_from(name: &str, number: u32, is_described: bool) -> PolicySwitch {
+        let PolicyView { digest, component, config, .. } = stored(name, number);
+        let replaced = is_described.then(|| ReplacedPolicy { name: name.into(), component, config });
+        PolicySwitch { from: digest, to: "any".into(), round: RoundId(1), replaced }
+    }
+
+    fn known(switches: Option<&[PolicySwitch]>) -> (String, bool) {
+        let mut policies = PoliciesView::default();
+        policies.slots.ban.active = Some(stored("a", 3));
+        policies.slots.ban.staged = vec![stored("b", 2), stored("never-active", 1)];
+
+        let known = KnownConfigs::of(&policies, Slot::Ban, switches).unwrap();
+        (known.configs.iter().map(|one| format!("{}{}", one.name, one.config)).collect(), known.is_complete)
+    }
+
+    #[test]
+    fn a_name_has_the_config_with_which_it_was_active_last() {
+        let switches = [("b", 2), ("a", 2), ("b", 1), ("c", 1)].map(|(name, number)| switch_from(name, number, true));
+        assert_eq!(known(Some(&switches)), (r#"a{"n":3}b{"n":2}c{"n":1}"#.into(), true));
+    }
+
+    #[test]
+    fn an_earlier_release_knows_only_the_configs_in_its_state() {
+        let switches = [switch_from("b", 2, false), switch_from("c", 1, false)];
+        assert_eq!(known(Some(&switches[..1])), (r#"a{"n":3}b{"n":2}"#.into(), true));
+        assert_eq!(known(Some(&switches)), (r#"a{"n":3}b{"n":2}"#.into(), false));
+        assert_eq!(known(None), (r#"a{"n":3}"#.into(), false));
     }
 }

@@ -54,6 +54,22 @@ fn staging_shows_the_warnings_of_the_rehearsal() {
 }
 
 #[test]
+fn a_dry_run_says_if_the_active_policy_has_decided_few_rounds() {
+    let sums = serde_json::json!({ "points": 0, "warned": 0, "suspended": 0, "banned": 0, "held": 0, "clamped": 0, "faults": 0 });
+    let says_few = |rounds: u64, is_period_given| {
+        let differences = serde_json::json!({
+            "policy": "sha256:aa", "since_round": 0, "round": rounds, "rounds": rounds, "suspect_rounds": 0,
+            "rounds_otherwise": 0, "members_otherwise": 0, "active": sums, "shadow": sums, "late": false, "waits": false,
+            "members": [], "recent": [],
+        });
+        differences_text(Slot::Ban, Some(&decode(&differences).unwrap()), is_period_given).contains("few rounds")
+    };
+
+    assert_eq!([says_few(FEW_ROUNDS - 1, false), says_few(FEW_ROUNDS, false), says_few(1, true)], [true, false, false]);
+    assert!(differences_text(Slot::Ban, None, false).contains("no past rounds of the active policy"));
+}
+
+#[test]
 fn staging_names_the_approvers_and_their_command() {
     let text = |approvals| {
         whole_text(&StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() })

@@ -1,0 +1,89 @@
+//! Reads from the change log how a slot's active policy has changed. The log also knows policies that the state has dropped.
+
+use api::problem::Code;
+use api::view::{ChangeView, Changes, ReplacedPolicy};
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use kernel::RoundId;
+use kernel::policies::decide::Slot;
+
+/// Most pages of the change log that are read.
+const MAX_PAGES: usize = 100;
+const KINDS: [&str; 3] = ["activation", "rollback", "automatic_rollback"];
+
+/// An activation or a rollback, as it was scheduled. It may have been cancelled since.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicySwitch {
+    /// Digest of the policy that was active then, or [`kernel::policies::NEUTRAL`].
+    pub from: String,
+    pub to: String,
+    /// The first round of the new policy.
+    pub round: RoundId,
+    /// More about `from`. Supers of earlier releases do not send it.
+    pub replaced: Option<ReplacedPolicy>,
+}
+
+impl PolicySwitch {
+    fn of(change: ChangeView, slot: Slot) -> Option<Self> {
+        if change.slot.as_deref() != Some(slot.name()) || !KINDS.contains(&&*change.kind) {
+            return None;
+        }
+
+        // All releases write this text alike, because they parse it.
+        let (_, rest) = change.what.split_once("from round ")?;
+        let round = RoundId(rest.split(';').next()?.parse().ok()?);
+        Some(Self { from: change.from?, to: change.to?, round, replaced: change.replaced.map(|policy| *policy) })
+    }
+}
+
+/// The switches of a slot, the newest first. Reading ends with the page that has one for which `is_enough` holds.
+///
+/// `None` if the super is too old to filter its change log.
+pub async fn read_switches(
+    api: &ApiClient,
+    slot: Slot,
+    is_enough: impl Fn(&PolicySwitch) -> bool,
+) -> Result<Option<Vec<PolicySwitch>>, Failure> {
+    let mut switches = Vec::new();
+    let mut position = String::new();
+    for _ in 0..MAX_PAGES {
+        let page: Changes = match api.read(&format!("/v1/changes?topic=policies{position}")).await {
+            Err(failure) if failure.has_code(Code::BadQuery) => return Ok(None),
+            page => page?,
+        };
+        switches.extend(page.changes.into_iter().rev().filter_map(|change| PolicySwitch::of(change, slot)));
+
+        let Some(previous) = page.links.previous.filter(|_| !switches.iter().any(&is_enough)) else { break };
+        position = format!("&before={previous}");
+    }
+    Ok(Some(switches))
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::{ChangeSubject, PolicyStep};
+
+    use super::*;
+
+    #[test]
+    fn a_switch_has_its_first_round_and_belongs_to_its_slot() {
+        let round_of = |step, kind: &'static str, slot| {
+            let change = ChangeView {
+                what: ChangeSubject::Policy(Slot::Ban, step).to_string(),
+                kind: kind.into(),
+                slot: Some("ban".into()),
+                from: Some("old".into()),
+                to: Some("new".into()),
+                ..ChangeView::default()
+            };
+            PolicySwitch::of(change, slot).map(|switch| switch.round)
+        };
+        let round = RoundId(12);
+
+        assert_eq!(round_of(PolicyStep::Scheduled { round, emergency: true }, "activation", Slot::Ban), Some(round));
+        assert_eq!(round_of(PolicyStep::Scheduled { round, emergency: false }, "rollback", Slot::Ban), Some(round));
+        assert_eq!(round_of(PolicyStep::Returned(round), "automatic_rollback", Slot::Ban), Some(round));
+        assert_eq!(round_of(PolicyStep::Returned(round), "automatic_rollback", Slot::Reward), None);
+        assert_eq!(round_of(PolicyStep::Cancelled(round), "cancelled", Slot::Ban), None);
+    }
+}
