@@ -199,6 +199,11 @@ impl<'a> Evidence<'a> {
             Comparison::Lone if self.checks.is_doubted(at) => {}
             Comparison::Lagging | Comparison::Lone => failure.add_lone(round, settings),
         }
+
+        let is_sure = failure.is_own && !self.checks.is_doubted(at);
+        if is_sure && self.witnesses(at, member).next().is_some() && self.state.has(Feature::CombinedChecks) {
+            failure.is_witnessed = true;
+        }
         Some(failure)
     }
 
@@ -345,7 +350,7 @@ impl<'a> Evidence<'a> {
     }
 
     fn changed_file(&self, result: CheckResult) -> Option<&'a str> {
-        files::changed_file(result.verdict, self.reasons).filter(|_| self.state.has(Feature::DampingByShare))
+        files::changed_file(result.verdict, self.reasons).filter(|_| self.state.has(Feature::CombinedChecks))
     }
 
     /// `None` unless the value is a time.

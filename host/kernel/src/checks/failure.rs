@@ -33,6 +33,10 @@ pub struct Failure {
     /// Whether the service replied when the cause last showed.
     #[n(4)]
     pub has_replied: bool,
+    /// Whether it was the member's own, without a doubt, at a super where the member passed last. False below feature
+    /// level 13.
+    #[cbor(n(5), default, skip_if = "core::ops::Not::not")]
+    pub is_witnessed: bool,
 }
 
 /// A [common cause](super::common_cause) of a member's failures.
@@ -57,7 +61,7 @@ pub enum CommonCause {
 
 impl Failure {
     pub(crate) const fn new(since: RoundId) -> Self {
-        Self { since, cause: None, is_own: false, is_accepted: false, has_replied: false }
+        Self { since, cause: None, is_own: false, is_accepted: false, has_replied: false, is_witnessed: false }
     }
 
     /// Adds a failure that most other services share.

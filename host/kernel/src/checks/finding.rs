@@ -101,7 +101,7 @@ impl Finding {
         };
         let wrong = checks.failures(at).filter(is_wrong_reply).count();
 
-        let failed = if checks.level.has(Feature::DampingByShare) {
+        let failed = if checks.level.has(Feature::CombinedChecks) {
             // With many supers, a flapping port is open for one of them in nearly every round. Other silences can come
             // from a route, and so can a refusal at a super where the member did not pass last.
             let is_refusal = |(seat, result): &(Seat, CheckResult)| {

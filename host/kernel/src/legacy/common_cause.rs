@@ -71,6 +71,7 @@ impl Failure {
             is_own,
             is_accepted: self.is_accepted,
             has_replied: self.verdict.is_by_component(),
+            is_witnessed: false,
         }
     }
 

@@ -195,8 +195,9 @@ fn excuse_failed_check(round: &Circumstances<'_>, at: usize, member: &Member, pi
     // A dead service must not stay excused for ever. After the deadline, or `rounds accept`, nothing below applies.
     let deadline = failure.excuse_deadline(&state.meta.settings, report.round)?;
 
-    // A super at which the service has not passed may use a route on which it never worked.
-    let has_failed_where_it_passed = evidence.witnesses(at, member).next().is_some();
+    // A super at which the service has not passed may use a route on which it never worked. But a follower that has
+    // failed where it passed must not escape its strikes by connecting to other supers.
+    let has_failed_where_it_passed = failure.is_witnessed || evidence.witnesses(at, member).next().is_some();
     if round.allows(OtherSuper) && !has_failed_where_it_passed {
         return Some(Excuse { kind: OtherSuper, until: Some(deadline) });
     }

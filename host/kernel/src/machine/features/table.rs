@@ -378,8 +378,8 @@ features! {
     // Release 0.14.0
     /// Time does not end a [`hold`](crate::settlement::hold), and only exclusions in force use the guardrails' limit.
     LastingHolds = 13,
-    /// [`damping`](crate::checks::damping) counts a round by its share of failed checks, and a file that most mirrors lack costs no place.
-    DampingByShare = 13,
+    /// Checks add up over supers and mirrors: [`damping`](crate::checks::damping) counts shares, a file that most mirrors lack costs no place, and a failure stays known at other supers.
+    CombinedChecks = 13,
     /// Followers get time to adapt to shorter rounds. See [`shortening`](crate::round::shortening).
     RoundLengthGrace = 13,
     /// A slot saves several memories, a schema can [add to](crate::policies::layout) another, and a restore returns the reward policy's memory with the points.

@@ -171,6 +171,15 @@ fn a_failure_at_other_supers_alone_is_excused_for_a_week() {
 }
 
 #[test]
+fn a_broken_service_gets_no_excuse_when_its_follower_moves_to_other_supers() {
+    let mut world = cluster("ABC");
+    world.check_by(&["ppp", "-pp"]);
+    (0..=PATIENCE_ROUNDS).for_each(|_| drop(world.check_by(&["fpp", "-pp"])));
+    world.check_by(&["-pp", "fpp"]);
+    assert_eq!(summary(&world), "failed_check down -");
+}
+
+#[test]
 fn healthy_ages_do_not_excuse_a_stale_mirror() {
     for usual in [0, 10, 15, 18] {
         let mut world = World::with_checks("enforce", "ABCDE");

@@ -178,7 +178,14 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
         let member = state.members.values_mut().next().unwrap();
         let facts = RoundFacts { excuse: Some(Excuse { kind, until: None }), ..RoundFacts::default() };
         member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
-        let failure = Failure { since: RoundId(1), cause, is_own: false, is_accepted: false, has_replied: true };
+        let failure = Failure {
+            since: RoundId(1),
+            cause,
+            is_own: false,
+            is_accepted: false,
+            has_replied: true,
+            is_witnessed: false,
+        };
         member.profile.service.get_or_insert_default().failure = Some(failure);
 
         let checked = round(&state, 2, &[[HostReason::Refused.with(80), PASSED, PASSED, PASSED]]);
