@@ -131,8 +131,9 @@ impl Layout {
         let (required, optional): (Vec<_>, Vec<_>) =
             further.into_iter().partition(|(_, (key, _))| *key == WEIGHT || list_labels.contains(*key));
         for (at, (key, values)) in required {
-            // A broken export must not send traffic to the nodes that had the weight 0.
-            if *key == WEIGHT && values.is_empty() && !records.nested_columns.contains(&at) {
+            // A broken export must not send traffic to the nodes that had the weight 0. A cut file has its own error.
+            let is_cut_off = records.last_row_columns.is_some_and(|columns| columns <= at);
+            if *key == WEIGHT && values.is_empty() && !records.nested_columns.contains(&at) && !is_cut_off {
                 let hint = "fill the column; to remove all weights, choose the labels with --labels COLUMN,COLUMN";
                 return Err(Failure::new("the column `weight` is empty, but nodes of the list have weights", hint));
             }
