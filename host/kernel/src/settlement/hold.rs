@@ -14,7 +14,7 @@
 
 use alloc::vec::Vec;
 
-use crate::members::{Absence, Member, QueueState};
+use crate::members::{Absence, Member};
 use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::{Effects, Feature, FeatureLevel, Meta, NodeId, RoundId, Standing, State};
@@ -106,11 +106,12 @@ impl State {
         self.members.values().filter(|member| member.hot.is_held && !member.hot.queue_state.is_queued()).count()
     }
 
-    /// A restore or an outage of the supers takes members out of the queue too, but must not end a hold.
+    /// A follower's restart, a restore and an outage of the supers take members out of the queue too, but must not end a hold.
     fn has_departed(&self, node: &NodeId, member: &Member) -> bool {
-        let is_expected =
-            member.hot.queue_state == QueueState::Queued || member.hot.absence == Absence::RemovedBySupers;
-        !is_expected || !self.may_return(node, member)
+        let hot = &member.hot;
+        let has_stayed_away = self.meta.settled.since(hot.left_at) >= self.meta.settings.grace_rounds;
+        let has_left = hot.queue_state.is_out() && has_stayed_away && hot.absence != Absence::RemovedBySupers;
+        has_left || !self.may_return(node, member)
     }
 
     /// Ends the hold of the ban slot. The caller stores the slot's row.

@@ -328,7 +328,7 @@ pub(crate) struct Settlement<'a> {
     pub window: ExclusionWindow,
     /// Number of members whose exclusions use the guardrails' limit at the start of the settlement.
     pub excluded_count: usize,
-    /// Number of held members that a restore or an outage of the supers has taken out of the queue.
+    /// Number of held members that are out of the queue, and expected back.
     pub held_outside_queue: usize,
     /// See [`State::members_for_points`].
     pub members_for_points: usize,

@@ -3,6 +3,7 @@
 use alloc::collections::BTreeSet;
 
 use super::*;
+use crate::members::QueueState;
 use crate::scripts::world::{SimulatedRound, World, name, node, policy};
 use crate::{Command, Leave, Operation, RowWrite, Settings};
 
@@ -49,7 +50,7 @@ impl World {
 /// Five dead members have used up the limit, and `F` is held.
 fn with_hold() -> World {
     let mut world = cluster("careful-streak:2,3,5,60", 12);
-    world.pass_rounds(5, "ABCDEF");
+    world.pass_rounds(6, "ABCDEF");
     assert_eq!((world.excluded().as_str(), world.held().as_deref()), ("ABCDE", Some("F")));
     world
 }
@@ -91,9 +92,25 @@ fn a_hold_ends_when_its_members_are_seen_to_work_and_not_when_nobody_looks() {
 }
 
 #[test]
-fn a_hold_ends_when_its_members_leave_or_an_operator_decides() {
-    let ends: [fn(&mut World); 4] = [
-        |world| drop(world.apply(Command::Leave(Leave { node: node("F"), now_ms: world.now_ms }))),
+fn a_hold_ends_when_its_members_leave_but_not_when_they_restart() {
+    let mut world = cluster("tyrant:100000", 6);
+    world.pass_rounds(TWO_HOURS, "");
+    let say_goodbye = |world: &mut World| world.apply(Command::Leave(Leave { node: node("F"), now_ms: world.now_ms }));
+
+    say_goodbye(&mut world).reply.unwrap();
+    world.pass_rounds(2, "");
+    world.apply(Command::Join(world.join("F"))).reply.unwrap();
+    world.pass_rounds(5, "");
+    assert_eq!((world.excluded().as_str(), world.held().as_deref()), ("ABCDE", Some("F")));
+
+    say_goodbye(&mut world).reply.unwrap();
+    world.pass_rounds(5, "");
+    assert_eq!(world.held(), None);
+}
+
+#[test]
+fn a_hold_ends_when_an_operator_decides() {
+    let ends: [fn(&mut World); 3] = [
         |world| drop(world.operate("", Operation::Ban { node: node("F"), rounds: 100 })),
         |world| drop(world.operate("", Operation::LiftNodes(vec![node("F")]))),
         |world| {
@@ -116,7 +133,7 @@ fn an_outage_of_the_supers_ends_no_hold() {
     let mut world = with_hold();
     let mut rows: Vec<_> = world.state.members.values().map(|it| (it.profile.number, it.hot.clone())).collect();
     let (_, hot) = rows.iter_mut().find(|(_, hot)| hot.is_held).unwrap();
-    hot.queue_state = QueueState::Leaving;
+    hot.queue_state = QueueState::Out;
     hot.absence = Absence::RemovedBySupers;
     world.restore([RowWrite::Hot(0, rows)]);
 

@@ -298,7 +298,8 @@ impl Health {
         for slot in &self.held_slots {
             let hint = format!(
                 "`pingward policy accept {slot}` approves them, up to the guardrails' limit; if a new policy is the cause, \
-                 `pingward policy rollback {slot}` restores the previous one"
+                 `pingward policy rollback {slot}` restores the previous one, and `pingward bans lift --policy DIGEST` \
+                 ends its bans"
             );
             let alert = AlertCode::MovesHeld
                 .alert(format!("changes of standing by the {slot} policy wait for an operator's approval"), hint);
