@@ -14,7 +14,10 @@ fn slot(site: &Site) -> Value {
 }
 
 fn wait_until_active(site: &Site, ban: u32) {
-    let is_final = |slot: &Value| slot["active"]["config"]["ban"] == ban && slot["scheduled"].is_null();
+    // The view of the memory changes once more, when the policy has decided its first round.
+    let has_decided = |slot: &Value| slot["memory"]["present"]["updated_round"].is_null();
+    let is_final =
+        |slot: &Value| slot["active"]["config"]["ban"] == ban && slot["scheduled"].is_null() && has_decided(slot);
     until(&format!("ban = {ban} to be active"), || Some(slot(site)).filter(is_final));
 }
 

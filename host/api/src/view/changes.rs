@@ -83,9 +83,8 @@ pub struct ChangeView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
-    /// The policy that was active when an activation or a rollback was scheduled. Absent for other changes, if the slot
+    /// The policy that was active when an activation or a rollback was scheduled. Null for other changes, if the slot
     /// was neutral, and if the policy is no longer stored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Box<ReplacedPolicy>>,
 }
 
