@@ -66,7 +66,7 @@ fn every_entrance_says_which_memory_a_policy_gets() {
     let text = change(&site, &["policy", "rollback", "ban"]);
     assert!(text.contains("where the further fields of `v4` wait"), "{text}");
     let text = stage(r#"{ memory = 7, schema = "v5 adds to v3" }"#, "--dry-run");
-    assert!(text.contains("deletes the fields that `v4` has added"), "{text}");
+    assert!(text.contains("deletes the fields of `v4`"), "{text}");
 
     let from = process.printed().len();
     swap_policy(&site, &process, &policy_config(&misbehave(), r#"{ memory = 4, schema = "v1", always = true }"#));

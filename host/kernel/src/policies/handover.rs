@@ -188,10 +188,11 @@ impl Handover {
         let is_taken = |at: usize| self.taken.as_ref().is_some_and(|(source, _)| *source == Source::Saved(at));
         let mut others: Vec<(usize, &SavedMemory)> = staying.filter(|(at, _)| !is_taken(*at)).collect();
 
-        // The policy begins a new history of its schema, so no policy would get the older one again.
+        // The policy begins a new history of its schema, so no policy would get an older one that only this schema used.
         let is_rollback = switch == Switch::Rollback;
         let is_outdated = |saved: &SavedMemory| {
-            !is_rollback && self.incoming.as_ref().is_some_and(|incoming| saved.layout.newest.is_same(incoming))
+            let has_its_schema = self.incoming.as_ref().is_some_and(|incoming| saved.layout.newest.is_same(incoming));
+            !is_rollback && has_its_schema && saved.layout.earlier.is_empty()
         };
         let outdated = others.iter().filter(|(_, saved)| is_outdated(saved)).count();
 

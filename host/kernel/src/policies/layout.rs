@@ -93,8 +93,19 @@ impl Layout {
 
     /// The layout if `incoming` is one of its schemas. That includes a declared one which has not used the memory yet.
     fn shared_with(&self, incoming: &MemorySchema) -> Option<Self> {
-        if self.contains(incoming) {
-            return Some(self.clone());
+        if let Some(at) = self.schemas().position(|own| own.is_same(incoming)) {
+            // A version that may convert the old fields must not share them, even under the name of one that did.
+            let converts = |own: &MemorySchema| incoming.declares(own) && !incoming.adds_to(own);
+            if self.earlier.iter().take(at).any(converts) {
+                return None;
+            }
+
+            // The latest declaration says which older versions can share the memory from now on.
+            let mut layout = self.clone();
+            if incoming.has_predecessor() {
+                *layout.earlier.get_mut(at).unwrap_or(&mut layout.newest) = incoming.clone();
+            }
+            return Some(layout);
         }
 
         let declaring = self.schemas().position(|own| own.adds_to(incoming) && own.bytes >= incoming.bytes)?;
@@ -139,6 +150,17 @@ mod tests {
         for (declaration, bytes) in [("v1", 2), ("v1", 6), ("v3 adds to v2", 7), ("v3 extends v0", 9), ("v3", 8)] {
             assert_eq!(fit(&layout, declaration, bytes), None, "{declaration} with {bytes} bytes");
         }
+    }
+
+    #[test]
+    fn a_correction_can_change_between_sharing_and_copying() {
+        let shared = Layout { newest: schema("v2 adds to v1", 8), earlier: vec![schema("v1", 4)] };
+        assert_eq!(fit(&shared, "v2 extends v1", 8), Some((FitKind::Copies, 4, "v2".into())));
+
+        let copied = Layout::from(schema("v2 extends v1", 8));
+        assert_eq!(fit(&copied, "v1", 4), None);
+        let corrected = copied.fit(&schema("v2 adds to v1", 8)).unwrap().layout;
+        assert_eq!(fit(&corrected, "v1", 4), Some((FitKind::Shares, 8, "v1 v2".into())));
     }
 
     #[test]

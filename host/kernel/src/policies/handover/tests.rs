@@ -51,6 +51,12 @@ fn a_larger_memory_without_the_declaration_warns_and_names_it() {
 }
 
 #[test]
+fn a_larger_memory_with_the_old_name_is_told_to_choose_another() {
+    let warnings = slot(schema("v1", 4), []).activate("v1", 8).warnings();
+    assert!(warnings.concat().ends_with("set its memory schema to `NEW_NAME adds to v1`"), "{warnings:?}");
+}
+
+#[test]
 fn a_version_that_adds_fields_needs_neither_note_nor_warning() {
     let handover = slot(schema("v1", 4), []).activate("v2 adds to v1", 8);
 
@@ -83,8 +89,8 @@ fn other_added_fields_replace_the_waiting_ones_after_a_warning_but_not_in_a_roll
     assert_eq!(
         memories.activate("other adds to v1", 6).warnings(),
         [
-            "the change deletes the fields that `v2` has added, because `other` adds others; to keep them, append to them, \
-          and set the memory schema to `other adds to v2`"
+            "the change deletes the fields of `v2` (8 bytes per node) after the first 4 bytes, because `other` adds others; to \
+          keep them, append its fields to the whole row, and set the memory schema to `other adds to v2`"
         ]
     );
     assert!(memories.handover(schema("other adds to v1", 6), Switch::Rollback).warnings().is_empty());
@@ -95,7 +101,9 @@ fn a_smaller_layout_is_told_why_its_declaration_has_no_effect() {
     for declaration in ["v2 extends v1", "v2 adds to v1"] {
         let warnings = slot(schema("v1", 4), []).activate(declaration, 2).warnings();
         assert!(
-            warnings.concat().ends_with("a layout cannot shrink, so give it at least as many bytes"),
+            warnings
+                .concat()
+                .ends_with("a layout cannot shrink, so give it at least the size of `v1` (4 bytes per node)"),
             "{warnings:?}"
         );
     }

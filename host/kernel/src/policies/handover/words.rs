@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use super::{Handover, IncomingMemory, Source};
 use crate::base::format::{format_duration, pluralize};
 use crate::policies::layout::FitKind;
-use crate::policies::memories::SavedMemory;
-use crate::policies::schema::{ADDS_TO, EXTENDS};
+use crate::policies::memories::{PresentMemory, SavedMemory};
+use crate::policies::schema::{ADDS_TO, EXTENDS, MemorySchema};
 
 impl IncomingMemory {
     pub const fn text(self) -> &'static str {
@@ -91,30 +91,44 @@ impl Handover {
     }
 
     fn unused_warning(&self) -> Option<String> {
-        let incoming = self.incoming.as_ref()?;
         let is_taken_over = self.source() == IncomingMemory::TakenOver;
-        let unused = &self.before.present.as_ref().filter(|present| present.has_bytes && !is_taken_over)?.schema;
-        let warning = format!("the policy does not take over the present memory {unused}, which is saved for later");
+        let present = self.before.present.as_ref().filter(|present| present.has_bytes && !is_taken_over)?;
+        let warning =
+            format!("the policy does not take over the present memory {}, which is saved for later", present.schema);
 
-        if incoming.declares(unused) && incoming.bytes < unused.bytes {
-            return Some(format!("{warning}; a layout cannot shrink, so give it at least as many bytes"));
+        Some(match self.advice_for(present) {
+            Some(advice) => format!("{warning}; {advice}"),
+            None => warning,
+        })
+    }
+
+    /// How the policy could take over the present memory.
+    fn advice_for(&self, present: &PresentMemory) -> Option<String> {
+        let incoming = self.incoming.as_ref()?;
+        let is_too_large = |older: &&MemorySchema| incoming.declares(older) && incoming.bytes < older.bytes;
+        if let Some(older) = present.layout.schemas().find(is_too_large) {
+            return Some(format!("a layout cannot shrink, so give it at least the size of {older}"));
+        }
+        if self.source() != IncomingMemory::Empty || incoming.bytes < present.schema.bytes {
+            return None;
         }
 
-        let could_follow = self.source() == IncomingMemory::Empty && incoming.bytes >= unused.bytes;
-        if !could_follow {
-            return Some(warning);
-        }
+        let has_used_name = present.layout.schemas().any(|schema| schema.name() == incoming.name());
+        let new = if has_used_name { "NEW_NAME" } else { incoming.name() };
         let relation = if self.before.saves_several { ADDS_TO } else { EXTENDS };
-        let declaration = format!("{}{relation}{}", incoming.name(), unused.name());
-        Some(format!("{warning}; if it is a new version that appends fields, set its memory schema to `{declaration}`"))
+        let old = present.schema.name();
+        Some(format!("if it is a new version that appends fields, set its memory schema to `{new}{relation}{old}`"))
     }
 
     fn replacement_warning(&self) -> Option<String> {
-        let replaced = self.replaced_fields().filter(|_| !self.saves_replaced_fields)?.name();
+        let replaced = self.replaced_fields().filter(|_| !self.saves_replaced_fields)?;
+        let kept_bytes = self.taken.as_ref()?.1.kept_bytes;
         let new = self.incoming.as_ref()?.name();
         Some(format!(
-            "the change deletes the fields that `{replaced}` has added, because `{new}` adds others; to keep them, append \
-             to them, and set the memory schema to `{new}{ADDS_TO}{replaced}`"
+            "the change deletes the fields of {replaced} after the first {}, because `{new}` adds others; to keep them, \
+             append its fields to the whole row, and set the memory schema to `{new}{ADDS_TO}{}`",
+            pluralize(&kept_bytes, "byte", "bytes"),
+            replaced.name()
         ))
     }
 
