@@ -104,7 +104,6 @@ mod tests {
                 let tally = Tally { presence: hot(draw).presence, since, up, down, last_known: hot(draw).presence };
                 let pending_ban = draw.coin().then_some(PendingBan { rounds, reason: 3 });
                 let row = Hot { tally: draw.coin().then_some(tally), pending_ban, ..hot(draw) };
-                let row = Hot { is_held: since % 2 == 1, continues_exclusion: up % 2 == 1, ..row };
                 rows.extend(std::iter::repeat_n(row, 1 + draw.below(4) as usize));
             }
             rows.into_iter().zip(0..).map(|(row, at)| (MemberNumber(512 + at * 3 / 2), row)).collect()
@@ -116,6 +115,13 @@ mod tests {
             |bytes| decode_block(0, bytes),
             "573fc4a9fab2f954",
         );
+    }
+
+    #[test]
+    fn the_marks_of_the_guardrails_round_trip() {
+        let row = |at: u32| Hot { is_held: at & 1 != 0, continues_exclusion: at & 2 != 0, ..hot(&mut Draw::new(1)) };
+        let rows: Vec<_> = (0..4).map(|at| (MemberNumber(at), row(at))).collect();
+        assert_eq!(decode_block(0, &hot_columns::encode(&rows)).unwrap(), rows);
     }
 
     #[test]

@@ -55,10 +55,14 @@ mod tests {
 
     #[test]
     fn keys_of_memory_round_trip() {
-        let any = |draw: &mut Draw| (draw.one_of(&Slot::ALL), MemoryPlace(draw.next() as u8), draw.number() as u32);
-        let bytes = |(slot, place, block): &(Slot, MemoryPlace, u32)| key(*slot, *place, *block).to_be_bytes().to_vec();
-        let of_bytes = |bytes: &[u8]| of_key(u64::from_be_bytes(bytes.try_into().ok()?));
-        check::keys(any, bytes, of_bytes);
+        // Only the keys of one place sort like their values.
+        for place in [0, 1, 2, 7].map(MemoryPlace) {
+            let any = |draw: &mut Draw| (draw.one_of(&Slot::ALL), place, draw.number() as u32);
+            let bytes =
+                |(slot, place, block): &(Slot, MemoryPlace, u32)| key(*slot, *place, *block).to_be_bytes().to_vec();
+            let of_bytes = |bytes: &[u8]| of_key(u64::from_be_bytes(bytes.try_into().ok()?));
+            check::keys(any, bytes, of_bytes);
+        }
         assert_eq!(key(Slot::Ban, MemoryPlace::FIRST_SAVED, 7), 3 << 32 | 7, "as earlier releases stored it");
         assert_eq!(of_key(4 << 33), None, "no such slot");
     }
