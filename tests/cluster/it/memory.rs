@@ -19,11 +19,13 @@ fn ban_slot(site: &Site) -> Value {
     get(&site.api, "/v1/policies")["slots"]["ban"].take()
 }
 
-/// Runs a command that must succeed, and waits for the activation that it may have scheduled.
+/// Runs a command that must succeed, and waits for the first round of a policy that it may have scheduled.
 fn change(site: &Site, arguments: &[&str]) -> String {
     let (code, text) = operate(site, arguments);
     assert_eq!(code, 0, "{text}");
-    until("the swap", || ban_slot(site)["scheduled"].is_null().then_some(()));
+    let has_decided =
+        |slot: &Value| slot["scheduled"].is_null() && slot["memory"]["present"]["updated_round"].is_null();
+    until("the swap", || Some(ban_slot(site)).filter(has_decided));
     text
 }
 

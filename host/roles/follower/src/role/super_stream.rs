@@ -271,7 +271,7 @@ impl SuperStream<'_> {
         Ok(())
     }
 
-    /// The deadline for the next ping. It is fixed when a ping or a welcome arrives, because an interval says nothing about
+    /// The deadline for the next ping. It is fixed when a ping or a welcome arrives, because an interval does not apply to
     /// the time before it was announced.
     fn ping_deadline(&self, rounds: u32) -> Instant {
         Instant::now() + self.shared.ping_timeout(self.waits.interval * rounds)
