@@ -147,12 +147,7 @@ async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
         () = killed.cancelled() => {}
         damage = disks.wait_for_damage() => tasks.fail(damage.to_string()),
         why = group.wait_until_failed() => {
-            let disk = disks.folder.as_deref().map(|folder| format!(" ({})", disk_space::describe(folder)));
-            let failure = format!(
-                "a commit failed: {why}{}; if the disk is full, free some space or lower history.max_bytes; then \
-                 restart the node",
-                disk.unwrap_or_default()
-            );
+            let failure = describe_failure(&why, &disks);
             tasks.fail(disks.damage().map_or(failure, |damage| damage.to_string()));
         }
         () = drained.cancelled() => tokio::select! {
@@ -162,6 +157,15 @@ async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
     }
 
     group.kill().await;
+}
+
+fn describe_failure(failure: &raft::GroupFailure, disks: &Disks) -> String {
+    let raft::GroupFailure::Storage(why) = failure else { return failure.to_string() };
+    let disk = disks.folder.as_deref().map(|folder| format!(" ({})", disk_space::describe(folder)));
+    format!(
+        "a commit failed: {why}{}; if the disk is full, free some space or lower history.max_bytes; then restart the node",
+        disk.unwrap_or_default()
+    )
 }
 
 /// Records the duration and the size of commits in the metrics.

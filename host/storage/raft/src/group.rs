@@ -50,7 +50,7 @@ pub(crate) mod leadership_transfer;
 mod log;
 mod quorum_loss;
 mod standby;
-mod stop;
+pub(crate) mod stop;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -70,6 +70,7 @@ mod tests;
 
 pub use blocking::BlockingMode;
 pub use group::checkpoints::CHECKPOINT_DELAY;
+pub use group::stop::GroupFailure;
 pub use group::{Applied, Group, GroupError, Leadership, Timing};
 pub use log::{Log, LogEnd, LogReader, LogView};
 pub use machine::{AppliedBatch as Batch, Machine, SnapshotBuilder, Watcher};

@@ -338,7 +338,7 @@ impl Inner {
                     }
                     None => LeaderAnswer::NotLeader(None),
                 },
-                _ => self.local_read_index(core).await.map_err(|_| GroupError::Stopped)?,
+                _ => self.local_read_index(core).await.map_err(|_| core.stop_error())?,
             };
 
             match read_index {
@@ -400,7 +400,7 @@ impl Inner {
                 if applied.is_some_and(|applied| applied.index >= until.index) {
                     return Ok(LogIndex(until.index));
                 }
-                metrics.changed().await.map_err(|_| GroupError::Stopped)?;
+                metrics.changed().await.map_err(|_| core.stop_error())?;
             }
         };
         timeout_at(deadline, reached).await.unwrap_or(Err(GroupError::NoLeader))
@@ -471,7 +471,7 @@ async fn append_commands(core: &Core, commands: &[EncodedCommand], deadline: Ins
     let mut written = match written {
         // If the core stops, the stream returns an error and ends early. It is polled after its end, hence `fuse`.
         Ok(written) => written.fuse(),
-        Err(_stopped) => return commands.iter().map(|_| Attempt::Done(Err(GroupError::Stopped))).collect(),
+        Err(_stopped) => return commands.iter().map(|_| Attempt::Done(Err(core.stop_error()))).collect(),
     };
 
     let mut attempts = Vec::with_capacity(commands.len());

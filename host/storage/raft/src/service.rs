@@ -161,7 +161,7 @@ impl RaftService {
         let core = self.check_caller(caller, route).await?;
         core.introducer.handle_introduction(route.from, caller.0, first.introduction.take())?;
 
-        let first = messages::read_append(&first)?;
+        let first = read_checked_append(core, &first)?;
         let mut introduction = Some(core.introducer.build_introduction(None));
         // A stream has one leader. Entries that the leader has already committed are not live here: see `LiveEntries`.
         core.machine.observe_leader(first.vote.leader_id.term, first.leader_commit.as_ref().map(types::place));
@@ -267,6 +267,7 @@ impl RaftService {
             LastApplied::from_bytes(&head.mark).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (last_log_id, last_membership) =
             types::raft_last_applied(last_applied).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        core.check_history(vote.leader_id.term, last_log_id).map_err(ExchangeError::SelfExcluded)?;
         let meta = types::SnapshotMeta { last_log_id, last_membership };
 
         // Installing an incomplete snapshot would stop this replica.
@@ -384,9 +385,17 @@ impl AppendReader {
             return Err(Status::invalid_argument("the route changed within a stream"));
         }
         // The sender may have been removed since the stream began.
-        self.service.check_caller(self.caller, self.route).await?;
-        messages::read_append(&message).map(Some)
+        let core = self.service.check_caller(self.caller, self.route).await?;
+        read_checked_append(core, &message).map(Some)
     }
+}
+
+/// Fails if the append contradicts what this replica has applied.
+fn read_checked_append(core: &Core, message: &pb::Append) -> Result<AppendEntriesRequest<Types>, Status> {
+    let append = messages::read_append(message)?;
+    let entries = append.prev_log_id.into_iter().chain(append.entries.iter().map(|entry| entry.log_id));
+    core.check_history(append.vote.leader_id.term, entries).map_err(ExchangeError::SelfExcluded)?;
+    Ok(append)
 }
 
 /// Stores the pieces of a snapshot. Only the disk limits its size, which depends on the leader's history.

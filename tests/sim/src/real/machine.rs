@@ -215,7 +215,7 @@ impl RealRaft {
                 biased;
                 () = stopped.cancelled() => {}
                 error = group.wait_until_failed() => {
-                    drop(notify_tx.send(Notification::Failed { id, run_number, error }));
+                    drop(notify_tx.send(Notification::Failed { id, run_number, error: error.to_string() }));
                 }
             }
         });

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use kernel::{ClusterId, NodeId};
+use openraft::async_runtime::WatchReceiver as _;
 use store::Exclusion;
 
-use super::{Group, Inner};
+use super::{Core, Group, GroupError, Inner};
+use crate::types::{RaftPlace, place};
 
 impl Group {
     /// Why this super is excluded from its group; `None` if it is not. An excluded super does not vote, acknowledge,
@@ -35,6 +37,39 @@ impl Group {
             }
             std::future::pending().await
         })
+    }
+}
+
+impl Core {
+    /// The error of a call during which openraft has stopped. The node of an excluded replica keeps running.
+    pub(crate) fn stop_error(&self) -> GroupError {
+        if self.introducer.progress.exclusion().is_some() { GroupError::Excluded } else { GroupError::Stopped }
+    }
+
+    /// Excludes this replica if the leader of a term has other entries in place of applied ones. openraft takes every
+    /// entry at a committed index for its own, and would continue this log with the other history.
+    pub(crate) fn check_history(
+        &self,
+        term: u64,
+        entries: impl IntoIterator<Item = RaftPlace>,
+    ) -> Result<(), Exclusion> {
+        let metrics = self.raft.metrics();
+        let (own_term, applied) = {
+            let now = metrics.borrow_watched();
+            (now.current_term, now.last_applied.as_ref().map(place))
+        };
+        // The leader of an earlier term may have entries that were never committed. openraft rejects that leader.
+        let Some(applied) = applied.filter(|_| term >= own_term) else { return Ok(()) };
+
+        // Terms never fall along a log, so no entry up to the applied one can have a later term.
+        let mut entries = entries.into_iter().map(|entry| place(&entry));
+        let Some(other) = entries.find(|entry| entry.index <= applied.index && entry.term > applied.term) else {
+            return Ok(());
+        };
+
+        let why = Exclusion::Diverged { common: other.index.saturating_sub(1), committed: applied.index };
+        self.introducer.progress.exclude(why.clone());
+        Err(why)
     }
 }
 

@@ -11,6 +11,20 @@ use wire::raft::RefusalCode;
 use super::{Group, Inner};
 use crate::members::ChangeError;
 
+/// Why a replica cannot continue.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum GroupFailure {
+    /// The log or the state cannot be read or written.
+    #[error("{0}")]
+    Storage(String),
+    /// openraft has panicked, as it does when one of its invariants is violated.
+    #[error(
+        "Raft has stopped at a failed assertion, which this super's log shows. If a super was started from an old copy \
+         of its disk, follow \"An old copy of a disk\" in the manual. Otherwise restart the node, and report the bug"
+    )]
+    Panic,
+}
+
 impl Group {
     /// Transfers leadership, if this replica has it and another voter can take over within `within`, then stops.
     /// Commands that may be in the log get [`GroupError::Unknown`](super::GroupError::Unknown).
@@ -42,7 +56,7 @@ impl Group {
 
 impl Group {
     /// Waits until the group fails, and returns the reason. Never returns if the group was stopped on purpose.
-    pub fn wait_until_failed(&self) -> BoxFuture<'_, String> {
+    pub fn wait_until_failed(&self) -> BoxFuture<'_, GroupFailure> {
         Box::pin(async move {
             let inner = &self.inner;
             if let Some(core) = inner.running().await {
@@ -57,19 +71,20 @@ impl Group {
                         break;
                     }
                     if let Err(error) = state {
-                        return error_chain(&error);
+                        return GroupFailure::Storage(error_chain(&error));
                     }
 
                     let changed = tokio::select! {
                         biased;
-                        why = inner.disk_failure.wait() => return why.clone(),
+                        why = inner.disk_failure.wait() => return GroupFailure::Storage(why.clone()),
                         changed = metrics.changed() => changed,
                     };
                     if changed.is_err()
                         && !inner.stopping.is_cancelled()
                         && core.introducer.progress.exclusion().is_none()
                     {
-                        return "the Raft core has stopped".into();
+                        // Every other end of the core updates the metrics first.
+                        return GroupFailure::Panic;
                     }
                 }
             }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use store::lossy::{LossyDisk, Power};
 use store::{Disk, Exclusion};
 
+use super::rig::cluster;
 use super::*;
+use crate::group::Inner;
 
 /// Disks that can be copied while they are in use.
 struct CopyableDisks {
@@ -105,6 +107,70 @@ async fn an_older_copy_cannot_elect_a_leader_that_lacks_acknowledged_commands() 
         node.wait_for_members(4).await;
     }
     in_time(first.group.propose(join(4))).await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_super_whose_entries_a_majority_has_lost_is_excluded_and_keeps_them() {
+    // The majority's log becomes shorter or longer than the one that it has lost.
+    for later_joins in [1, 10] {
+        let (network, mut nodes, disks) = group_with_copyable_disks().await;
+        let lagging = nodes.remove(0).stop().await;
+        in_time(nodes[0].group.propose(join(1))).await.unwrap().unwrap();
+        nodes[1].wait_for_members(2).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let copy = disks.copy();
+
+        for n in 2..6 {
+            in_time(nodes[0].group.propose(join(n))).await.unwrap().unwrap();
+        }
+        nodes[0].wait_for_members(6).await;
+        nodes.pop().unwrap().kill().await;
+        let complete = nodes.remove(0).stop().await;
+
+        // Only the super that is down knows of the loss.
+        let majority =
+            [Node::start(&network, &lagging, false).await, Node::start(&network, &copy.setup(2), false).await];
+        if leader(&majority).await == 1 {
+            promote_to_leader(&majority[1], &majority[0]).await;
+        }
+        for n in 0..later_joins {
+            in_time(majority[0].group.propose(join(100 + n))).await.unwrap().unwrap();
+        }
+
+        let returned = Node::start(&network, &complete, false).await;
+        tokio::select! {
+            why = in_time(returned.group.wait_until_excluded()) => {
+                assert!(matches!(why, Exclusion::Diverged { .. }), "{why:?}");
+            }
+            why = returned.group.wait_until_failed() => panic!("{why}"),
+        }
+        assert_eq!(returned.members(), 6);
+    }
+}
+
+/// Retries, because a transfer needs a target that has caught up.
+async fn promote_to_leader(leader: &Node, target: &Node) {
+    in_time(async {
+        while leader.group.transfer_leadership(Some(target.key())).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_during_an_exclusion_do_not_say_that_the_node_is_stopping() {
+    let (_network, nodes) = group(3).await;
+    nodes[2].isolate();
+
+    let (group, by) = (&nodes[2].group, nodes[0].key());
+    let exclude = async {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        group.exclude_as_replaced(by, cluster());
+    };
+    let (proposed, read, ()) = tokio::join!(group.propose(join(1)), Inner::linearizable(&group.inner), exclude);
+    assert!(matches!(proposed, Err(GroupError::Excluded | GroupError::Unknown)), "{proposed:?}");
+    assert_eq!(read, Err(GroupError::Excluded));
 }
 
 #[tokio::test(start_paused = true)]

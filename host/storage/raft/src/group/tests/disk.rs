@@ -109,6 +109,6 @@ async fn a_super_that_cannot_store_a_snapshot_fails() {
     let missing = store::SpoolLocation::folder(folder.path().join("missing"));
     let late = Node::start_with(&network, &SuperSetup::new(1), false, |options| options.spool_location = missing).await;
     in_time(first.group.add(key(1), late.setup.address())).await.unwrap();
-    let why = in_time(late.group.wait_until_failed()).await;
+    let why = in_time(late.group.wait_until_failed()).await.to_string();
     assert!(why.starts_with("the leader's snapshot cannot be written: No such file"), "{why}");
 }
