@@ -129,7 +129,7 @@ impl CheckWatch {
 
         // The alerts about a common cause and an old pool would come and go with the file that a round asks for.
         let has_changed_file = self.changed_files.update(state, checked);
-        problems.extend(self.changed_files.alert());
+        problems.extend(self.changed_files.alerts());
         if !has_changed_file {
             problems.extend(common_cause(state, checked));
             problems.extend(OldPoolView::of(state).map(|old| old_pool(&old)));

@@ -140,6 +140,31 @@ fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() 
 }
 
 #[test]
+fn each_further_changed_file_is_a_new_problem_and_ends_no_earlier_one() {
+    let mut state = state("enforce");
+    let mut row = state.policies.values().next().unwrap().clone();
+    row.description.reasons = (1..=12).map(|number| format!("answered {{number}} for /{number}.iso")).collect();
+    state.policies.insert(Digest::of(b"check"), row);
+
+    let mut watch = CheckWatch::default();
+    let mut before: Vec<Alert> = Vec::new();
+    let mut news = Vec::new();
+    for number in 0..24 {
+        let missing = Verdict { outcome: CheckOutcome::Failed, reason: number / 2 + 1, value: 404 };
+        let mut alerts = watch.update(&state, Some(&round(&state, u64::from(number) + 1, &[[missing; 4]]))).alerts;
+        alerts.retain(|alert| alert.code == "checks_excused");
+
+        let is_among = |alert: &Alert, all: &[Alert]| all.iter().any(|other| other.is_same_problem(alert));
+        assert!(before.iter().all(|alert| is_among(alert, &alerts)), "{alerts:?}");
+        news.extend(alerts.iter().filter(|alert| !is_among(alert, &before)).map(|alert| alert.summary.clone()));
+        before = alerts;
+    }
+
+    let files = (1..=10).map(|number| format!("/{number}.iso")).chain(["1 further file".into()]);
+    assert_eq!(news, files.map(|file| format!("most mirrors lack or have replaced {file}")).collect::<Vec<_>>());
+}
+
+#[test]
 fn failures_at_another_address_are_not_blamed_on_the_super() {
     let state = state("observe");
     let mut checked = round(&state, 1, &[[HostReason::Refused.with(80); 4], [PASSED; 4]]);
