@@ -234,7 +234,7 @@ fn the_reward_policys_memory_returns_with_the_points() {
     process.stop();
 
     site.run_ok(&["cluster", "restore", "lab.backup", "--replace"]);
-    let _process = site.start();
+    let process = site.start();
     wait_for_round(&site.api, last_round(&site.api) + 1);
     assert_eq!(memory()["has_bytes"], true);
 
@@ -242,6 +242,16 @@ fn the_reward_policys_memory_returns_with_the_points() {
     assert!(listed.contains("reward memory (1):\n    ripe-atlas/1\n"), "{listed}");
     assert!(!listed.contains("credit may be paid again"), "{listed}");
     assert_eq!(json(&site, &["audit"])["result"], "confirmed");
+
+    // After another policy, the backup's one gets its saved memory, which may not fit the points.
+    site.run_ok(&["policy", "stage", "reward", "builtin:reward-flat", "--activate", "--yes"]);
+    until("the other policy", || (memory()["schema"]["name"] != "ripe-atlas/1").then_some(()));
+    process.stop();
+    site.run_ok(&["cluster", "restore", "lab.backup", "--replace"]);
+    let _process = site.start();
+
+    let listed = site.run_ok(&["cluster", "confirm-restore", "--dry-run"]);
+    assert!(listed.contains("credit may be paid again") && listed.matches("reward memory (").count() == 1, "{listed}");
 }
 
 #[test]

@@ -159,13 +159,19 @@ impl RestoreStatus {
 }
 
 fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesAfterBackup> {
+    // A recovered memory that may not fit the points is a loss, and must not also read as a success.
+    let is_lost_memory = |it: &Difference| it.subject == Subject::RewardMemory && !it.is_applied;
+    let lost_memories: Vec<&Difference> = state.restore_differences().filter(|it| is_lost_memory(it)).collect();
+    let is_also_lost = |it: &Difference| {
+        it.is_applied && lost_memories.iter().any(|lost| lost.subject == it.subject && lost.name == it.name)
+    };
+
     let mut kinds = BTreeMap::<Subject, (u32, Vec<ChangeAfterBackup>)>::new();
-    for difference in state.restore_differences().filter(|it| it.is_applied == is_applied) {
+    for difference in state.restore_differences().filter(|it| it.is_applied == is_applied && !is_also_lost(it)) {
         let Difference { subject, name, detail, points, .. } = difference;
         let member = difference.node().and_then(|node| state.members.get(&state.latest_key(&node)));
 
-        let is_lost_memory = *subject == Subject::RewardMemory && !is_applied;
-        let detail = if is_lost_memory { LOST_MEMORY_DETAIL } else { detail.as_str() };
+        let detail = if is_lost_memory(difference) { LOST_MEMORY_DETAIL } else { detail.as_str() };
 
         let (count, changes) = kinds.entry(*subject).or_default();
         *count += 1;
