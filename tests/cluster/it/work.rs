@@ -103,6 +103,9 @@ fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
     wait_for_alert(&site, true);
     assert_eq!(operate(&site, "policy accept reward").0, 0);
     wait_for_alert(&site, false);
+
+    let (code, text) = operate(&site, "policy accept ban");
+    assert!(code == 0 && text.contains("no suspension or ban was paused") && !text.contains("accepted"), "{text}");
 }
 
 #[test]

@@ -415,6 +415,12 @@ impl Cluster {
     /// Sends an operator's decision on behalf of the console.
     pub async fn operate(&self, operation: Operation) -> Result<String, Failure> {
         let Some(part) = self.super_part() else { return Err(self.no_super_runs()) };
+        let accepts_nothing = matches!(operation, Operation::AcceptMoves(Slot::Ban))
+            && part.group.read(|state| !state.slot(Slot::Ban).row.has_held_moves);
+        if accepts_nothing {
+            return Ok("no suspension or ban is paused; nothing was changed".into());
+        }
+
         let by = AuthMethod::Console;
         let operate =
             Operate { by, reason: "typed by hand".into(), now_ms: part.group.now_ms(), operation, author: None };

@@ -224,11 +224,18 @@ impl AcceptPolicy {
     pub async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/accept", self.slot);
+        let api = self.connection.operator_api()?;
+
+        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let was_held = policies.slots.get(self.slot).held;
         let message = |_: &IgnoredAny| match self.slot {
             Slot::Reward => "accepted: until the next pay, no alert says that the pay has stopped".into(),
-            slot => format!("accepted: the {slot} policy's decisions apply from the next settlement"),
+            slot if was_held => format!("accepted: the {slot} policy's decisions apply from the next settlement"),
+            _ => "no suspension or ban was paused, so none is applied; unless this repeats a recent `policy accept`, \
+                  earlier ones no longer use the guardrails' limit"
+                .into(),
         };
-        self.connection.send_change(&self.connection.operator_api()?, (Method::POST, &route), &body, message).await
+        self.connection.send_change(&api, (Method::POST, &route), &body, message).await
     }
 }
 
