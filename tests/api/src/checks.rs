@@ -342,3 +342,27 @@ async fn a_failure_that_all_share_gets_no_advice_to_repair() {
         assert!(!sentences(&shared).join(" ").contains("Repair"), "{shared:#}");
     }
 }
+
+#[tokio::test]
+async fn a_common_cause_blames_neither_the_supers_nor_afterwards_the_origin() {
+    let excuse = Some(Excuse { kind: ExcuseKind::CommonCause, until: None });
+    let mut rig = Rig::with_services("enforce", RigOptions::default()).await;
+    rig.settle_checks(&[]).await;
+    for _ in 0..2 {
+        rig.settle_excusing(&[1, 2, 3, 4, 5, 6].map(|n| (n, STALE)), excuse).await;
+    }
+
+    let shared = sentences(&rig.read(&path(3, "")).await).join(" ");
+    assert!(shared.contains("(doubtful: the service may not be at fault)") && shared.contains("origin"), "{shared}");
+    assert!(!shared.contains("supers may be the cause") && !shared.contains("may lie with the supers"), "{shared}");
+
+    // The others pass, so this failure may be the node's own.
+    rig.settle_excusing(&[(3, STALE)], excuse).await;
+    let alone = sentences(&rig.read(&path(3, "")).await).join(" ");
+    assert!(alone.contains("gets time to catch up") && alone.contains("Repair the service unless"), "{alone}");
+    assert!(!alone.contains("origin"), "{alone}");
+
+    let node = rig.read(&node_path(3, "")).await;
+    assert_eq!(node["excuse"]["kind"], "common_cause");
+    assert!(!format!("{} {}", node["cause"], node["excuse"]).contains("origin"), "{node:#}");
+}

@@ -109,6 +109,28 @@ impl CauseKind {
     }
 }
 
+/// What decides whether an owner has something to repair.
+#[derive(Clone, Copy, Debug)]
+pub struct LastRound {
+    /// The member's facts in the last settled round.
+    pub facts: RoundFacts,
+    /// Whether it comes from a list, and so has no follower.
+    pub is_listed: bool,
+    /// Whether the member failed alone, and is excused only because a common cause has just ended. Its failure may be
+    /// its own, such as another file that it lacks.
+    pub is_catching_up: bool,
+}
+
+impl LastRound {
+    /// Adds what the member's state knows to its facts.
+    pub fn of(member: &Member, facts: RoundFacts) -> Self {
+        let failure = member.profile.service.as_deref().and_then(|service| service.failure);
+        let is_alone = failure.is_some_and(|failure| !failure.is_shared());
+        let is_catching_up = is_alone && facts.has_excuse(ExcuseKind::CommonCause);
+        Self { facts, is_listed: member.is_listed(), is_catching_up }
+    }
+}
+
 /// What failed, and what cures it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cause {
@@ -205,16 +227,18 @@ impl Cause {
             kind = CauseKind::Silent;
         }
 
-        Some(Self::new(kind, check).fitted_to(facts, member.is_listed()))
+        Some(Self::new(kind, check).fitted_to(LastRound::of(member, facts)))
     }
 
     /// Replaces the cure if the facts of the round suggest that the owner has nothing to repair, or if the member is listed
     /// and so has no follower.
-    pub fn fitted_to(mut self, facts: RoundFacts, is_listed: bool) -> Self {
+    pub fn fitted_to(mut self, LastRound { facts, is_listed, is_catching_up }: LastRound) -> Self {
         let cure = if facts.condition == Condition::Maintenance {
             "The node must be up when the window ends. If you end the window early, you keep the unused time."
         } else if is_redirect(&self.text) {
             REDIRECT_CURE
+        } else if is_catching_up {
+            "Most other services do not fail like this now. Repair the service unless it catches up by itself."
         } else if facts.has_excuse(ExcuseKind::CommonCause) {
             "The cause is probably the services' origin or a super. Keep the service running, and check that it catches up \
              when the others do."

@@ -126,6 +126,16 @@ impl RoundExcuse {
             until_ms: until.filter(|round| *round > state.meta.settled).map(|round| state.round_end_ms(round)),
         }
     }
+
+    /// Describes the excuse of the last settled round, of which the state knows more; `None` if there is none.
+    pub fn of_last_round(last: super::LastRound, state: &State) -> Option<Self> {
+        let mut excuse = Self::of(last.facts.excuse?, state);
+        if last.is_catching_up {
+            excuse.reason =
+                "it follows a failure that most services shared, and the service gets time to catch up".into();
+        }
+        Some(excuse)
+    }
 }
 
 /// The observations of a member in a round.

@@ -229,7 +229,7 @@ impl NodeView {
             former_keys: FormerKey::all_of(member),
             condition: Some(facts.condition.name().into()),
             observation: Some(facts.observation.name().into()),
-            excuse: facts.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
+            excuse: RoundExcuse::of_last_round(super::LastRound::of(member, facts), state),
             last_served_ms: last_success_ms(member, state),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),

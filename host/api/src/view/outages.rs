@@ -64,9 +64,11 @@ impl OutageView {
     }
 
     /// What follows the cause.
-    pub const fn note(&self) -> &'static str {
+    pub fn note(&self) -> &'static str {
         match (self.maintenance, self.doubtful) {
             (true, _) => " (maintenance)",
+            // Services also fail together when their origin changes, and an outage does not store who was the cause.
+            (false, true) if self.cause.is_failed_check() => " (doubtful: the service may not be at fault)",
             (false, true) => " (doubtful: the supers may be the cause)",
             (false, false) => "",
         }

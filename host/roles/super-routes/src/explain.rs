@@ -23,8 +23,8 @@ use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, RoundExcuse, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
-    Cause, CauseKind, FaultView, FormerKey, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
-    ReliabilityView, RoundSummary, StateView, last_success_ms, name_of, non_empty, nonzero_round,
+    Cause, CauseKind, FaultView, FormerKey, KeyView, LastRound, ListMembership, MaintenanceWindow, MemberChecks,
+    MoveView, ReliabilityView, RoundSummary, StateView, last_success_ms, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -102,6 +102,8 @@ struct Background {
     in_round: Option<RoundFacts>,
     /// The member's facts in the last settled round.
     latest: RoundFacts,
+    /// See [`LastRound::is_catching_up`].
+    is_catching_up: bool,
     /// What failed in that round, or led to the member's ban. A check that is only observed is no such fault.
     fault: Option<CauseKind>,
     /// The member's part of the round that led to its standing, if that is warned or worse.
@@ -149,6 +151,7 @@ impl Background {
             recent_excuses: stored.recent_excuses.clone(),
             in_round: stored.facts,
             latest,
+            is_catching_up: LastRound::of(member, latest).is_catching_up,
             fault: fault_of(member, latest, latest_grounds, stored.cause_grounds.as_ref()),
             cause_grounds: stored.cause_grounds.clone(),
             cluster_warning: state.cluster_warning(node).map(|warning| warning.text),
@@ -297,7 +300,7 @@ pub fn explain(
     if cluster.read_state(|state| Cause::concerns(&node, &member, state)) {
         let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
         let fault = background.fault.or(failed_check);
-        let cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest, member.is_listed()));
+        let cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(LastRound::of(&member, latest)));
         explanation.cause = background.returned.clone().or(cause);
     }
 
@@ -459,7 +462,7 @@ fn situation_of(
         round: settled.0,
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),
-        excuse: latest.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
+        excuse: RoundExcuse::of_last_round(LastRound::of(member, latest), state),
         last_served_ms: last_success_ms(member, state),
         standing: hot.standing.name().into(),
         strikes: hot.strikes,

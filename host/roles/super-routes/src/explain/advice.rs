@@ -4,7 +4,7 @@
 
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use api::view::{Cause, CauseKind};
+use api::view::{Cause, CauseKind, LastRound};
 use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::round::facts::{Condition, Observation};
@@ -165,7 +165,8 @@ pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice
 }
 
 fn repair(fault: CauseKind, background: &Background) -> Advice {
-    step(fault.name(), Cause::new(fault, None).fitted_to(background.latest, false).cure, in_folder("doctor"))
+    let last = LastRound { facts: background.latest, is_listed: false, is_catching_up: background.is_catching_up };
+    step(fault.name(), Cause::new(fault, None).fitted_to(last).cure, in_folder("doctor"))
 }
 
 /// The advice for a service whose last checks all ended without a result. That gives no strike, but no pass either.

@@ -27,7 +27,8 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
     }
 
     let mut text = vec![with_last_service(cause.unwrap_or_else(|| without_cause(name, explanation, background)), now)];
-    if background.latest.condition == Condition::Doubtful {
+    // The excuse of a common cause says who may be at fault.
+    if background.latest.condition == Condition::Doubtful && !background.latest.has_excuse(ExcuseKind::CommonCause) {
         text.push("The round is doubtful: the fault may lie with the supers.".into());
     }
     if let Some(excuse) = &now.excuse {

@@ -24,7 +24,7 @@ import { Table } from "../parts/table.js";
 /** The causes of advice on how to get paid. */
 const PAY_ADVICE = ["payout_address", "unclaimed", "verify"];
 const STATE_HINTS = {
-  doubtful: "The supers may be the cause, so this is doubtful, and gives no strike.",
+  doubtful: "The supers, or something that many nodes share, may be the cause. So this is doubtful, and gives no strike.",
   expelled: "Its earned points can still be claimed. An admin can take the expulsion back.",
   dropped: "It is not checked. If it returns to the list, it keeps its history.",
 };
