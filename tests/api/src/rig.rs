@@ -463,6 +463,7 @@ pub fn no_records() -> RecordsPart {
         directory: watch::channel(None).1,
         has_no_validators: watch::channel(false).1,
         keys: Arc::default(),
+        accepted: Arc::default(),
     }
 }
 

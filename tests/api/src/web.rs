@@ -60,6 +60,7 @@ async fn a_preflight_allows_a_post_only_for_records_and_allowed_origins() {
     assert_eq!(preflight.headers["access-control-allow-origin"], PAGE);
     assert_eq!(preflight.headers["access-control-allow-methods"], "GET,HEAD,POST");
     assert!(preflight.headers["access-control-allow-headers"].to_str().unwrap().contains("content-type"));
+    assert!(preflight.headers["access-control-allow-headers"].to_str().unwrap().contains("idempotency-key"));
     for (origin, path) in [(PAGE, "/v1/records/retry"), ("https://evil.example", "/v1/records")] {
         let preflight = ask_as(&router, origin, "OPTIONS", path, &asked).await;
         assert_eq!(preflight.headers["access-control-allow-methods"], "GET,HEAD", "{origin} {path}");

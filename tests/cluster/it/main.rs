@@ -36,6 +36,7 @@ mod formats;
 mod guard;
 mod history_reach;
 mod hook_test;
+mod http_clients;
 mod joining;
 mod kept_records;
 mod languages;

@@ -238,7 +238,7 @@ codes! {
         "`pingward status` of this node shows why; the same request can be sent again";
     UnknownRecord "unknown_record" 404 "there is no such record",
         "no record with this digest was ordered, or it is not sealed yet",
-        "check the digest. Only supers know a record before its seal: ask one, or submit with `?wait=sealed`";
+        "check the digest. Before its seal, only the supers and the node that accepted it know a record: ask them, or submit with `?wait=sealed`";
     UnknownRecordHere "unknown_record_here" 404 "this node cannot tell whether the record exists",
         "the node knows only some of the records, and cannot ask the validators; a super forgets a record when it expires",
         "ask a validator or a follower, with all 64 digits of the digest";

@@ -17,7 +17,7 @@ use kernel::base::limits::RECORD_BODY;
 use kernel::records::record::Record;
 use kernel::{Digest, NodeId};
 use net::cluster_time::system_time_ms;
-use rest::signed::read_envelope;
+use rest::signed::read_well_formed_envelope;
 use serde_json::Value;
 
 use super::resume::ResumeId;
@@ -93,7 +93,7 @@ impl Submit {
     async fn submit_as_node(&self, mut id: ResumeId, body: Vec<u8>) -> Result<(), Failure> {
         let api = self.connection.node_api_with_any_rights()?;
         // The node takes an envelope for the signed record that is in it. No ID for --resume belongs to such a body.
-        if let Some(envelope) = read_envelope(&body)
+        if let Some(envelope) = read_well_formed_envelope(&body)
             && self.resume.is_none()
         {
             let digest = envelope.ok().map(|signed| Record::new(signed.signer, signed.payload, None).digest());

@@ -38,7 +38,7 @@ const MAX_FAULTS: usize = 8;
   pingward record watch --once --output json > all.new && mv all.new all.jsonl
   pingward record watch --author 8a88e3dd…")]
 pub struct Watch {
-    /// Start after this `place` of --output json, which is not a sequence number; 0 starts with the oldest record that the node stores
+    /// Start after this sequence number, or `place` of --output json; 0 starts with the oldest record that the node stores
     #[arg(long, value_name = "PLACE")]
     after: Option<String>,
     /// Show only records of this author: its key, or at least 8 digits of it
@@ -140,7 +140,7 @@ impl Printer<'_> {
         let is_fault = event.incomplete || event.ends_at.is_some();
         let text = printable(&match event.ends_at {
             Some(end) => {
-                format!("--after is beyond the last record, at {end}: it is no `place`, or this node is behind")
+                format!("--after is beyond the last record, at {end}: it is not sealed yet, or this node is behind")
             }
             None => field(&event.hint),
         });

@@ -18,8 +18,10 @@ use kernel::records::order::{Batch, BatchContents};
 use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use rest::Answer;
 use rest::capacity::blocking;
-use rest::records::{PageRequest, RecordReader};
-use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
+use rest::records::{InIncarnation, PageRequest, RecordReader};
+use rest::watch::{
+    After, BATCHES_PER_PAGE, BEFORE_SEALS, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap,
+};
 use store::{Direction, Seek};
 use supernode::group::Group;
 
@@ -184,17 +186,11 @@ impl Source for StateSource {
         Box::pin(async { self.position_after(self.last_seal()) })
     }
 
-    fn locate(&self, after: RecordPosition) -> Answer<'_, Start> {
-        let is_current = self.group.read(|state| {
-            state.validators.earlier.is_none() || state.record_index.seals.contains_key(&after.sealed_at)
+    fn locate(&self, after: After) -> Answer<'_, Start> {
+        let start = self.group.read(|state| match after {
+            After::Event(after) => locate_event(state, after),
+            After::Sequence(after) => locate_sequence(state, after),
         });
-
-        let start = match after.genesis {
-            Some(_) => Start::certain(after),
-            None if after == RecordPosition::OLDEST => Start::certain(after),
-            None if is_current => Start::certain(after.within(self.genesis)),
-            None => Start::UNKNOWN,
-        };
         Box::pin(async move { Ok(start) })
     }
 
@@ -204,8 +200,8 @@ impl Source for StateSource {
         Box::pin(async { Ok(()) })
     }
 
-    fn finish_export(&mut self, start: RecordPosition) -> Answer<'_, Vec<Remark>> {
-        let lacks_records = self.export.take().is_some_and(|export| match start.sealed_at {
+    fn finish_export(&mut self, start: Start) -> Answer<'_, Vec<Remark>> {
+        let lacks_records = self.export.take().is_some_and(|export| match start.after.sealed_at {
             LogIndex(0) => export.unread > 0,
             start => export.has_gap || export.read_to.max(start) < export.end,
         });
@@ -246,6 +242,40 @@ impl Source for StateSource {
             true
         })
     }
+}
+
+fn locate_event(state: &kernel::State, after: RecordPosition) -> Start {
+    let is_current = state.validators.earlier.is_none() || state.record_index.seals.contains_key(&after.sealed_at);
+    match after.genesis {
+        Some(_) => Start::certain(after),
+        None if after == RecordPosition::OLDEST => Start::certain(after),
+        None if is_current => Start::certain(after.within(state.meta.cluster.genesis)),
+        None => Start::UNKNOWN,
+    }
+}
+
+fn locate_sequence(state: &kernel::State, after: InIncarnation<u64>) -> Start {
+    let ours = state.meta.cluster.genesis;
+    if let Some(earlier) = after.earlier.filter(|genesis| *genesis != ours) {
+        return Start::certain(RecordPosition::OLDEST.within(earlier));
+    }
+
+    let (sequence, last) = (after.position, state.meta.records.sequence);
+    // The first seal that the client needs follows this one. It is the latest, unless a later record is sealed.
+    let mut seal = state.meta.records.sealed_at;
+    let mut kept = 0;
+    for batch in state.batches.values().rev().take_while(|batch| *batch.sequences().end() >= sequence) {
+        // The client needs nothing of an expired batch that ends with its record.
+        let is_needed = !batch.records.is_empty() || *batch.sequences().end() > sequence;
+        if let Some(sealed) = batch.sealed.as_ref().filter(|_| is_needed) {
+            seal = seal.min(sealed.previous);
+        }
+        kept += u64::from(batch.count).min(batch.sequences().end() - sequence);
+    }
+
+    // The stream must report the batches that the super has dropped.
+    let seal = if kept < last.saturating_sub(sequence) { BEFORE_SEALS } else { seal.max(BEFORE_SEALS) };
+    Start::at_sequence(end_of_batch(seal).within(ours), sequence, last)
 }
 
 /// A copy of a batch in a super's state. It exists so that the state is not locked while the batch is formatted.
@@ -344,6 +374,7 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
         ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
         complete: Some(absence == Absence::NeverSealed),
         missing: MissingRecords::of(absence),
+        waiting: None,
         records,
     }
 }

@@ -23,6 +23,7 @@ use net::{announce, tls};
 use policy::{Compiler, Engine};
 use records::budget::BudgetSource;
 use records::feed::SealedFeed;
+use records::record_keys::RecordKeys;
 use records::retention::{self, Retention};
 use records::stores::RecordStores;
 use records::submit::Ingress;
@@ -207,7 +208,8 @@ impl Startup<'_> {
             accepts_raw: config.records.raw_open,
             directory: self.directory_cache.directory(),
             has_no_validators: watch::channel(false).1,
-            keys: Arc::default(),
+            keys: Arc::new(RecordKeys::in_folder(self.folder.map(Path::to_path_buf))),
+            accepted: Arc::default(),
         }
     }
 

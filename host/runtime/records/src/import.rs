@@ -32,6 +32,7 @@ use crate::sync::{RecordSync, SyncMode};
 /// If the node refuses some batches, it still stores the others. The answer is then the problem `not_imported`, whose
 /// field `result` is an ImportedRecords.
 #[utoipa::path(post, path = "/v1/records/import", tag = "records",
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated import changes nothing")),
     request_body(description = "Whole sealed batches in CBOR, as validators stream them; at most 10 MiB", content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 200, body = ImportedRecords), (status = 403, description = "ask_a_node: supers store no records"),
         (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
@@ -57,6 +58,7 @@ pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> 
 /// The body is a saved answer of `GET /v1/directory`. A validator forwards it to the supers, which accept it only if
 /// a present or earlier super that they know has signed it. `changed` is the number of sets that this node has learned.
 #[utoipa::path(post, path = "/v1/records/import/keys", tag = "records", request_body = Envelope,
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated import changes nothing")),
     responses((status = 200, body = Changed), (status = 403, description = "ask_a_node: supers store no records"),
         (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
 pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Result<Json<Changed>, Problem> {

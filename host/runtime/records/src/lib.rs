@@ -11,6 +11,7 @@
 //! retries.
 #![forbid(unsafe_code)]
 
+mod accepted;
 pub mod budget;
 mod events;
 pub mod feed;
@@ -29,5 +30,6 @@ pub mod submit;
 pub mod sync;
 #[cfg(test)]
 mod testing;
+mod used_keys;
 
 pub use part::RecordsPart;

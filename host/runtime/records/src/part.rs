@@ -15,6 +15,7 @@ use rest::metrics::Series;
 use store::{RecordTotals, StoreError};
 use tokio::sync::watch;
 
+use crate::accepted::AcceptedRecords;
 use crate::budget::BudgetSource;
 use crate::events::publish_sealed_batches;
 use crate::feed::SealedFeed;
@@ -46,6 +47,7 @@ pub struct RecordsPart {
     /// Whether a super has reported that the cluster has no validators, and so no records.
     pub has_no_validators: watch::Receiver<bool>,
     pub keys: Arc<RecordKeys>,
+    pub accepted: Arc<AcceptedRecords>,
 }
 
 impl RecordsPart {

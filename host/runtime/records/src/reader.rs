@@ -1,5 +1,7 @@
 //! Reads the stored records for the API.
 
+mod overtaken;
+
 use std::collections::BTreeSet;
 
 use api::problem::{Code, Problem};
@@ -14,6 +16,7 @@ use rest::{Answer, store_failed};
 use store::{Direction, Seek, StoreError};
 use wire::records::{RecordQuery, RecordWithProof, SearchPage};
 
+use self::overtaken::{Reach, wait_for_overtaken};
 use crate::RecordsPart;
 use crate::source::LocalStore;
 use crate::sync::{AskError, RecordSync};
@@ -25,6 +28,7 @@ impl RecordReader for RecordsPart {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
         Box::pin(async move {
             let sync = self.searchable()?;
+            let digests = prefix.digests();
             let read = blocking(move || {
                 let (found, own) = sync.with_unsearched(|| {
                     sync.stores().all().iter().map(|store| store.digests_with(&prefix)).collect::<Result<Vec<_>, _>>()
@@ -36,7 +40,9 @@ impl RecordReader for RecordsPart {
             let found: BTreeSet<Digest> = found.into_iter().flatten().collect();
             match absence {
                 _ if !found.is_empty() => Ok(found),
-                Absence::NeverSealed => Err(Problem::of(Code::UnknownRecord)),
+                Absence::NeverSealed => {
+                    Err(self.accepted.explain(Problem::of(Code::UnknownRecord), |digest| digests.contains(digest)))
+                }
                 Absence::Deleted => Err(Problem::of(Code::RecordDeleted)),
                 Absence::Unreachable => {
                     Err(Problem::new(Code::UnknownRecordHere, "no record that is stored here begins with these digits")
@@ -63,14 +69,17 @@ impl RecordReader for RecordsPart {
                     (Some(found), _) => Ok(RecordView::of(&found)),
                     (None, own) => Err(not_found(&sync, &own, &answers)),
                 });
-            again.await?
+            again.await?.map_err(|problem| self.accepted.explain(problem, |accepted| *accepted == digest))
         })
     }
 
     fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage> {
         Box::pin(async move {
             match self.readable()? {
-                Some(sync) => Listing::new(sync, request)?.page().await,
+                Some(sync) => {
+                    let listing = Listing::new(sync, request)?;
+                    listing.page(wait_for_overtaken(self, &listing.sync).await?).await
+                }
                 None if *self.has_no_validators.borrow() => {
                     Ok(RecordsPage { complete: Some(true), ..RecordsPage::default() })
                 }
@@ -161,19 +170,25 @@ impl Listing {
         Ok(Self { sync, request, incarnations: request.incarnation.map_or(known, |genesis| vec![genesis]) })
     }
 
-    async fn page(&self) -> Result<RecordsPage, Problem> {
+    async fn page(&self, reach: Reach) -> Result<RecordsPage, Problem> {
         let last = self.incarnations.len().saturating_sub(1);
+        let has_current = self.incarnations.last() == Some(&self.sync.stores().current().genesis());
+        let end = (last, if has_current { reach.last.saturating_add(1) } else { u64::MAX });
         let seek = match self.request.seek {
-            None => Seek::Before((last, u64::MAX)),
+            None => Seek::Before(end),
             Some(Seek::After(InIncarnation { earlier: None, position: 0 })) => Seek::After((0, 0)),
             Some(seek) => seek.map(|cursor| (cursor.earlier.map_or(last, |it| self.index_of(it)), cursor.position)),
         };
 
         let is_backward = seek.direction() == Direction::Backward;
-        let (SearchPage { mut records, has_more, .. }, absence) =
-            self.search(*seek.key(), is_backward, self.request.limit).await?;
+        let (SearchPage { mut records, mut has_more, .. }, absence) =
+            self.search(end.min(*seek.key()), is_backward, self.request.limit).await?;
+        if let Some(count) = records.iter().position(|found| self.position_of(found) >= end) {
+            records.truncate(count);
+            has_more = false;
+        }
 
-        let is_at_an_end = matches!(seek, Seek::Before((_, u64::MAX)) | Seek::After((0, 0)));
+        let is_at_an_end = matches!(seek, Seek::After((0, 0))) || is_backward && *seek.key() >= end;
         let has_more_behind = match records.first() {
             Some(first) if !is_at_an_end => self.search(self.position_of(first), !is_backward, 0).await?.0.has_more,
             Some(_) | None => false,
@@ -195,6 +210,7 @@ impl Listing {
             ends_at: (is_beyond && records.is_empty()).then(|| last_stored.to_string()),
             complete: Some(absence == Absence::NeverSealed),
             missing: MissingRecords::of(absence),
+            waiting: reach.waiting.filter(|_| has_current),
             records: records.iter().map(RecordView::of).collect(),
         })
     }

@@ -1,10 +1,14 @@
-//! Idempotency keys of records whose author is this node.
+//! Idempotency keys of records. Each author has keys of its own, which are valid at this node for an hour.
 //!
-//! The cluster orders each record once, by its digest. A repeated request must therefore create the same record: its
-//! nonce is the key, and its expiry is the end of the current hour. A repetition in the next hour first looks for the
-//! record with the earlier expiry. This needs no stored keys, so it also works after a restart of this node.
+//! The cluster orders each record once, by its digest. A repeated request must therefore submit the same record:
+//!
+//! - An author may sign its repeat again, with another nonce and expiry. The node then submits the first header and
+//!   signature instead, which it has stored with the key.
+//! - A record of this node has the key as its nonce, and the end of the current hour as its expiry. A repeat in the next
+//!   hour first looks for the record with the earlier expiry. So this works even if the stored key is lost.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::directory::Directory;
@@ -16,17 +20,18 @@ use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
 use kernel::{Digest, NodeId, Points, Rejection};
 use parking_lot::Mutex;
+use rest::capacity::blocking;
 use rest::idempotency::IdempotencyKey;
+use rest::repeats::{Exclusive, InFlight};
 use wire::records::RecordWithProof;
 
 use crate::RecordsPart;
 use crate::reader::find_stored;
 use crate::routes::known_cluster;
+use crate::used_keys::{KeyUse, SignedHeader, UsedKeys, VALID_MS};
 
-/// Time for which a key is valid at least, and the step of the records' expiry.
-pub const STEP_MS: u64 = 60 * 60 * 1_000;
-/// Maximum number of keys whose bodies are remembered. If there are more, the oldest one is forgotten.
-const REMEMBERED_KEYS: usize = 10_000;
+/// The step of the expiry of this node's records.
+pub const STEP_MS: u64 = VALID_MS;
 
 /// A record that was ordered, now or by an earlier request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +43,125 @@ pub struct OrderedRecord {
     pub batch: u64,
     /// What its author has paid; `None` if the supers do not say.
     pub fee: Option<Points>,
+}
+
+impl OrderedRecord {
+    fn sealed(record: Record, found: &RecordWithProof) -> Self {
+        Self { record, sequence: found.proof.sequence(), batch: found.proof.certificate.attestation.batch, fee: None }
+    }
+}
+
+/// The keys of a node. The default stores them only in memory.
+#[derive(Debug, Default)]
+pub struct RecordKeys {
+    folder: Option<PathBuf>,
+    /// `None` until a request has a key.
+    used: Arc<Mutex<Option<UsedKeys>>>,
+    in_flight: InFlight,
+}
+
+impl RecordKeys {
+    pub fn in_folder(folder: Option<PathBuf>) -> Self {
+        Self { folder, ..Self::default() }
+    }
+
+    /// Waits for other requests with this author's key.
+    ///
+    /// # Errors
+    /// `key_used` if the key was used for another body.
+    async fn hold(
+        &self,
+        author: NodeId,
+        key: &IdempotencyKey,
+        body: &[u8],
+        now_ms: u64,
+    ) -> Result<HeldKey<'_>, Problem> {
+        let id = Digest::of_parts(&[&author.0, key.0.as_bytes()]);
+        let body = Digest::of(body);
+        let exclusive = self.in_flight.enter(id).await;
+
+        match self.with_used(move |used| used.get(id, now_ms).cloned()).await? {
+            Some(first) if first.body != body => Err(Rejection::KeyUsed { now_ms: first.used_ms }.into()),
+            first => Ok(HeldKey { keys: self, id, body, now_ms, first, _exclusive: exclusive }),
+        }
+    }
+
+    async fn with_used<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut UsedKeys) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        let (used, folder) = (Arc::clone(&self.used), self.folder.clone());
+        blocking(move || work(used.lock().get_or_insert_with(|| UsedKeys::open(folder)))).await
+    }
+}
+
+/// A key that one request has to itself.
+struct HeldKey<'a> {
+    keys: &'a RecordKeys,
+    id: Digest,
+    body: Digest,
+    now_ms: u64,
+    /// An earlier request with this key and body.
+    first: Option<KeyUse>,
+    _exclusive: Exclusive,
+}
+
+impl HeldKey<'_> {
+    /// Uses the key for a submission. The key is stored first, because the node may stop before it learns the outcome.
+    async fn use_for(
+        self,
+        signed: Option<SignedHeader>,
+        submission: impl Future<Output = Result<OrderedRecord, Problem>>,
+    ) -> Result<OrderedRecord, Problem> {
+        self.set(Some(KeyUse { body: self.body, used_ms: self.now_ms, signed })).await?;
+
+        let result = submission.await;
+        // A refused request does not use up its key.
+        if result.as_ref().is_err_and(is_refusal) {
+            self.set(self.first.clone()).await?;
+        }
+        result
+    }
+
+    async fn set(&self, used: Option<KeyUse>) -> Result<(), Problem> {
+        let (id, now_ms) = (self.id, self.now_ms);
+        self.keys.with_used(move |keys| keys.set(id, used, now_ms)).await
+    }
+}
+
+/// Whether the record is certainly not ordered. After other errors, the outcome is unknown.
+fn is_refusal(problem: &Problem) -> bool {
+    problem.status().is_client_error()
+}
+
+/// Submits a signed record, unless an earlier request with its author's key has submitted one with this body. The answer
+/// is then about that record. `node` is this node.
+///
+/// # Errors
+/// `key_used` if the key was used for another body. Otherwise the reason why the record was not ordered.
+pub(crate) async fn submit_signed_once(
+    part: &RecordsPart,
+    node: NodeId,
+    key: &IdempotencyKey,
+    record: Record,
+) -> Result<OrderedRecord, Problem> {
+    let held = part.keys.hold(record.author, key, record.body(), part.ingress.now_ms()).await?;
+
+    let first = held.first.as_ref().and_then(|first| first.signed.as_ref());
+    if let Some(first) = first.map(|first| first.record(record.author, record.body())) {
+        // A restore begins an incarnation in which the first record is not valid.
+        let ordered = if header::read(&first, &known_cluster(part)?).is_ok() {
+            order_or_find(part, node, first).await?.ok()
+        } else {
+            find_sealed(part, node, first.digest()).await?.map(|found| OrderedRecord::sealed(first, &found))
+        };
+        // Otherwise the first record can never be ordered, and this one takes its place.
+        if let Some(ordered) = ordered {
+            return Ok(ordered);
+        }
+    }
+
+    held.use_for(SignedHeader::of(&record), async { Ok(order_or_find(part, node, record.clone()).await??) }).await
 }
 
 /// Submits a body with an idempotency key as a record of `author`, this node, unless an earlier request has done so.
@@ -52,11 +176,18 @@ pub async fn submit_once(
     body: &[u8],
     now_ms: u64,
 ) -> Result<OrderedRecord, Problem> {
-    let cluster = known_cluster(part)?;
-    let key_digest = key.digest();
-    let body_digest = Digest::of(body);
-    keys.check(key_digest, body_digest, now_ms)?;
+    let held = keys.hold(author, key, body, now_ms).await?;
+    held.use_for(None, submit_own(part, author, key, body, now_ms)).await
+}
 
+async fn submit_own(
+    part: &RecordsPart,
+    author: NodeId,
+    key: &IdempotencyKey,
+    body: &[u8],
+    now_ms: u64,
+) -> Result<OrderedRecord, Problem> {
+    let cluster = known_cluster(part)?;
     let current_ms = end_of_step(now_ms);
     // The first expiry has passed, so this finds a record but creates none. The last one is for a request at the very end
     // of a step, whose record would expire before it is ordered.
@@ -65,7 +196,6 @@ pub async fn submit_once(
         let record = header::create_record(author, &cluster, Some(nonce), expires_ms, body)
             .map_err(|error| Problem::new(Code::Internal, format!("no randomness: {error}")))?;
         if let Ok(ordered) = order_or_find(part, author, record).await? {
-            keys.remember(key_digest, body_digest, now_ms);
             return Ok(ordered);
         }
     }
@@ -88,12 +218,8 @@ pub(crate) async fn order_or_find(
         OrderResult::At { sequence, batch, fee } => Ok(Ok(OrderedRecord { record, sequence, batch, fee })),
         OrderResult::Refused(rejection) if matches!(*rejection, Rejection::Expired { .. }) => {
             // The supers forget the digest of an expired record once it is sealed.
-            Ok(find_sealed(part, node, record.digest()).await?.ok_or(*rejection).map(|found| OrderedRecord {
-                record,
-                sequence: found.proof.sequence(),
-                batch: found.proof.certificate.attestation.batch,
-                fee: None,
-            }))
+            let found = find_sealed(part, node, record.digest()).await?;
+            Ok(found.map(|found| OrderedRecord::sealed(record, &found)).ok_or(*rejection))
         }
         OrderResult::Refused(rejection) => Err(refusal(*rejection, record.author)),
     }
@@ -139,72 +265,12 @@ fn has_no_other_validator(directory: &Directory, node: NodeId) -> bool {
     directory.validator_addresses().iter().all(|to| to.key == Some(node))
 }
 
-/// The bodies of the latest requests with a key, to reject a key that is used for another body. They are only in memory:
-/// after a restart, another body becomes another record.
-#[derive(Debug, Default)]
-pub struct RecordKeys(Mutex<RememberedKeys>);
-
-#[derive(Debug, Default)]
-struct RememberedKeys {
-    /// Digest of the body, and when it was submitted, by the digest of the key.
-    bodies: BTreeMap<Digest, (Digest, u64)>,
-    /// The keys, the oldest first.
-    oldest: VecDeque<Digest>,
-}
-
-impl RecordKeys {
-    fn check(&self, key: Digest, body: Digest, now_ms: u64) -> Result<(), Problem> {
-        let keys = self.0.lock();
-        match keys.bodies.get(&key) {
-            Some((other, used_ms)) if *other != body && now_ms < used_ms.saturating_add(STEP_MS) => {
-                Err(Rejection::KeyUsed { now_ms: *used_ms }.into())
-            }
-            Some(_) | None => Ok(()),
-        }
-    }
-
-    fn remember(&self, key: Digest, body: Digest, now_ms: u64) {
-        let mut keys = self.0.lock();
-        if keys.bodies.insert(key, (body, now_ms)).is_some() {
-            return;
-        }
-
-        keys.oldest.push_back(key);
-        if keys.oldest.len() > REMEMBERED_KEYS
-            && let Some(oldest) = keys.oldest.pop_front()
-        {
-            keys.bodies.remove(&oldest);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use api::directory::{ValidatorEntry, ValidatorSet};
     use net::keys::NodeKey;
 
     use super::*;
-
-    #[test]
-    fn a_key_belongs_to_one_body_for_an_hour() {
-        let keys = RecordKeys::default();
-        let [key, body, other] = [b"key", b"one", b"two"].map(|text| Digest::of(text));
-        assert_eq!(keys.check(key, body, 0), Ok(()));
-        keys.remember(key, body, 5);
-        assert_eq!(keys.check(key, body, 6), Ok(()));
-        assert_eq!(keys.check(key, other, 4 + STEP_MS).map_err(|problem| problem.code), Err(Code::KeyUsed));
-        assert_eq!(keys.check(key, other, 5 + STEP_MS), Ok(()));
-    }
-
-    #[test]
-    fn the_number_of_remembered_keys_is_limited() {
-        let keys = RecordKeys::default();
-        let digest = |number: usize| Digest::of(&number.to_be_bytes());
-        (0..=REMEMBERED_KEYS).for_each(|number| keys.remember(digest(number), digest(0), 0));
-        assert_eq!(keys.0.lock().bodies.len(), REMEMBERED_KEYS);
-        assert_eq!(keys.check(digest(0), digest(1), 0), Ok(()), "the oldest key was forgotten");
-        assert!(keys.check(digest(1), digest(1), 0).is_err());
-    }
 
     #[test]
     fn only_the_sole_validator_relies_on_its_own_store() {

@@ -17,7 +17,8 @@ use kernel::{ClusterId, Digest};
 use rest::access::{Caller, reject_cross_site};
 use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
-use rest::signed::{UnverifiedPayload, read_envelope};
+use rest::repeats::RepeatMark;
+use rest::signed::{UnverifiedPayload, is_opaque, read_envelope, read_well_formed_envelope};
 use rest::{App, Route, RouteTable, Routes, route};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -25,7 +26,7 @@ use utoipa::{IntoParams, ToSchema};
 use wire::records::RecordWithProof;
 
 use crate::reader::find_stored;
-use crate::record_keys::{OrderedRecord, order_or_find, submit_once};
+use crate::record_keys::{OrderedRecord, order_or_find, submit_once, submit_signed_once};
 use crate::{RecordsPart, import};
 
 pub const ROUTES: &[Route<RecordsApp>] =
@@ -88,12 +89,14 @@ pub enum Wait {
 /// JSON, as described by RecordHeader, then a newline and the record's body: any bytes, at most 65,536.
 ///
 /// For any other body, this node is the author and pays the fee. It accepts such bodies only from its operator, unless
-/// `records.raw` is `open`.
+/// `records.raw` is `open`. A body that only resembles an envelope is refused as a mistake, unless its content type is
+/// `application/octet-stream`.
+///
 /// Submitting the same record again gives the same response, also after its expiry, while a validator stores it.
 ///
 /// A web page of an origin in `rest.allowed_origins` can submit an envelope, but no other body.
 #[utoipa::path(post, path = "/v1/records", tag = "records", params(SubmitQuery,
-        ("Idempotency-Key" = Option<String>, Header, description = "For a body without a signature: for an hour, the same key and body give the same record on this node")),
+        ("Idempotency-Key" = Option<String>, Header, description = "For an hour, the same author, key and body give the same record on this node, even if the author signs it again")),
     request_body(description = "An envelope, or the body of a record without a signature",
         content((api::envelope::Envelope = "application/json"), (Vec<u8> = "application/octet-stream"))),
     responses((status = 202, body = Submitted, description = "The record is ordered; with wait=sealed: it is not sealed yet"),
@@ -106,31 +109,45 @@ pub async fn submit(
     State(RecordsApp { app, part }): State<RecordsApp>,
     QueryParams(query): QueryParams<SubmitQuery>,
     headers: HeaderMap,
+    repeat: RepeatMark,
     request: Request,
 ) -> Result<Response, Problem> {
     let part = &part;
     // The middleware lets the pages of allowed origins through to this route, but only for signed records.
     let same_site = reject_cross_site(&request);
-    let body = body(request, BODY_BYTES).await.map_err(with_size_hint)?;
+    let body = body(request, BODY_BYTES).await.map_err(|problem| match problem.code {
+        Code::BodyTooLarge => too_large(None),
+        _ => problem,
+    })?;
 
     // On a busy node, the sealed batch can arrive before this task sees the super's answer.
     let new_batches = query.wait.map(|Wait::Sealed| part.feed.subscribe());
     let mut may_be_repeated = true;
 
-    let ordered = match read_signed_record(part, &body)? {
+    let ordered = match read_signed_record(part, &headers, &body)? {
         Some(_) if query.expires_ms.is_some() => {
             let problem = Problem::new(Code::BadQuery, "expires_ms: a signed record has its expiry in its header");
             return Err(problem.hint("leave out this parameter"));
         }
-        Some(record) => submit_record(part, &app, record).await?,
+        Some(record) => match IdempotencyKey::read(&headers)? {
+            Some(key) => {
+                let sent = record.digest();
+                let ordered = Box::pin(submit_signed_once(part, app.context().node, &key, record)).await?;
+                if ordered.record.digest() != sent {
+                    repeat.set();
+                }
+                ordered
+            }
+            None => submit_record(part, &app, record).await?,
+        },
         None => {
             same_site?;
-            check_unsigned(part, caller, &body).map_err(with_size_hint)?;
+            check_unsigned(part, caller, &body)?;
             match (IdempotencyKey::read(&headers)?, query.expires_ms) {
                 (Some(key), None) => {
                     let author = app.context().node;
                     let now_ms = part.ingress.now_ms();
-                    submit_once((part, &*part.keys), author, &key, &body, now_ms).await?
+                    Box::pin(submit_once((part, &*part.keys), author, &key, &body, now_ms)).await?
                 }
                 (key, expires_ms) => {
                     let nonce = key.map(|key| key.nonce(header::NONCE_CHARS));
@@ -141,6 +158,7 @@ pub async fn submit(
         }
     };
 
+    part.accepted.add(&ordered);
     let OrderedRecord { record, sequence, batch, fee } = ordered;
     let digest = record.digest();
     let mut response = Submitted {
@@ -157,10 +175,18 @@ pub async fn submit(
         ordered_ms: None,
     };
 
-    if let Some(new_batches) = new_batches {
+    // A node that is stopping would cut a request that still waits, and the client would not get its sequence number.
+    if let Some(new_batches) = new_batches
+        && let Some(stopping) = app.context().events.closed()
+    {
         let timeout = MAX_WAIT.min(app.response_timeout / 6 * 5);
         let stored = new_batches.wait_or_search(digest, may_be_repeated, move || find_stored(part, digest));
-        if let Some(sealed) = wait_until_sealed(part, digest, stored, timeout).await? {
+        let sealed = tokio::select! {
+            biased;
+            sealed = wait_until_sealed(part, digest, stored, timeout) => sealed?,
+            () = stopping => None,
+        };
+        if let Some(sealed) = sealed {
             response.state = sealed.proof.verdict.name().into();
             response.ordered_ms = Some(sealed.ordered_ms);
             response.certificate = Some(CertificateView::of(&sealed.proof));
@@ -175,19 +201,17 @@ async fn submit_record(part: &RecordsPart, app: &App, record: Record) -> Result<
     order_or_find(part, app.context().node, record).await?.map_err(Problem::from)
 }
 
-fn with_size_hint(problem: Problem) -> Problem {
-    if problem.code != Code::BodyTooLarge {
-        return problem;
-    }
-    problem.hint(format!(
-        "a record's body has at most {RECORD_BODY} bytes: split it into several records, or record its digest and store \
-         the data elsewhere"
-    ))
+/// `bytes` is the size of the record's body; `None` if the request was too large to be read.
+fn too_large(bytes: Option<usize>) -> Problem {
+    let size = bytes.map_or_else(|| "more".into(), |bytes| bytes.to_string());
+    Problem::new(Code::BodyTooLarge, format!("a record's body has at most {RECORD_BODY} bytes, this one has {size}"))
+        .hint("split it into several records, or record its digest and store the data elsewhere")
+        .with("limit_bytes", RECORD_BODY as u64)
 }
 
 /// Reads a record that its author has signed; `None` if the body is not an envelope.
-fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>, Problem> {
-    let signed = read_envelope(body).transpose()?;
+fn read_signed_record(part: &RecordsPart, headers: &HeaderMap, body: &[u8]) -> Result<Option<Record>, Problem> {
+    let signed = if is_opaque(headers) { read_well_formed_envelope(body) } else { read_envelope(body) }.transpose()?;
     let cluster = known_cluster(part)?;
     let Some(UnverifiedPayload { signer, payload, signature }) = signed else { return Ok(None) };
     let record = Record::new(signer, payload, Some(signature));
@@ -203,7 +227,8 @@ fn read_signed_record(part: &RecordsPart, body: &[u8]) -> Result<Option<Record>,
             record.digest()
         ))
         .with("cluster", cluster.to_string()),
-        why @ (header::BadRecord::NoHeader | header::BadRecord::BadHeader(_) | header::BadRecord::BodyTooLong(_)) => {
+        header::BadRecord::BodyTooLong(bytes) => too_large(Some(bytes)),
+        why @ (header::BadRecord::NoHeader | header::BadRecord::BadHeader(_)) => {
             Problem::new(Code::BadPayload, why.to_string())
         }
     })?;
@@ -221,8 +246,7 @@ fn check_unsigned(part: &RecordsPart, caller: Caller, body: &[u8]) -> Result<(),
         return Err(Problem::of(Code::SignIt));
     }
     if body.len() > RECORD_BODY {
-        let detail = format!("a record's body has at most {RECORD_BODY} bytes, this one has {}", body.len());
-        return Err(Problem::new(Code::BodyTooLarge, detail).with("limit_bytes", RECORD_BODY as u64));
+        return Err(too_large(Some(body.len())));
     }
     Ok(())
 }

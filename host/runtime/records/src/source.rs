@@ -12,7 +12,8 @@ use api::view::RecordView;
 use futures_util::future::BoxFuture;
 use kernel::{ClusterId, LogIndex};
 use rest::capacity::blocking;
-use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
+use rest::records::InIncarnation;
+use rest::watch::{After, BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
 use rest::{Answer, store_failed};
 use store::{Records, StoreError};
 use tokio::sync::watch;
@@ -56,12 +57,15 @@ impl Source for LocalStore {
         })
     }
 
-    fn locate(&self, after: RecordPosition) -> Answer<'_, Start> {
+    fn locate(&self, after: After) -> Answer<'_, Start> {
         let sync = self.sync.borrow().clone();
         Box::pin(async move {
-            match sync {
-                Some(sync) => read_stores(&sync, move |sync| start::locate(sync, after)).await,
-                None => Ok(Start::certain(after)),
+            match (sync, after) {
+                (Some(sync), after) => read_stores(&sync, move |sync| start::locate(sync, after)).await,
+                (None, After::Event(after)) => Ok(Start::certain(after)),
+                (None, After::Sequence(InIncarnation { earlier, position })) => {
+                    Ok(Start::at_sequence(RecordPosition { genesis: earlier, ..RecordPosition::OLDEST }, position, 0))
+                }
             }
         })
     }
@@ -85,7 +89,7 @@ impl Source for LocalStore {
         })
     }
 
-    fn finish_export(&mut self, start: RecordPosition) -> Answer<'_, Vec<Remark>> {
+    fn finish_export(&mut self, start: Start) -> Answer<'_, Vec<Remark>> {
         let mode = self.sync.borrow().as_ref().map(RecordSync::mode);
         Box::pin(async move {
             match (self.export.take(), mode) {

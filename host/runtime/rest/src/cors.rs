@@ -18,6 +18,7 @@ use axum::response::Response;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use super::layers::REQUEST_ID;
+use super::{idempotency, repeats};
 
 /// How long a browser remembers which requests are allowed.
 const MAX_AGE: Duration = Duration::from_secs(3_600);
@@ -48,6 +49,7 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
             header::CONTENT_TYPE,
             header::IF_NONE_MATCH,
             HeaderName::from_static("last-event-id"),
+            HeaderName::from_static(idempotency::HEADER),
         ])
         .expose_headers([
             header::CONTENT_DISPOSITION,
@@ -57,6 +59,7 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
             HeaderName::from_static(POOL_HEADER),
             HeaderName::from_static(READ_HEADER),
             REQUEST_ID,
+            repeats::HEADER,
         ])
         .max_age(MAX_AGE);
 

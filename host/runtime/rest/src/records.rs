@@ -95,7 +95,8 @@ pub struct PageRequest {
 /// Returns a record with its certificate.
 ///
 /// A node that does not store it fetches it from a validator. A super knows records until they expire, and their bodies
-/// until they are sealed. If reads are private, a key token shows only the records of that key.
+/// until they are sealed. Other nodes answer 404 before the seal; the node that accepted the record adds
+/// `"state":"ordered"` to that error. If reads are private, a key token shows only the records of that key.
 #[utoipa::path(get, path = "/v1/records/{digest}", operation_id = "one", tag = "records",
     params(("digest" = String, Path, description = "`sha256:` and 64 hex digits, or at least 8 of the digits")),
     responses((status = 200, body = RecordView), (status = 404, description = "unknown_record, unknown_record_here"),
@@ -108,11 +109,15 @@ pub async fn get_record(
     let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
     let records = app.context.part.records()?;
 
+    // The error for a record that is waiting names its author, who may read that.
+    let is_hidden = |problem: &Problem| {
+        reader.is_some_and(|reader| problem.more.get("author").is_none_or(|author| *author != reader.to_string()))
+    };
     match find_record(records, &text, reader).await {
-        Err(problem) if problem.code == Code::UnknownRecord && reader.is_some() => {
+        Err(problem) if problem.code == Code::UnknownRecord && is_hidden(&problem) => {
             Err(Problem::new(Code::UnknownRecord, "this node knows no such record by your key").hint(
-                "check the digest, and use its author's key: reads are private here. Only supers know a record \
-                 before it is sealed",
+                "check the digest, and use its author's key: reads are private here. Before its seal, a record is \
+                 known only to the supers and the node that accepted it",
             ))
         }
         found => found.map(Json),
@@ -144,7 +149,7 @@ pub struct RecordsQuery {
     #[param(minimum = 1, maximum = 1000)]
     pub limit: Option<u16>,
     /// Continue after this position, the `next` of the previous page; 0 starts with the oldest record. In the current
-    /// incarnation of the cluster, a position is a sequence number.
+    /// incarnation of the cluster, a position is a sequence number. `/v1/records/watch` takes the same positions.
     pub after: Option<String>,
     /// Return the records before this position, the `previous` of the page that follows.
     pub before: Option<String>,

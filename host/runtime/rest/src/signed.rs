@@ -2,6 +2,8 @@
 
 use api::envelope::Envelope;
 use api::problem::{Code, Problem};
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
 use kernel::base::envelope;
 use kernel::{NodeId, Signature};
 use serde_json::{Map, Value};
@@ -24,17 +26,36 @@ fn open_envelope(envelope: &Envelope) -> Result<UnverifiedPayload, Problem> {
     Ok(UnverifiedPayload { signer, payload: proof.payload, signature })
 }
 
-/// Reads the envelope of a record, whose payload can be any bytes. `None` if the body is not an envelope, so that this
-/// node would be its author. A body that is nearly an envelope is an error: its author surely meant to sign it.
+/// Whether a request says that its body is plain bytes, whose fields have no meaning.
+pub fn is_opaque(headers: &HeaderMap) -> bool {
+    let kind = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/octet-stream"))
+}
+
+/// Reads the envelope of a record, whose payload can be any bytes. `None` for any other body, so that this node would be
+/// its author.
+pub fn read_well_formed_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload, Problem>> {
+    let payload = open_envelope(&parse_object(body).ok()?).ok()?;
+    Some(reject_dry_run(body).map(|()| payload))
+}
+
+/// Like [`read_well_formed_envelope`], but a body that is nearly an envelope is an error: its author probably meant to
+/// sign it.
 pub fn read_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload, Problem>> {
-    match parse_object::<Envelope>(body) {
-        Ok(envelope) => Some(reject_dry_run(body).and_then(|()| open_envelope(&envelope))),
+    let problem = match parse_object::<Envelope>(body) {
+        Ok(envelope) => match open_envelope(&envelope) {
+            Ok(payload) => return Some(reject_dry_run(body).map(|()| payload)),
+            Err(problem) => problem,
+        },
         Err(reason) if resembles_envelope(body) => {
-            let detail = format!("the body resembles an envelope, but is not valid: {reason}");
-            Some(Err(Problem::new(Code::BadEnvelope, detail)))
+            Problem::new(Code::BadEnvelope, format!("the body resembles an envelope, but is not valid: {reason}"))
         }
-        Err(_) => None,
-    }
+        Err(_) => return None,
+    };
+
+    let cure = problem.hint.as_deref().unwrap_or(problem.code.row().hint);
+    let hint = format!("{cure}. To record a document as it is, send it with `Content-Type: application/octet-stream`");
+    Some(Err(problem.hint(hint)))
 }
 
 /// Whether a body has fields of an envelope, perhaps with another spelling, or is the beginning of an envelope.
@@ -55,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_with_the_fields_of_an_envelope_is_never_a_plain_body() {
+    fn a_body_that_resembles_an_envelope_is_an_error_unless_it_is_opaque() {
         let key = NodeKey::from_seed(&[1; 32]);
         let good = serde_json::to_value(key.envelope(envelope::RECORD_TYPE, b"payload")).unwrap();
         let with = |change: fn(&mut Value)| {
@@ -71,6 +92,7 @@ mod tests {
             with(|envelope| envelope["signatures"][0]["cert"] = json!("here too")),
         ] {
             assert_eq!(signer(&body), Some(Ok(key.id())), "{body}");
+            assert_eq!(read_well_formed_envelope(body.as_bytes()).unwrap().unwrap().signer, key.id());
         }
 
         for (body, reason) in [
@@ -87,6 +109,7 @@ mod tests {
             let problem = signer(&body).unwrap().unwrap_err();
             assert_eq!(problem.code, Code::BadEnvelope, "{body}");
             assert!(problem.detail.contains(reason), "{body}: {}", problem.detail);
+            assert!(read_well_formed_envelope(body.as_bytes()).is_none(), "{body}");
         }
 
         for body in ["{}", "{\"payload\": 5}", "{\"reason\": \"x\"", "text", "", "\u{1}\0"] {

@@ -1,7 +1,7 @@
 //! The stream of sealed records, as server-sent events and over gRPC.
 //!
 //! Batches are not sealed in the order of their numbers. So the stream follows the order of the seals. The id of each
-//! event is a position in this order, and a client that reconnects continues from it, not from a sequence number.
+//! event is a position in this order. A client can also begin at a position of the list, which is a sequence number.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -22,9 +22,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use utoipa::IntoParams;
 
-pub use self::position::{RecordPosition, end_of_batch};
+pub use self::position::{After, RecordPosition, end_of_batch};
 pub use self::remark::Remark;
-pub use self::source::{BATCHES_PER_PAGE, Page, Source, Start, is_gap};
+pub use self::source::{BATCHES_PER_PAGE, BEFORE_SEALS, Page, Source, Start, is_gap};
 use super::event_stream::{self, AbortGuard, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::App;
@@ -47,9 +47,9 @@ const ABORT_DELAY: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct WatchQuery {
-    /// Continue after the event with this id. The header `Last-Event-ID`, which browsers send when they reconnect, does
-    /// the same and takes precedence. `0` starts with the oldest stored record, also one from before a restore.
-    /// Without an id, the stream starts with new records.
+    /// Continue after this position: a record's sequence number, the `next` of the list, or the id of an event. The
+    /// header `Last-Event-ID`, which browsers send when they reconnect, does the same and takes precedence. `0` starts
+    /// with the oldest stored record, also one from before a restore. Without a position, the stream starts with new records.
     pub after: Option<String>,
     /// Send only records of this author: a public key, 64 hex digits.
     pub author: Option<String>,
@@ -61,6 +61,9 @@ pub struct WatchQuery {
 ///
 /// The stream begins with its position: an `id` without data, which browsers remember. Each event `record` contains a
 /// RecordView. A client that reconnects with its last event id receives all later records that this node stores.
+///
+/// After a sequence number, the stream has each later record once. It also has an earlier record that is sealed only
+/// while the stream is open.
 ///
 /// An event `lagged` with `ends_at` means that the client's position is beyond the last record, which is at `ends_at`.
 /// Otherwise its `hint` says which records are left out. On a super, the bodies of sealed records are null.
@@ -84,16 +87,20 @@ pub async fn watch(
 /// The parameters of a client's stream.
 struct WatchParams {
     /// `None` starts with new records.
-    after: Option<RecordPosition>,
+    after: Option<After>,
     author: Option<NodeId>,
     follow: bool,
 }
 
 impl WatchParams {
     fn parse(after: Option<&str>, author: Option<&str>, follow: bool) -> Result<Self, Problem> {
-        let not_an_id =
-            |text| Problem::new(Code::BadQuery, format!("after: `{text}` is not the id of a record's event"));
-        let after = after.map(|text| text.parse::<RecordPosition>().map_err(|()| not_an_id(text))).transpose()?;
+        let not_an_id = |text| {
+            Problem::new(
+                Code::BadQuery,
+                format!("after: `{text}` is not the id of a record's event or a sequence number"),
+            )
+        };
+        let after = after.map(|text| text.parse::<After>().map_err(|()| not_an_id(text))).transpose()?;
         Ok(Self { after, author: parse_parameter("author", author)?, follow })
     }
 }
@@ -101,7 +108,7 @@ impl WatchParams {
 /// An item of a stream, for one of the two transports. A method returns `None` if the transport cannot send the item.
 trait StreamItem: Sized + Send + 'static {
     /// The first item, with the position at which the stream starts, if it is known yet.
-    fn first(start: Option<RecordPosition>) -> Option<Self>;
+    fn first(start: Option<After>) -> Option<Self>;
     /// A record with its position.
     fn record(position: RecordPosition, record: &RecordView) -> Self;
     /// Moves the client's position without a record.
@@ -115,7 +122,7 @@ trait StreamItem: Sized + Send + 'static {
 }
 
 impl StreamItem for event_stream::Item {
-    fn first(start: Option<RecordPosition>) -> Option<Self> {
+    fn first(start: Option<After>) -> Option<Self> {
         let first = event_stream::first_event();
         Some(Ok(match start {
             Some(start) => first.id(start.to_string()),
@@ -151,8 +158,6 @@ fn lagged(remark: &Remark) -> Line {
 
 /// The stream to a client.
 struct Stream<T> {
-    /// The last position, if the client asked for one beyond it.
-    ends_at: Option<RecordPosition>,
     items: ReceiverStream<T>,
     /// Cancels a token when the stream is dropped, because it has ended or the client has disconnected.
     _closed: DropGuard,
@@ -175,11 +180,10 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams) -> Result<Stream<T
 
     let WatchParams { after, author, follow } = params;
     let end = source.end();
-    let ends_at = end.filter(|end| after.is_some_and(|after| after.is_after(*end)));
 
     let (sender, items, mut abort) = AbortGuard::channel(BUFFERED_RECORDS, T::aborted());
     let closed = CancellationToken::new();
-    let stream = Stream { ends_at, items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
+    let stream = Stream { items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
     let read_timeout = app.response_timeout * 2 / 3;
     let writer = StreamWriter { sender, read_timeout, author, source };
 
@@ -247,14 +251,9 @@ impl<T: StreamItem> StreamWriter<T> {
 
     /// Sends all records, and waits until the client has read them. `end` is the position after which records are new,
     /// if the node knows it yet.
-    async fn run(
-        mut self,
-        after: Option<RecordPosition>,
-        end: Option<RecordPosition>,
-        follow: bool,
-    ) -> Result<(), EndReason> {
+    async fn run(mut self, after: Option<After>, end: Option<RecordPosition>, follow: bool) -> Result<(), EndReason> {
         let slots = self.sender.capacity();
-        self.send_if_some(T::first(after.or(end))).await?;
+        self.send_if_some(T::first(after.or(end.map(After::Event)))).await?;
         match after {
             _ if follow => self.follow(after, end).await?,
             Some(after) => self.export(after).await?,
@@ -293,16 +292,16 @@ impl<T: StreamItem> StreamWriter<T> {
         Err(EndReason::ReadFailed)
     }
 
-    async fn locate(&self, after: RecordPosition) -> Result<RecordPosition, EndReason> {
+    async fn locate(&self, after: After) -> Result<Start, EndReason> {
         let start = self.or_fail(self.source.locate(after).await).await?;
         if !start.is_certain {
             self.send_if_some(T::remark(&Remark::UncertainStart, false)).await?;
         }
-        Ok(start.after)
+        Ok(start)
     }
 
     /// Sends the stored records after a position, if there is one, and then each new record.
-    async fn follow(&mut self, after: Option<RecordPosition>, end: Option<RecordPosition>) -> Result<(), EndReason> {
+    async fn follow(&mut self, after: Option<After>, end: Option<RecordPosition>) -> Result<(), EndReason> {
         let end = match end {
             Some(end) => end,
             None => {
@@ -319,24 +318,24 @@ impl<T: StreamItem> StreamWriter<T> {
 
         let start = match after {
             Some(after) => self.locate(after).await?,
-            None => end,
+            None => Start::certain(end),
         };
-        if start.is_after(end) {
+        if start.is_beyond(end) {
             self.send_if_some(T::remark(&Remark::BeyondEnd(end), false)).await?;
         }
-        self.send_records(start, true).await
+        self.send_records(start, Some(end)).await
     }
 
     /// Sends the records that are sealed by now, and then names those that are left out.
-    async fn export(&mut self, after: RecordPosition) -> Result<(), EndReason> {
+    async fn export(&mut self, after: After) -> Result<(), EndReason> {
         let begun = self.source.begin_export().await;
         self.or_fail(begun).await?;
 
         let start = self.locate(after).await?;
-        if let Some(end) = self.source.end().filter(|end| start.is_after(*end)) {
+        if let Some(end) = self.source.end().filter(|end| start.is_beyond(*end)) {
             return self.send_if_some(T::remark(&Remark::BeyondEnd(end), true)).await;
         }
-        self.send_records(start, false).await?;
+        self.send_records(start, None).await?;
 
         let remarks = self.source.finish_export(start).await;
         for remark in self.or_fail(remarks).await? {
@@ -345,11 +344,13 @@ impl<T: StreamItem> StreamWriter<T> {
         Ok(())
     }
 
-    async fn send_records(&mut self, start: RecordPosition, follow: bool) -> Result<(), EndReason> {
+    /// `new_after` is the position after which records are new; `None` for an export, which has no new ones.
+    async fn send_records(&mut self, start: Start, new_after: Option<RecordPosition>) -> Result<(), EndReason> {
+        let follow = new_after.is_some();
         let author = self.author.map(|author| author.to_string());
         // The stream is complete up to `position`, and the client knows this up to `sent`.
-        let mut position = start;
-        let mut sent = start;
+        let mut position = start.after;
+        let mut sent = position;
         let mut reported_gap = None;
         let mut position_due = Instant::now() + POSITION_INTERVAL;
 
@@ -368,7 +369,7 @@ impl<T: StreamItem> StreamWriter<T> {
                 }
                 for (at, view) in records {
                     let is_wanted = author.as_ref().is_none_or(|author| *author == view.author);
-                    if is_wanted {
+                    if is_wanted && !start.skips(at, view.sequence, new_after) {
                         self.send(T::record(at, &view)).await?;
                         sent = at;
                         position_due = Instant::now() + POSITION_INTERVAL;
@@ -394,153 +395,4 @@ impl<T: StreamItem> StreamWriter<T> {
 }
 
 #[cfg(test)]
-mod tests {
-
-    use axum::body::to_bytes;
-    use futures_util::future::BoxFuture;
-    use kernel::LogIndex;
-    use tokio::sync::watch;
-
-    use super::*;
-
-    type Event = event_stream::Item;
-
-    /// A node without records, which learns where new ones start from a channel.
-    struct EmptySource(watch::Receiver<Option<RecordPosition>>);
-
-    impl Source for EmptySource {
-        fn end(&self) -> Option<RecordPosition> {
-            *self.0.borrow()
-        }
-
-        fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition> {
-            Box::pin(async { self.0.wait_for(Option::is_some).await.unwrap().unwrap() })
-        }
-
-        fn locate(&self, after: RecordPosition) -> crate::Answer<'_, Start> {
-            Box::pin(async move { Ok(Start::certain(after)) })
-        }
-
-        fn begin_export(&mut self) -> crate::Answer<'_, ()> {
-            Box::pin(async { Ok(()) })
-        }
-
-        fn finish_export(&mut self, _: RecordPosition) -> crate::Answer<'_, Vec<Remark>> {
-            Box::pin(async { Ok(vec![Remark::UncertainStart, Remark::Unconfirmed]) })
-        }
-
-        fn page(&mut self, _: RecordPosition) -> crate::Answer<'_, Option<Page>> {
-            Box::pin(async { Ok(None) })
-        }
-
-        fn wait_for_more(&mut self, _: RecordPosition) -> BoxFuture<'_, bool> {
-            Box::pin(std::future::pending())
-        }
-    }
-
-    /// A node that has just started.
-    fn new_node() -> (watch::Sender<Option<RecordPosition>>, Box<dyn Source>) {
-        let (end, receiver) = watch::channel(None);
-        (end, Box::new(EmptySource(receiver)))
-    }
-
-    /// A stream from an empty store, with a buffer of `buffer` items.
-    fn writer(buffer: usize) -> (StreamWriter<Event>, mpsc::Receiver<Event>) {
-        let (sender, items) = mpsc::channel(buffer);
-        let (_, source) = new_node();
-        (StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source }, items)
-    }
-
-    /// The next item, as it is sent to a client.
-    async fn next_text(items: &mut mpsc::Receiver<Event>) -> String {
-        let item = items.recv().await.unwrap();
-        let body = event_stream::respond(tokio_stream::iter([item])).into_body();
-        String::from_utf8(to_bytes(body, 1_000).await.unwrap().to_vec()).unwrap()
-    }
-
-    #[tokio::test]
-    async fn a_stream_begins_with_its_position_or_sends_it_once_it_is_known() {
-        let (known, mut items) = writer(2);
-        let end = end_of_batch(LogIndex(7));
-        let (result, first) = tokio::join!(known.run(None, Some(end), false), next_text(&mut items));
-        assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 7-4294967295\n\n"));
-
-        let (node, source) = new_node();
-        let (sender, mut items) = mpsc::channel(2);
-        let starting = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source };
-        let reading = async {
-            assert_eq!(next_text(&mut items).await, ": pingward\nretry: 1000\n\n");
-            node.send_replace(Some(end_of_batch(LogIndex(40))));
-            assert_eq!(next_text(&mut items).await, "id: 40-4294967295\n\n");
-            drop(items);
-        };
-
-        let (result, ()) = tokio::join!(starting.run(None, None, true), reading);
-        assert_eq!(result, Err(EndReason::Disconnected));
-    }
-
-    #[tokio::test]
-    async fn a_position_beyond_the_end_is_reported() {
-        let (mut writer, mut items) = writer(3);
-        let after = end_of_batch(LogIndex(9));
-        let end = end_of_batch(LogIndex(7));
-        writer.source = Box::new(EmptySource(watch::channel(Some(end)).1));
-
-        let reading = async { (next_text(&mut items).await, next_text(&mut items).await) };
-        let (result, (first, second)) = tokio::join!(writer.run(Some(after), Some(end), false), reading);
-        assert_eq!((result, first.as_str()), (Ok(()), ": pingward\nretry: 1000\nid: 9-4294967295\n\n"));
-        assert_eq!(second, "event: lagged\ndata: {\"ends_at\":\"7-4294967295\"}\n\n");
-    }
-
-    #[tokio::test]
-    async fn an_export_over_grpc_that_may_lack_records_ends_with_an_error() {
-        let (sender, mut items) = mpsc::channel::<Result<wire::pb::WatchedRecord, tonic::Status>>(2);
-        let writer = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source: new_node().1 };
-
-        let (_, first) = tokio::join!(writer.run(Some(RecordPosition::OLDEST), None, false), items.recv());
-        assert_eq!(first.unwrap().unwrap_err().message(), Remark::Unconfirmed.text());
-    }
-
-    #[tokio::test]
-    async fn a_gap_is_reported_once_for_each_position_of_the_client() {
-        let (writer, mut items) = writer(3);
-        let mut reported = None;
-        for at in [7, 7, 7, 8] {
-            assert_eq!(writer.send_gap(end_of_batch(LogIndex(at)), &mut reported).await, Ok(()));
-        }
-        drop(writer);
-
-        for _ in [7, 8] {
-            assert!(next_text(&mut items).await.starts_with("event: lagged\n"));
-        }
-        assert!(items.recv().await.is_none());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_client_that_stops_reading_is_disconnected() {
-        let (writer, mut items) = writer(1);
-        let line = || Ok(Line::default());
-        assert_eq!(writer.send(line()).await, Ok(()));
-
-        let began = tokio::time::Instant::now();
-        assert_eq!(writer.send(line()).await, Err(EndReason::StoppedReading));
-        assert_eq!(began.elapsed(), writer.read_timeout);
-
-        assert!(items.recv().await.is_some());
-        assert_eq!(writer.send(line()).await, Ok(()));
-
-        drop(items);
-        assert_eq!(writer.send(line()).await, Err(EndReason::Disconnected));
-    }
-
-    /// All items were sent, but the client leaves the last one in the channel.
-    #[tokio::test(start_paused = true)]
-    async fn a_client_that_does_not_read_the_last_item_is_disconnected() {
-        let end = Some(end_of_batch(LogIndex(0)));
-        let (unread, _items) = writer(2);
-        assert_eq!(unread.run(None, end, false).await, Err(EndReason::StoppedReading));
-        let (drained, mut items) = writer(2);
-        let (result, line) = tokio::join!(drained.run(None, end, false), items.recv());
-        assert_eq!((result, line.is_some()), (Ok(()), true));
-    }
-}
+mod tests;

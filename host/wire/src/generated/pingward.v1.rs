@@ -5845,7 +5845,7 @@ pub mod statements_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchRequest {
-    /// Continue after the record with this id. `0` = begin with the oldest record stored here; empty = only records sealed
+    /// Continue after the record with this id or sequence number. `0` = begin with the oldest record stored here; empty = only records sealed
     /// from now on.
     #[prost(string, tag = "1")]
     pub after: ::prost::alloc::string::String,

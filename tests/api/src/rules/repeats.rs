@@ -6,9 +6,9 @@ use axum::http::Request;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use super::assert_none;
 use super::samples::{Repeat, Sample, rig, secret};
 use super::scenes::{Scene, Subject};
+use super::{Operation, assert_none};
 use crate::pair::with_timeout;
 use crate::rig::{Answer, Rig, sign};
 
@@ -17,6 +17,28 @@ const NEVER_IN_CONFLICT: [&str; 1] = ["set_owner"];
 
 /// The codes with which a change of the group of supers asks for a moment's patience.
 const NOT_YET: [&str; 3] = ["not_caught_up", "unreachable", "group_busy"];
+
+/// The operations in the manual's table of routes that ignore the key.
+fn ignoring_by_manual() -> Vec<String> {
+    let manual = include_str!("../../../../host/docs/reference/api-rules.md");
+    let table = manual.split("| route that ignores the key |").nth(1).unwrap().split("\n\n").next().unwrap();
+    let all = Operation::all();
+
+    let routes = table.split('`').filter_map(|text| text.strip_prefix("POST "));
+    let operation = |path| all.iter().find(|it| it.method == "POST" && it.path == path).expect(path);
+    routes.map(|path| operation(path).id().to_owned()).collect()
+}
+
+#[test]
+fn the_description_and_the_manual_name_the_same_routes_that_ignore_the_key() {
+    let by_manual = ignoring_by_manual();
+    for operation in Operation::all().iter().filter(|operation| operation.is_change()) {
+        let mut parameters = operation.described["parameters"].as_array().unwrap().iter();
+        let key = parameters.find(|parameter| parameter["name"] == "Idempotency-Key").unwrap();
+        let is_ignored = key["description"].as_str().unwrap().starts_with("Ignored");
+        assert_eq!(is_ignored, by_manual.iter().any(|id| id == operation.id()), "{}", operation.id());
+    }
+}
 
 fn is_repeat(answer: &Answer) -> bool {
     // A payout's field tells the request that has closed it from those that found it closed, also in a repeat.
@@ -52,7 +74,7 @@ async fn check_later_requests(scene: &Scene, sample: &Sample) -> Vec<String> {
 
     let again = scene.send(sample, "", Some(name)).await;
     match &sample.repeat {
-        Repeat::Harmless => expect(again.status.is_success(), "repeated", &again),
+        Repeat::Harmless => expect(again.status.is_success() && !is_repeat(&again), "repeated", &again),
         Repeat::Refused(code) => expect(has_code(&again, code), "repeated", &again),
         Repeat::ByKey { other_node, other_body } => {
             expect(is_repeat(&again), "repeated", &again);
@@ -80,6 +102,7 @@ async fn check_later_requests(scene: &Scene, sample: &Sample) -> Vec<String> {
 
 #[tokio::test]
 async fn every_repeat_says_so_and_every_other_use_of_its_key_or_sequence_is_a_conflict() {
+    let ignoring = ignoring_by_manual();
     let mut findings = Vec::new();
 
     for subject in Subject::ALL {
@@ -95,6 +118,12 @@ async fn every_repeat_says_so_and_every_other_use_of_its_key_or_sequence_is_a_co
             if !first.status.is_success() || first.headers.contains_key("pingward-repeated") {
                 findings.push(format!("{}: {} {}", sample.operation, first.status, first.text));
                 continue;
+            }
+
+            let ignores_key = matches!(sample.repeat, Repeat::Harmless | Repeat::Refused(_));
+            if ignores_key != ignoring.iter().any(|id| id == sample.operation) {
+                findings
+                    .push(format!("{}: the manual's table of routes that ignore the key is wrong", sample.operation));
             }
 
             let before = state();

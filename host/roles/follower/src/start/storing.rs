@@ -11,6 +11,7 @@ use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use records::budget::{BudgetSource, disk_use};
 use records::feed::SealedFeed;
+use records::record_keys::RecordKeys;
 use records::retention::{self, Retention};
 use records::stores::{self, RecordStores};
 use records::submit::Ingress;
@@ -78,7 +79,8 @@ pub(super) fn start_records(
         accepts_raw: config.records.raw_open,
         directory: directory_cache.directory(),
         has_no_validators,
-        keys: Arc::default(),
+        keys: Arc::new(RecordKeys::in_folder(folder.map(Path::to_path_buf))),
+        accepted: Arc::default(),
     };
 
     // Its records may be the last copy, so they must be readable without a super, and after a restore.

@@ -90,6 +90,7 @@ pub async fn set(
 
 /// Returns the old and new values of a change of settings, and its effects on members, without changing anything.
 #[utoipa::path(post, path = "/v1/settings/preview", tag = "operator", request_body = SetBody,
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a preview changes nothing")),
     responses((status = 200, body = SettingsPreview)))]
 pub async fn preview(
     State(app): State<App>,

@@ -6,7 +6,7 @@ use api::problem::Problem;
 use kernel::LogIndex;
 use kernel::records::export::{Inventory, Omissions};
 use kernel::records::record_set::RecordSet;
-use rest::watch::{Page, RecordPosition, Remark};
+use rest::watch::{Page, Remark, Start};
 use store::StoreError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -77,7 +77,7 @@ impl Export {
         Some(page)
     }
 
-    pub(super) async fn finish(self, start: RecordPosition) -> Result<Vec<Remark>, Problem> {
+    pub(super) async fn finish(self, start: Start) -> Result<Vec<Remark>, Problem> {
         let after = inventory(&self.sync, &self.elsewhere).await?;
         let omissions = Omissions::of(&self.due, &self.read, &self.before, &after);
         let older = read_stores(&self.sync, move |sync| records_before(sync, start)).await?;
@@ -107,13 +107,16 @@ async fn inventory(sync: &RecordSync, elsewhere: &RecordSet) -> Result<Inventory
     read_stores(sync, move |sync| sync.inventory(&elsewhere)).await
 }
 
-/// The records that were ordered before the last stored batch up to a position.
-fn records_before(sync: &RecordSync, position: RecordPosition) -> Result<RecordSet, StoreError> {
+/// The records up to the start's sequence number, or else those ordered before the last stored batch up to the start.
+fn records_before(sync: &RecordSync, start: Start) -> Result<RecordSet, StoreError> {
+    let position = start.after;
     let Some(genesis) = position.genesis else { return Ok(RecordSet::default()) };
     let earlier = sync.incarnations().into_iter().take_while(|earlier| *earlier != genesis);
     let mut records: RecordSet = earlier.map(|earlier| (earlier, 0..=u64::MAX)).collect();
 
-    if let Some(store) = sync.stores().get(genesis) {
+    if let Some(sequence) = start.sequence {
+        records.insert(genesis, 0..=sequence.number);
+    } else if let Some(store) = sync.stores().get(genesis) {
         let seal = store.seal_before(LogIndex(position.sealed_at.0.saturating_add(1)))?;
         if let Some(batch) = store.sealed_at(seal)? {
             records.insert(genesis, 0..=batch.first_sequence());

@@ -16,7 +16,7 @@ use tonic::{Code, Request, Response, Status};
 use wire::pb;
 use wire::pb::records_server::{Records, RecordsServer};
 
-use super::{RecordPosition, RecordView, Remark, StreamItem, WatchParams, open_stream};
+use super::{After, RecordPosition, RecordView, Remark, StreamItem, WatchParams, open_stream};
 
 /// Maximum bytes of a request, which has a position and an author.
 const REQUEST_BYTES: usize = 1 << 10;
@@ -61,7 +61,7 @@ type WatchStream = BoxStream<'static, WatchItem>;
 
 impl StreamItem for WatchItem {
     /// gRPC clients resume from the id of their last record.
-    fn first(_start: Option<RecordPosition>) -> Option<Self> {
+    fn first(_start: Option<After>) -> Option<Self> {
         None
     }
 
@@ -105,6 +105,13 @@ impl WatchService {
             .map(Some)
     }
 
+    /// The node's last position, if the client's is beyond it.
+    async fn end_before(&self, after: Option<After>) -> Result<Option<RecordPosition>, Problem> {
+        let source = self.app.context.part.records()?.source();
+        let Some((after, end)) = after.zip(source.end()) else { return Ok(None) };
+        Ok(source.locate(after).await?.is_beyond(end).then_some(end))
+    }
+
     async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<WatchStream>, Status> {
         let operator = self.authorize(request.metadata().as_ref()).await.map_err(|problem| status(&problem))?;
 
@@ -113,9 +120,10 @@ impl WatchService {
         let author = Some(author.as_str()).filter(|text| !text.is_empty());
         let params = WatchParams::parse(after, author, !no_follow).map_err(|problem| status(&problem))?;
 
+        let ends_at = self.end_before(params.after).await.map_err(|problem| status(&problem))?;
         let stream = open_stream(&self.app, params).map_err(|problem| status(&problem))?;
 
-        let ends_at = stream.ends_at.and_then(|end| end.to_string().parse().ok());
+        let ends_at = ends_at.and_then(|end| end.to_string().parse().ok());
         let mut response = Response::new(match operator {
             Some(operator) => guard::while_valid(&self.app, operator, stream, |why| Err(status(&why))).boxed(),
             None => stream.boxed(),

@@ -1,4 +1,4 @@
-//! The ids of the events in a stream of records.
+//! The positions in a stream of records: the ids of its events, and those of the list.
 
 use std::fmt;
 use std::str::FromStr;
@@ -52,10 +52,41 @@ impl FromStr for RecordPosition {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let InIncarnation { earlier, position } = InIncarnation::<String>::read(text).ok_or(())?;
-        // A log index alone is the position after its whole batch: see `end_of_batch`.
-        let (at, index) = position.split_once('-').unwrap_or((&position, "4294967295"));
+        let (at, index) = position.split_once('-').ok_or(())?;
         let index = index.parse().map_err(|_| ())?;
         at.parse().map(|at| Self { genesis: earlier, sealed_at: LogIndex(at), index }).map_err(|_| ())
+    }
+}
+
+/// The position after which a client wants to continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum After {
+    /// The id of an event.
+    Event(RecordPosition),
+    /// A position of the list. Its sequence number is not 0.
+    Sequence(InIncarnation<u64>),
+}
+
+impl fmt::Display for After {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Event(position) => position.fmt(f),
+            Self::Sequence(position) => position.fmt(f),
+        }
+    }
+}
+
+impl FromStr for After {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        Ok(match InIncarnation::<u64>::read(text) {
+            Some(InIncarnation { earlier, position: 0 }) => {
+                Self::Event(RecordPosition { genesis: earlier, ..RecordPosition::OLDEST })
+            }
+            Some(position) => Self::Sequence(position),
+            None => Self::Event(text.parse()?),
+        })
     }
 }
 
@@ -64,17 +95,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_parses_as_formatted_and_a_bare_number_means_a_whole_batch() {
+    fn a_position_parses_as_formatted_and_a_bare_number_is_a_sequence() {
         let position = RecordPosition { genesis: None, sealed_at: LogIndex(7), index: 3 };
         assert_eq!((position.to_string().as_str(), "7-3".parse()), ("7-3", Ok(position)));
-        assert_eq!("7".parse(), Ok(end_of_batch(LogIndex(7))));
+        assert_eq!("7-3".parse(), Ok(After::Event(position)));
+        assert_eq!("7".parse(), Ok(After::Sequence(InIncarnation::current(7))));
+        assert_eq!("0".parse(), Ok(After::Event(RecordPosition::OLDEST)));
 
         let earlier = position.within(Genesis([1; 16]));
         assert_eq!(format!("{}:7-3", "01".repeat(16)).parse(), Ok(earlier));
         assert_eq!(earlier.to_string().parse(), Ok(earlier));
 
         for wrong in ["", "01:7-3", "-", "x", "7-", "7-x", "-3", "7-4294967296"] {
-            assert_eq!(wrong.parse::<RecordPosition>(), Err(()), "{wrong}");
+            assert_eq!(wrong.parse::<After>(), Err(()), "{wrong}");
         }
     }
 }

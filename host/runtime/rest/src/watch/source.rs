@@ -4,7 +4,7 @@ use api::view::RecordView;
 use futures_util::future::BoxFuture;
 use kernel::LogIndex;
 
-use super::{RecordPosition, Remark};
+use super::{After, RecordPosition, Remark};
 use crate::Answer;
 
 /// Number of batches read at once per client: a batch with its views can take 4 MiB.
@@ -26,14 +26,44 @@ pub struct Start {
     pub after: RecordPosition,
     /// `false` if the client may mean a later position.
     pub is_certain: bool,
+    /// Set if the client's position is a sequence number.
+    pub sequence: Option<StartSequence>,
+}
+
+/// The stream follows the seals, and a later batch can be sealed before an earlier one. So a stream that continues after a
+/// sequence number starts with the first seal of that record or a later one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StartSequence {
+    pub number: u64,
+    /// Whether the node knows no record with this number or a higher one.
+    pub is_beyond_end: bool,
 }
 
 impl Start {
     /// For a position that belongs to no known incarnation.
-    pub const UNKNOWN: Self = Self { after: RecordPosition::OLDEST, is_certain: false };
+    pub const UNKNOWN: Self = Self { after: RecordPosition::OLDEST, is_certain: false, sequence: None };
 
     pub const fn certain(after: RecordPosition) -> Self {
-        Self { after, is_certain: true }
+        Self { after, is_certain: true, sequence: None }
+    }
+
+    /// For a sequence number, if the node has the records up to `last`.
+    pub const fn at_sequence(after: RecordPosition, number: u64, last: u64) -> Self {
+        Self { after, is_certain: true, sequence: Some(StartSequence { number, is_beyond_end: number > last }) }
+    }
+
+    /// Whether the client's position is later than the node's last record.
+    pub fn is_beyond(self, end: RecordPosition) -> bool {
+        self.sequence.map_or_else(|| self.after.is_after(end), |sequence| sequence.is_beyond_end)
+    }
+
+    /// Whether a record comes before the client's sequence number, or is the one with that number. `end` is the position
+    /// after which records are new: the client cannot have listed an earlier record that is sealed only then.
+    pub fn skips(self, at: RecordPosition, sequence: u64, end: Option<RecordPosition>) -> bool {
+        let Some(StartSequence { number, is_beyond_end }) = self.sequence else { return false };
+        let is_same_incarnation = self.after.genesis.is_none_or(|genesis| at.genesis == Some(genesis));
+        let is_late = sequence < number && !is_beyond_end && end.is_some_and(|end| at.is_after(end));
+        is_same_incarnation && sequence <= number && !is_late
     }
 }
 
@@ -45,14 +75,14 @@ pub trait Source: Send + Sync {
     /// Waits until [`Self::end`] is known.
     fn wait_for_end(&mut self) -> BoxFuture<'_, RecordPosition>;
 
-    /// Finds the incarnation of a client's position.
-    fn locate(&self, after: RecordPosition) -> Answer<'_, Start>;
+    /// Finds a client's position in the order of the seals, and its incarnation.
+    fn locate(&self, after: After) -> Answer<'_, Start>;
 
     /// Limits the pages to the records that are sealed by now.
     fn begin_export(&mut self) -> Answer<'_, ()>;
 
     /// After the last page of an export: what its pages have left out.
-    fn finish_export(&mut self, start: RecordPosition) -> Answer<'_, Vec<Remark>>;
+    fn finish_export(&mut self, start: Start) -> Answer<'_, Vec<Remark>>;
 
     /// The next records after a position. `None` if there is nothing new.
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>>;
@@ -60,6 +90,9 @@ pub trait Source: Send + Sync {
     /// Waits for more records. `false` if there will be none.
     fn wait_for_more(&mut self, after: RecordPosition) -> BoxFuture<'_, bool>;
 }
+
+/// A log index before all seals. Unlike a client that starts at 0, one that starts here is told of the missing ones.
+pub const BEFORE_SEALS: LogIndex = LogIndex(1);
 
 /// Whether a seal is missing between a client's position and a batch. `previous` is the seal before this batch. A
 /// client that starts with the oldest stored record, at log index 0, misses nothing.

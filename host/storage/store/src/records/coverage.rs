@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 
 use kernel::LogIndex;
-use kernel::base::limits::RECORD_RANGES;
+use kernel::base::limits::{OPEN_BATCHES, RECORD_RANGES};
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
 
@@ -35,6 +35,24 @@ impl Records {
         self.read(|view| match view.last_up_to(Table::Sequences, sequence.saturating_sub(1))? {
             Some((key, row)) => Ok(rows::decode_sequence(key.number, &row)?.0),
             None => Ok(LogIndex(0)),
+        })
+    }
+
+    /// Of the stored records with this sequence number or a higher one: the earliest seal, and the lowest number.
+    pub fn first_seal_from(&self, sequence: u64) -> Result<Option<(LogIndex, u64)>, StoreError> {
+        self.read(|view| {
+            let from = view.last_up_to(Table::Sequences, sequence)?.map_or(sequence, |(key, _)| key.number);
+            let mut found = None;
+            // Validators sign only the oldest unsealed batches, so no batch overtakes more than those.
+            for row in view.rows(Table::Sequences, from..=u64::MAX, Direction::Forward)?.take(OPEN_BATCHES + 1) {
+                let (key, row) = row?;
+                let (seal, count) = rows::decode_sequence(key.number, &row)?;
+                if key.number.saturating_add(count.into()) > sequence {
+                    let (earliest, _) = found.get_or_insert((seal, key.number.max(sequence)));
+                    *earliest = seal.min(*earliest);
+                }
+            }
+            Ok(found)
         })
     }
 
