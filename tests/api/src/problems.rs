@@ -108,19 +108,6 @@ async fn bodies_must_be_small_complete_and_json() {
 }
 
 #[tokio::test]
-async fn a_body_that_never_ends_times_out() {
-    let router = axum::Router::new().route(
-        "/",
-        axum::routing::post(async |request: axum::extract::Request| {
-            rest::input::body_within(request, 100, Duration::from_millis(5)).await.map(|_| ())
-        }),
-    );
-    let endless = Body::from_stream(tokio_stream::pending::<Result<Bytes, Infallible>>());
-    let answer = ask(&router, Request::post("/").body(endless).unwrap()).await;
-    assert_eq!((answer.status, &answer.json()["code"]), (StatusCode::REQUEST_TIMEOUT, &json!("body_timeout")));
-}
-
-#[tokio::test]
 async fn a_body_in_pieces_keeps_no_buffer_of_the_connection() {
     let buffer = Bytes::from(b"abc".to_vec());
     let pieces = (0..3).map(move |at| {

@@ -7,6 +7,7 @@ mod repeats;
 mod reserve;
 mod samples;
 mod scenes;
+mod slow_bodies;
 mod values;
 
 use serde_json::Value;

@@ -5,7 +5,7 @@
 //! limits of [`listen`], for the services of [`grpc`].
 //! It learns the addresses of supers and validators from the [`directory_cache`], and enters a
 //! cluster through [`joining`]. A follower's bulk transfers keep to the [`pace`] of its line. Clients of
-//! the REST API [`share`] its limits.
+//! the REST API [`share`] its limits, and its timeouts follow their [`progress`].
 //!
 //! Large futures are returned boxed, because the body of an `async fn` is compiled in each crate that polls it.
 #![forbid(unsafe_code)]
@@ -27,5 +27,6 @@ pub mod listen;
 pub mod network_faults;
 pub mod pace;
 pub mod platform;
+pub mod progress;
 pub mod share;
 pub mod tls;

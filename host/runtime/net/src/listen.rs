@@ -7,12 +7,14 @@
 //!
 //! Invariant: dropping the loop's future ends all its connections.
 
+pub mod bodies;
 pub mod capacity;
 pub mod certificate;
 pub mod http;
 pub mod http_gate;
 pub mod proxy;
 
+mod activity;
 mod half_close;
 mod handshakes;
 mod https;

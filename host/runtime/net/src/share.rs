@@ -5,10 +5,13 @@
 //! - A read ends soon, so clients [`wait`](Shared::wait) for it. They take turns, however many requests each has queued.
 //! - A connection or a stream may never end, so clients [`take`](Shared::take) it at once. The client that holds the
 //!   most loses its newest one, unless it would then hold less than the newcomer.
+//! - An [idle](IdleMark) connection is cheap to lose. So a client loses its longest idle one before any other, and
+//!   also to itself or to a newcomer that then holds as much as it did.
 //!
 //! There is a reserve of the same size, which its clients share by the same rule. Operators use it for their requests,
 //! and trusted proxies for their connections.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -69,7 +72,7 @@ impl Shared {
         }
 
         let number = pool.next_number();
-        pool.grant(client, number, Holding { amount, displaced: Some(displaced.clone()) });
+        pool.grant(client, number, Holding { amount, displaced: Some(displaced.clone()), idle_since: None });
         Some(Share { pool: Arc::clone(shared), client, number, amount })
     }
 
@@ -92,6 +95,11 @@ impl Shared {
         [&self.public, &self.reserve].map(|pool| pool.lock().used).iter().sum()
     }
 
+    /// The amount that was displaced, and is not dropped yet.
+    pub fn leaving(&self) -> usize {
+        [&self.public, &self.reserve].map(|pool| pool.lock().leaving).iter().sum()
+    }
+
     const fn pool_of(&self, client: Client) -> &Arc<Mutex<Pool>> {
         if client.uses_reserve { &self.reserve } else { &self.public }
     }
@@ -106,9 +114,34 @@ pub struct Share {
     amount: usize,
 }
 
+impl Share {
+    pub fn idle_mark(&self) -> IdleMark {
+        IdleMark { pool: Arc::clone(&self.pool), client: self.client, number: self.number }
+    }
+}
+
 impl Drop for Share {
     fn drop(&mut self) {
         self.pool.lock().release(self.client, self.number, self.amount);
+    }
+}
+
+/// Marks a share as held but unused. It may outlive the share.
+#[derive(Debug)]
+pub struct IdleMark {
+    pool: Arc<Mutex<Pool>>,
+    client: Client,
+    number: u64,
+}
+
+impl IdleMark {
+    pub fn set(&self, is_idle: bool) {
+        let mut pool = self.pool.lock();
+        let idle_since = is_idle.then(|| pool.next_number());
+        let holding = pool.accounts.get_mut(&self.client).and_then(|account| account.holdings.get_mut(&self.number));
+        if let Some(holding) = holding {
+            holding.idle_since = idle_since;
+        }
     }
 }
 
@@ -145,6 +178,8 @@ struct Holding {
     amount: usize,
     /// `None` for work that cannot be interrupted.
     displaced: Option<CancellationToken>,
+    /// Orders the idle holdings; `None` for one in use.
+    idle_since: Option<u64>,
 }
 
 impl Pool {
@@ -173,18 +208,15 @@ impl Pool {
         account.holdings.insert(number, holding);
     }
 
-    /// Displaces the newest share of the client that holds the most, and returns whether that was allowed.
+    /// Displaces a share of the client that holds the most, and returns whether that was allowed.
     fn displace_for(&mut self, newcomer: Client, amount: usize) -> bool {
         // A displaced share uses its memory or its descriptor until it is dropped, so those shares need a limit too.
         if self.leaving > self.capacity / 8 {
             return false;
         }
 
-        // Without this condition, two clients with fair shares would displace each other for ever.
-        let wanted = self.held_by(newcomer) + amount;
-        let holds_more = self.accounts.iter().filter(|(_, account)| account.held > wanted);
-        let Some((&largest, account)) = holds_more.max_by_key(|(_, account)| account.held) else { return false };
-        let Some((&number, Holding { amount: freed, displaced: Some(displaced) })) = account.holdings.last_key_value()
+        let Some((largest, number, Holding { amount: freed, displaced: Some(displaced), .. })) =
+            self.first_to_give_way(newcomer, amount)
         else {
             return false;
         };
@@ -198,6 +230,22 @@ impl Pool {
         self.used -= freed;
         self.leaving += freed;
         true
+    }
+
+    fn first_to_give_way(&self, newcomer: Client, amount: usize) -> Option<(Client, u64, &Holding)> {
+        let wanted = self.held_by(newcomer) + amount;
+        let accounts = self.accounts.iter().filter(|(client, account)| account.held >= wanted || **client == newcomer);
+        let candidates = accounts.filter_map(|(&client, account)| {
+            let idle = account.holdings.iter().filter(|(_, holding)| holding.idle_since.is_some());
+            let longest_idle = idle.min_by_key(|(_, holding)| holding.idle_since);
+            // Without this condition, two clients with fair shares would displace each other for ever.
+            let newest = account.holdings.last_key_value().filter(|_| account.held > wanted);
+            let (&number, holding) = longest_idle.or(newest)?;
+            Some((account.held, (client, number, holding)))
+        });
+
+        let first = candidates.max_by_key(|(held, (_, _, holding))| (*held, holding.idle_since.map(Reverse)));
+        first.map(|(_, share)| share)
     }
 
     fn enqueue(&mut self, client: Client, grant: oneshot::Sender<()>) -> u64 {
@@ -217,7 +265,7 @@ impl Pool {
             let Some((client, (number, grant))) = next else { return };
 
             self.waiting -= 1;
-            self.grant(client, number, Holding { amount: 1, displaced: None });
+            self.grant(client, number, Holding { amount: 1, displaced: None, idle_since: None });
             // If that client is leaving at this moment, its own drop passes the share on.
             let _has_left = grant.send(());
         }

@@ -138,7 +138,7 @@ impl AdminSocket {
                         let router = router.clone();
                         let stop = stop.clone();
                         connections.spawn(async move {
-                            serve_http_connection(socket, None, router, &HttpLimits::REST, stop).await;
+                            serve_http_connection(socket, router, &HttpLimits::REST, stop).await;
                             drop(permit);
                         });
                     }

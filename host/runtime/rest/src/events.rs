@@ -1,7 +1,6 @@
 //! The event stream, as server-sent events.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::App;
 use crate::bus::STORED_EVENTS;
@@ -15,6 +14,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
+use net::progress::UNREAD_TIMEOUT;
 use net::share::Share;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -31,8 +31,6 @@ use crate::requester::Requester;
 pub const ROUTE: &str = "/v1/events";
 /// Maximum number of events buffered for one client.
 const BUFFERED_EVENTS: usize = 16;
-/// The stream of a client that reads nothing for this time, although events are waiting, ends.
-const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Parameters of the stream.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
@@ -165,7 +163,7 @@ impl EventWriter {
     }
 
     async fn send(&self, line: Line) -> Result<(), Disconnected> {
-        let sent = timeout(READ_TIMEOUT, self.sender.send(Ok(line))).await.map_err(|_| Disconnected)?;
+        let sent = timeout(UNREAD_TIMEOUT, self.sender.send(Ok(line))).await.map_err(|_| Disconnected)?;
         sent.map_err(|_| Disconnected)
     }
 }
@@ -194,7 +192,7 @@ mod tests {
 
         let began = tokio::time::Instant::now();
         assert!(writer.run(subscription, true).await.is_err());
-        assert_eq!((began.elapsed(), capacity.used()), (READ_TIMEOUT, 0));
+        assert_eq!((began.elapsed(), capacity.used()), (UNREAD_TIMEOUT, 0));
     }
 
     /// Skipped events move the client's position, at most once per interval.

@@ -2,7 +2,6 @@
 
 use std::error::Error as _;
 use std::str::FromStr;
-use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use axum::body::Bytes;
@@ -26,8 +25,6 @@ pub const BODY_BYTES: usize = 96 << 10;
 /// Maximum bytes of a compensation: 10,000 lines with key, points, round and reason. A list of members whose bans are
 /// lifted has the same limit.
 pub const COMPENSATION_BYTES: usize = 4 << 20;
-/// Timeout for receiving a complete body.
-pub const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A JSON body of at most `LIMIT` bytes, in UTF-8 or UTF-16. An empty body counts as `{}`. The content type is ignored,
 /// because only JSON is accepted.
@@ -51,13 +48,9 @@ pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     json_input::parse_object(bytes).map_err(|error| error.to_string())
 }
 
-/// Reads the complete body of a request, within `limit` and [`BODY_TIMEOUT`].
+/// Reads the complete body of a request, of at most `limit` bytes. The [`layers`](crate::layers) end a request whose
+/// body stalls.
 pub async fn body(request: Request, limit: usize) -> Result<Bytes, Problem> {
-    body_within(request, limit, BODY_TIMEOUT).await
-}
-
-/// The same as [`body`], with another timeout.
-pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> Result<Bytes, Problem> {
     let too_large = || {
         Problem::new(Code::BodyTooLarge, format!("this route accepts at most {limit} bytes"))
             .with("limit_bytes", u64::try_from(limit).unwrap_or(u64::MAX))
@@ -68,19 +61,15 @@ pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> R
     }
 
     let mut body = request.into_body();
-    let read_all = async {
-        // Each piece is copied, because even a single byte would keep a whole buffer of the connection in memory.
-        let mut bytes = Vec::new();
-        while let Some(frame) = body.frame().await {
-            let piece = frame.map_err(|_| Problem::of(Code::BodyTruncated))?.into_data().unwrap_or_default();
-            if piece.len() > limit - bytes.len() {
-                return Err(too_large());
-            }
-            bytes.extend_from_slice(&piece);
+    // Each piece is copied, because even a single byte would keep a whole buffer of the connection in memory.
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let piece = frame.map_err(|_| Problem::of(Code::BodyTruncated))?.into_data().unwrap_or_default();
+        if piece.len() > limit - bytes.len() {
+            return Err(too_large());
         }
-        Ok(bytes)
-    };
-    let bytes = tokio::time::timeout(timeout, read_all).await.map_err(|_| Problem::of(Code::BodyTimeout))??;
+        bytes.extend_from_slice(&piece);
+    }
     Ok(bytes.into())
 }
 

@@ -19,6 +19,7 @@ use axum::response::{IntoResponse as _, Response};
 use kernel::base::format::hex;
 use kernel::base::limits::STAGE_S;
 use local::tasks::panic_text;
+use net::listen::bodies::hold;
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::access::reject_cross_site;
@@ -26,12 +27,14 @@ use super::access::token_headers::leaves_authorization_to_proxy;
 use super::capacity::SMALL_BYTES;
 use super::compression::{self, CompressedOnce};
 use super::cors::SubmissionOfAllowedPage;
+use super::deadline;
 use super::end_mark;
 use super::refusal_log::RefusalLog;
 use super::repeats::RepeatMark;
 use super::requester::{self, Requester};
 
-/// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
+/// Timeout for the start of a response, from the last byte of its request: longer than any commit, shorter than the
+/// timeouts of clients.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The route that stages a policy. Its response waits for the compiler.
 pub const STAGE_ROUTE: &str = "/v1/policies/{slot}";
@@ -163,10 +166,8 @@ async fn limit_request(State(app): State<Arc<App>>, request: Request, next: Next
         let response = if is_read { prepare_body(app, response, wants_gzip).await? } else { response };
         Ok(if wants_end_mark { end_mark::append(response) } else { response })
     };
-    let serving = requester::serve(app, request, is_exempt, respond);
-    tokio::time::timeout(app.response_timeout + compile_time, serving)
-        .await
-        .map_err(|_| Problem::of(Code::OutcomeUnknown))?
+    let serve = |request| requester::serve(app, request, is_exempt, respond);
+    deadline::limit(request, app.response_timeout + compile_time, serve).await
 }
 
 /// Counts the memory of a large response until it is sent, and compresses a text. Streams have limits of their own.
@@ -198,7 +199,7 @@ async fn prepare_body(app: &App, response: Response, wants_gzip: bool) -> Result
     }
 
     if let Some(share) = share {
-        bytes = requester::hold(bytes, Arc::new(share));
+        bytes = hold(bytes, share);
     }
     Ok(Response::from_parts(head, bytes.into()))
 }

@@ -23,6 +23,7 @@ pub mod compression;
 mod console;
 mod context;
 pub mod cors;
+mod deadline;
 mod directory;
 pub mod end_mark;
 mod event_stream;

@@ -13,6 +13,7 @@ use axum::extract::{ConnectInfo, Request};
 use axum::http::request::Parts;
 use axum::response::Response;
 use http_body::{Frame, SizeHint};
+use net::listen::bodies::hold;
 use net::listen::http::ConnectionCloser;
 use net::share::{Client, Share, Shared};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -106,18 +107,6 @@ fn interrupted_change() -> Problem {
 fn over_share() -> Problem {
     Problem::new(Code::Busy, "this node is processing its maximum number of requests")
         .hint("retry with fewer requests at once; if this is the address of a proxy, add it to rest.trusted_proxies")
-}
-
-/// Keeps `share` as long as these bytes. A server drops a body when it has taken the bytes, long before a slow client
-/// has read them.
-pub(crate) fn hold(bytes: Bytes, share: Arc<Share>) -> Bytes {
-    struct Held(Bytes, #[expect(dead_code, reason = "dropping it frees the share")] Arc<Share>);
-    impl AsRef<[u8]> for Held {
-        fn as_ref(&self) -> &[u8] {
-            &self.0
-        }
-    }
-    Bytes::from_owner(Held(bytes, share))
 }
 
 /// The body of a response. It belongs to its request until the last byte is sent.

@@ -184,7 +184,7 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams) -> Result<Stream<T
     let (sender, items, mut abort) = AbortGuard::channel(BUFFERED_RECORDS, T::aborted());
     let closed = CancellationToken::new();
     let stream = Stream { items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
-    let read_timeout = app.response_timeout * 2 / 3;
+    let read_timeout = net::progress::UNREAD_TIMEOUT;
     let writer = StreamWriter { sender, read_timeout, author, source };
 
     tokio::spawn(requester.clone().scope(async move {

@@ -1,7 +1,6 @@
 //! Backups: a snapshot of this super's data, with its digest at the end.
 
 use std::io;
-use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use api::request::StoredBackup;
@@ -13,6 +12,7 @@ use axum::response::Response;
 use futures_util::stream::{self, StreamExt as _};
 use kernel::supers::backup::RecordBackup;
 use kernel::{Command, Feature, LogIndex};
+use net::progress::UNREAD_TIMEOUT;
 use net::share::Share;
 use rest::capacity::blocking;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
@@ -26,8 +26,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::App;
 use crate::response::ChangeResponse;
 
-/// Timeout after which a client that accepts no chunk is disconnected.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Shortest time between two recorded backups, ms, so that an auditor cannot fill the log.
 const REPORT_INTERVAL_MS: u64 = 60_000;
 
@@ -112,7 +110,7 @@ async fn send(mut backup: SpoolStream, sender: mpsc::Sender<Bytes>, _share: Shar
         let Some((chunk, rest)) = next else { return Ok(()) };
         backup = rest;
 
-        if !matches!(timeout(READ_TIMEOUT, sender.send(chunk.into())).await, Ok(Ok(()))) {
+        if !matches!(timeout(UNREAD_TIMEOUT, sender.send(chunk.into())).await, Ok(Ok(()))) {
             tracing::debug!("backup download ended early");
             return Err(io::Error::other("the client has stopped reading"));
         }
@@ -132,7 +130,7 @@ mod tests {
         spool.append(&vec![7; 1 << 20]).unwrap();
         let capacity = Shared::new("backups", 1);
         let download = async || {
-            body(spool.clone().into_stream(), capacity.wait(Client::default(), 2 * READ_TIMEOUT).await.unwrap())
+            body(spool.clone().into_stream(), capacity.wait(Client::default(), 2 * UNREAD_TIMEOUT).await.unwrap())
         };
 
         let unread = download().await;

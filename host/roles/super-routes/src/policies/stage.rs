@@ -3,7 +3,6 @@
 //! This node checks each component before it sends it to the cluster. Only the compilation runs in a separate process.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use api::view::{
@@ -17,7 +16,7 @@ use axum::response::{IntoResponse as _, Response};
 use config::builtin;
 use config::json::canonical;
 use kernel::State as Cluster;
-use kernel::base::limits::{COMPONENT_BYTES, COMPONENT_TRANSFER_S, CONFIG_BYTES};
+use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
 use kernel::base::plain::shortened;
 use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
@@ -27,7 +26,7 @@ use kernel::policies::schema::MemorySchema;
 use kernel::{Command, Digest, NodeId, OperateOnce, Operation};
 use policy::{Admitted, Findings};
 use rest::capacity::blocking;
-use rest::input::{QueryParams, body_within};
+use rest::input::{QueryParams, body};
 use rest::layers::STAGE_ROUTE;
 use rest::store_failed;
 use serde::Deserialize;
@@ -321,7 +320,7 @@ impl StageForm {
         let (parts, sent_body) = request.into_parts();
         let request = Request::from_parts(parts.clone(), sent_body);
         // Read the complete body first. Until then the request uses no capacity, so slow clients do not block others.
-        let bytes = body_within(request, BODY_BYTES, Duration::from_secs(COMPONENT_TRANSFER_S)).await?;
+        let bytes = body(request, BODY_BYTES).await?;
         let mut request = Request::from_parts(parts, Body::from(bytes));
         // The parser of forms has a limit of its own, which is 2 MB by default.
         DefaultBodyLimit::max(BODY_BYTES).apply(&mut request);

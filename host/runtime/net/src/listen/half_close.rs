@@ -87,7 +87,7 @@ impl Drop for OnDrop {
 }
 
 /// Keeps `guard` until the body is dropped, which is when its last byte was taken from it.
-pub fn with_guard(body: Body, guard: impl Send + 'static) -> Body {
+fn with_guard(body: Body, guard: impl Send + 'static) -> Body {
     Body::new(body.map_err(move |error| {
         let _guard = &guard;
         error

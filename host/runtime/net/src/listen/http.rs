@@ -3,15 +3,13 @@
 //! The REST routes are the same for both. gRPC needs HTTP/2, and its content type tells it apart.
 //!
 //! The number of connections is limited. So a client that does not read its answers, or keeps a connection without
-//! requests, is disconnected.
+//! requests, is disconnected. The module `activity` decides when.
 
 use std::convert::Infallible;
-use std::future::Future as _;
-use std::io::{self, Cursor};
+use std::io::Cursor;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use api::problem::{Code, Problem};
@@ -19,6 +17,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::response::{IntoResponse as _, Response};
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Request, Version};
@@ -26,19 +25,21 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
+use super::activity::{Activity, Expiry, Work};
+use super::bodies::{AnswerBody, RequestBody};
 use super::certificate::ServedCertificate;
-use super::half_close::{CurrentRequest, HalfClosable, with_guard};
+use super::half_close::{CurrentRequest, HalfClosable};
 use super::http_gate::{HttpGate, HttpLimits};
 use super::proxy::ForwardedRequest;
 use super::{CLOSE_WITHIN, accept_all, https};
+use crate::progress::{UNREAD_TIMEOUT, limit_unsent};
 
 /// Maximum number of headers in an HTTP request.
 const HEADERS: usize = 64;
@@ -79,7 +80,7 @@ pub fn http2_bounded(calls: u32) -> http2::Builder<TokioExecutor> {
 
 /// The peer of a TCP connection: a client, or a proxy that forwards the requests of its clients.
 #[derive(Clone, Debug)]
-pub struct Peer {
+struct Peer {
     address: SocketAddr,
     gate: Arc<HttpGate>,
     must_close: CancellationToken,
@@ -89,9 +90,8 @@ impl Peer {
     /// Adds what the listener knows of the client to a request: its address as [`ConnectInfo`], a [`ConnectionCloser`],
     /// and behind a trusted proxy a [`ForwardedRequest`].
     fn identify_client(&self, request: &mut Request<Body>) {
-        let is_proxy = self.gate.proxies.contains(self.address.ip());
         let mut client = self.address;
-        if is_proxy {
+        if self.is_proxy() {
             // Proxies do not report the port of their client.
             client = SocketAddr::new(self.gate.proxies.client(self.address.ip(), request.headers()), 0);
             let forwarded = ForwardedRequest::of(request.headers());
@@ -99,14 +99,38 @@ impl Peer {
         }
         request.extensions_mut().insert(ConnectInfo(client));
 
-        let has_other_clients = is_proxy && request.version() == Version::HTTP_2;
-        if !has_other_clients {
+        if !self.has_other_clients(request.version()) {
             request.extensions_mut().insert(ConnectionCloser(self.must_close.clone()));
         }
     }
+
+    fn is_proxy(&self) -> bool {
+        self.gate.proxies.contains(self.address.ip())
+    }
+
+    /// Whether the connection carries the requests of several clients at once. None of them may cause it to close.
+    fn has_other_clients(&self, version: Version) -> bool {
+        version == Version::HTTP_2 && self.is_proxy()
+    }
 }
 
-/// Serves one request. `peer` is `None` on a socket without addresses.
+/// Serves one request, and counts it as activity until its answer is written.
+fn serve_request(
+    peer: Option<Peer>,
+    router: Router,
+    request: Request<Body>,
+    activity: &Activity,
+) -> impl Future<Output = Response> + use<> {
+    let call = activity.start(Work::Call);
+    let has_other_clients = peer.as_ref().is_some_and(|peer| peer.has_other_clients(request.version()));
+    let bytes_count_as = if has_other_clients { Work::Call } else { Work::Unsent };
+    async move {
+        let response = respond(peer.as_ref(), router, request).await;
+        response.map(|body| Body::new(AnswerBody { body, call, bytes_count_as }))
+    }
+}
+
+/// `peer` is `None` on a socket without addresses.
 async fn respond(peer: Option<&Peer>, router: Router, mut request: Request<Body>) -> Response {
     // RFC 9112, section 3.2, also forbids requests without the header. But health checks of some load balancers send
     // none.
@@ -143,13 +167,16 @@ pub fn serve_https(
 ) -> BoxFuture<'static, ()> {
     let shared_gate = Arc::clone(&gate);
     let stopping = stop.clone();
-    let admit = move |socket, address: SocketAddr| {
+    let admit = move |socket: TcpStream, address: SocketAddr| {
         let gate = Arc::clone(&shared_gate);
         let must_close = CancellationToken::new();
         let share = gate.admit(address.ip(), &must_close)?;
 
+        limit_unsent(&socket);
+        let activity = Activity::new(&gate.limits_for(address.ip()), Some(share.idle_mark()));
         let peer = Peer { address, gate: Arc::clone(&gate), must_close: must_close.clone() };
-        let serving = serve_socket(socket, peer, certificate.clone(), router.clone(), grpc.clone(), stopping.clone());
+        let routes = Routes { rest: router.clone(), grpc: grpc.clone() };
+        let serving = serve_socket(socket, peer, certificate.clone(), routes, activity, stopping.clone());
         // Without the box, the task would have room for this large future twice.
         let serving = Box::pin(serving);
         Some(async move {
@@ -160,40 +187,63 @@ pub fn serve_https(
         })
     };
     let shared_gate = Arc::clone(&gate);
-    let is_crowded = move |from| shared_gate.is_crowded_proxy(from);
+    let is_crowded = move |from| shared_gate.is_crowded(from);
     Box::pin(accept_all(listener, stop, admit, is_crowded, move || gate.count_exhausted()))
 }
 
-/// Serves one connection. Its first bytes tell the version of HTTP.
+struct Routes {
+    rest: Router,
+    grpc: Router,
+}
+
+/// Serves one connection, after its TLS handshake if there is a certificate.
 async fn serve_socket(
     socket: TcpStream,
     peer: Peer,
     certificate: Option<ServedCertificate>,
-    router: Router,
-    grpc: Router,
+    routes: Routes,
+    activity: Activity,
     stop: CancellationToken,
 ) {
-    let from = peer.address.ip();
-    let limits = peer.gate.limits_for(from);
-    let mut socket = match &certificate {
-        Some(certificate) => match Box::pin(https::handshake(socket, certificate, &peer.gate, from, &stop)).await {
-            Some(encrypted) => Either::Left(Box::new(encrypted)),
-            None => return peer.gate.count_rejected(),
-        },
-        None => Either::Right(socket),
+    let socket = match &certificate {
+        Some(certificate) => {
+            let handshake = https::handshake(socket, certificate, &peer.gate, peer.address.ip(), &activity, &stop);
+            match before_expiry(&activity, Box::pin(handshake)).await {
+                Ok(Some(encrypted)) => Either::Left(Box::new(encrypted)),
+                Ok(None) | Err(_) => return peer.gate.count_rejected(),
+            }
+        }
+        None => Either::Right(activity.clone().meter(socket)),
     };
+    serve_stream(socket, peer, routes, activity, stop).await;
+}
 
+/// Serves a metered connection. Its first bytes tell the version of HTTP.
+async fn serve_stream<I>(mut io: I, peer: Peer, routes: Routes, activity: Activity, stop: CancellationToken)
+where
+    I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
     let mut first_bytes = [0; HTTP2_PREFACE.len()];
-    if !matches!(timeout(limits.first_bytes_timeout, socket.read_exact(&mut first_bytes)).await, Ok(Ok(_))) {
+    if !matches!(before_expiry(&activity, io.read_exact(&mut first_bytes)).await, Ok(Ok(_))) {
         return peer.gate.count_rejected();
     }
 
-    let (reads, writes) = tokio::io::split(socket);
+    let (reads, writes) = tokio::io::split(io);
     let io = tokio::io::join(Cursor::new(first_bytes).chain(reads), writes);
     if first_bytes == *HTTP2_PREFACE {
-        serve_http2_connection(io, peer, router, grpc, stop).await;
+        serve_http2(io, peer, routes, &activity, stop).await;
     } else {
-        serve_http_connection(io, Some(peer), router, &limits, stop).await;
+        serve_http1(io, Some(peer), routes.rest, &activity, stop).await;
+    }
+}
+
+/// Runs `work` until the connection has waited too long. After a pause of this process, the work gets to see the
+/// client's progress first.
+async fn before_expiry<T>(activity: &Activity, work: impl Future<Output = T>) -> Result<T, Expiry> {
+    tokio::select! {
+        biased;
+        done = work => Ok(done),
+        expiry = activity.expired() => Err(expiry),
     }
 }
 
@@ -202,62 +252,38 @@ fn is_grpc<B>(request: &Request<B>) -> bool {
     request.headers().get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
-/// Serves HTTP/2 on one connection until it ends or has no call for too long. After `stop`, only calls in progress are
-/// served.
-async fn serve_http2_connection<I>(io: I, peer: Peer, router: Router, grpc: Router, stop: CancellationToken)
+/// Serves HTTP/2 on one connection until it ends or expires. After `stop`, only calls in progress are served.
+async fn serve_http2<I>(io: I, peer: Peer, routes: Routes, activity: &Activity, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let gate = Arc::clone(&peer.gate);
-    let limits = gate.limits_for(peer.address.ip());
-    let (calls, calls_in_progress) = watch::channel(0);
-    let calls_after_shutdown = calls_in_progress.clone();
-
     let service = service_fn(move |request: Request<Incoming>| {
-        let router = if is_grpc(&request) { grpc.clone() } else { router.clone() };
-        let call = CallGuard::start(&calls);
-        let peer = peer.clone();
-        async move {
-            let response = respond(Some(&peer), router, request.map(Body::new)).await;
-            // The call is in progress until the connection has received the last byte of the answer. So the body owns
-            // the guard.
-            Ok::<_, Infallible>(response.map(|body| with_guard(body, call)))
-        }
+        let router = if is_grpc(&request) { routes.grpc.clone() } else { routes.rest.clone() };
+        serve_request(Some(peer.clone()), router, RequestBody::wrap(request), activity).map(Ok::<_, Infallible>)
     });
 
-    let io = TokioIo::new(WriteTimeout::new(limits.write_timeout, io));
-    let mut connection = pin!(http2_bounded(CALLS).serve_connection(io, service));
-    let is_idle = tokio::select! {
-        ended = &mut connection => {
-            if let Err(error) = ended {
-                tracing::trace!(%error, "an HTTP/2 connection ended");
-            }
-            return;
+    // A ping waits behind the answers that a slow client has not read yet.
+    let connection =
+        http2_bounded(CALLS).keep_alive_timeout(UNREAD_TIMEOUT).serve_connection(TokioIo::new(io), service);
+    let mut connection = pin!(connection);
+    match stop.run_until_cancelled(before_expiry(activity, &mut connection)).await {
+        Some(Ok(Err(error))) => return tracing::trace!(%error, "an HTTP/2 connection ended"),
+        Some(Ok(Ok(())) | Err(Expiry::Unread)) => return,
+        Some(Err(Expiry::Silent)) => {
+            gate.count_rejected();
+            activity.expect_request_within(CLOSE_WITHIN);
         }
-        () = stop.cancelled() => false,
-        had_calls = idle(calls_in_progress, limits.first_bytes_timeout) => {
-            if !had_calls {
-                gate.count_rejected();
-            }
-            true
-        }
-    };
+        // Buffers may still hold the last answer, which a reset of the connection would destroy.
+        Some(Err(Expiry::Idle)) => activity.expect_request_within(activity.time_to_read()),
+        None => {}
+    }
 
+    // The connection ends when the client confirms the shutdown. A call that it has started before is served.
     connection.as_mut().graceful_shutdown();
-    // The client must read its last messages within `CLOSE_WITHIN`. If it started a call just before the shutdown of an
-    // idle connection, that call is served to its end, unless the node stops.
-    let deadline = async {
-        if is_idle {
-            tokio::select! {
-                _ = idle(calls_after_shutdown, CLOSE_WITHIN) => return,
-                () = stop.cancelled() => {}
-            }
-        }
-        sleep(CLOSE_WITHIN).await;
-    };
     tokio::select! {
-        _ = connection => {}
-        () = deadline => {}
+        _ = before_expiry(activity, connection) => {}
+        () = stop.cancelled().then(|()| sleep(CLOSE_WITHIN)) => {}
     }
 }
 
@@ -266,140 +292,57 @@ where
 #[derive(Clone, Debug)]
 pub struct ConnectionCloser(pub CancellationToken);
 
-/// Counts a call in progress until it is dropped.
-struct CallGuard(watch::Sender<usize>);
-
-impl CallGuard {
-    fn start(calls: &watch::Sender<usize>) -> Self {
-        calls.send_modify(|count| *count += 1);
-        Self(calls.clone())
-    }
-}
-
-impl Drop for CallGuard {
-    fn drop(&mut self) {
-        self.0.send_modify(|count| *count -= 1);
-    }
-}
-
-/// Waits until no call was in progress for `within`. Returns whether there was a call before that time.
-async fn idle(mut calls: watch::Receiver<usize>, within: Duration) -> bool {
-    let mut had_calls = false;
-    loop {
-        let no_call = timeout(within, calls.wait_for(|count| *count > 0)).await.is_err();
-        if no_call || calls.wait_for(|count| *count == 0).await.is_err() {
-            return had_calls;
-        }
-        had_calls = true;
-    }
-}
-
-/// Serves HTTP/1 on one connection until it ends. After `stop`, only the request in progress is served. `peer` is
-/// `None` on a socket without addresses.
-pub async fn serve_http_connection<I>(
-    io: I,
-    peer: Option<Peer>,
-    router: Router,
-    limits: &HttpLimits,
-    stop: CancellationToken,
-) where
+/// Serves HTTP/1 on a connection without addresses, until it ends or expires.
+pub async fn serve_http_connection<I>(io: I, router: Router, limits: &HttpLimits, stop: CancellationToken)
+where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let idle_s = limits.first_bytes_timeout.as_secs();
-    let keep_alive = HeaderValue::from_str(&format!("timeout={idle_s}")).ok();
+    let activity = Activity::new(limits, None);
+    serve_http1(activity.clone().meter(io), None, router, &activity, stop).await;
+}
+
+/// Serves HTTP/1 on one connection until it ends or expires. After `stop`, only the request in progress is served.
+async fn serve_http1<I>(io: I, peer: Option<Peer>, router: Router, activity: &Activity, stop: CancellationToken)
+where
+    I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let keep_alive = HeaderValue::from_str(&format!("timeout={}", activity.idle_timeout().as_secs())).ok();
     let current = CurrentRequest::default();
     let io = HalfClosable::new(io, current.clone());
 
     let service = service_fn(move |request: Request<Incoming>| {
-        let peer = peer.clone();
-        let router = router.clone();
+        let request = current.track_request(RequestBody::wrap(request));
+        let responding = serve_request(peer.clone(), router.clone(), request, activity);
         let current = current.clone();
         let keep_alive = keep_alive.clone();
         async move {
-            let request = current.track_request(request.map(Body::new));
-            let mut response = respond(peer.as_ref(), router, request).await;
+            let mut response = responding.await;
             response.headers_mut().extend(keep_alive.map(|value| (KEEP_ALIVE_HEADER, value)));
             Ok::<_, Infallible>(current.track_response(response))
         }
     });
 
+    // The activity limits the time for a head. hyper's timeout would be the same for the first request and later ones.
     let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(limits.first_bytes_timeout)
+        .header_read_timeout(None)
         .max_headers(HEADERS)
         .max_buf_size(HEAD_BYTES)
-        .serve_connection(TokioIo::new(WriteTimeout::new(limits.write_timeout, io)), service);
+        .serve_connection(TokioIo::new(io), service);
     let mut connection = pin!(connection);
 
-    let ended = tokio::select! {
-        ended = &mut connection => ended,
-        () = stop.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
+    let serving = async {
+        tokio::select! {
+            ended = &mut connection => ended,
+            () = stop.cancelled() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
         }
     };
-    if let Err(error) = ended {
+    if let Ok(Err(error)) = before_expiry(activity, serving).await {
         tracing::trace!(%error, "an HTTP connection ended");
     }
 }
 
-/// A connection that fails if the peer does not read waiting data. Otherwise a few clients that never read could occupy
-/// all connections.
-#[derive(Debug)]
-pub(super) struct WriteTimeout<I> {
-    io: I,
-    within: Duration,
-    /// Set while data waits to be sent.
-    deadline: Option<Pin<Box<Sleep>>>,
-}
-
-impl<I> WriteTimeout<I> {
-    pub(super) const fn new(within: Duration, io: I) -> Self {
-        Self { io, within, deadline: None }
-    }
-
-    fn check_deadline<T>(&mut self, cx: &mut Context<'_>, wrote: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if wrote.is_ready() {
-            self.deadline = None;
-            return wrote;
-        }
-        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(self.within)));
-        ready!(deadline.as_mut().poll(cx));
-        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
-    }
-}
-
-impl<I: AsyncRead + Unpin> AsyncRead for WriteTimeout<I> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_read(cx, buf)
-    }
-}
-
-impl<I: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<I> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.io).poll_write(cx, buf);
-        self.check_deadline(cx, wrote)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.io).poll_write_vectored(cx, bufs);
-        self.check_deadline(cx, wrote)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
-    }
-
-    // Flushing a socket does nothing, so its success does not mean that the peer reads.
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-}
+#[cfg(test)]
+mod tests;

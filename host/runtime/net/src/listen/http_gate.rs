@@ -15,10 +15,6 @@ use super::log_overload;
 use super::proxy::TrustedProxies;
 use crate::share::{Client, Share, Shared};
 
-/// Time without a request after which the connection of a trusted proxy is closed. Proxies reuse connections, and keep
-/// them open for up to a minute. If the node closed them earlier, a request that was just being sent would be lost.
-const PROXY_IDLE_TIMEOUT: Duration = Duration::from_secs(75);
-
 /// TLS handshakes that begin at once. All requests wait for their processor time.
 const HANDSHAKES: usize = 8;
 
@@ -27,22 +23,22 @@ const HANDSHAKES: usize = 8;
 pub struct HttpLimits {
     /// Open connections.
     pub connections: usize,
-    /// Timeout for the TLS handshake.
+    /// Timeout for a client's turn to begin its TLS handshake.
     pub handshake_timeout: Duration,
-    /// Timeout for the first bytes of a connection and for the head of a request. A client is also disconnected after
-    /// this time without a request.
-    pub first_bytes_timeout: Duration,
-    /// A client that reads nothing for this time, although data is waiting, is disconnected. This includes clients of
-    /// event streams.
-    pub write_timeout: Duration,
+    /// Timeout for the TLS handshake, and again for the head of the first request. [Progress](crate::progress) extends
+    /// it.
+    pub first_request_timeout: Duration,
+    /// Timeout for the next request. Clients and proxies reuse a connection for up to a minute. If the node closed it
+    /// earlier, a request that was just being sent would be lost.
+    pub idle_timeout: Duration,
 }
 
 impl HttpLimits {
     pub const REST: Self = Self {
         connections: 1_000,
         handshake_timeout: Duration::from_secs(5),
-        first_bytes_timeout: Duration::from_secs(5),
-        write_timeout: Duration::from_secs(20),
+        first_request_timeout: Duration::from_secs(5),
+        idle_timeout: Duration::from_secs(75),
     };
 }
 
@@ -81,10 +77,13 @@ impl HttpGate {
         share
     }
 
-    /// Whether this is a trusted proxy, and connections are scarce. A proxy opens one for each request of a flood. If
-    /// they were accepted faster than refused, none would be left for the proxy's other clients.
-    pub(super) fn is_crowded_proxy(&self, from: IpAddr) -> bool {
-        self.proxies.contains(from) && self.connections.used() > self.limits.connections / 2
+    /// Whether the open connections must get their turn before the next one is accepted.
+    ///
+    /// A proxy opens a connection for each request of a flood. If they were accepted faster than refused, none would be
+    /// left for the proxy's other clients. The same holds if connections were displaced faster than they close.
+    pub(super) fn is_crowded(&self, from: IpAddr) -> bool {
+        self.connections.leaving() > self.limits.connections / 16
+            || self.proxies.contains(from) && self.connections.used() > self.limits.connections / 2
     }
 
     /// Waits until a client may begin its TLS handshake; `None` if its turn does not come in time.
@@ -105,11 +104,11 @@ impl HttpGate {
         log_overload(&self.exhausted, "descriptors");
     }
 
-    /// The limits of a connection from this address.
+    /// The limits of a connection from this address. Proxies open spare connections, which are idle from the start.
     pub(super) fn limits_for(&self, from: IpAddr) -> HttpLimits {
         if !self.proxies.contains(from) {
             return self.limits;
         }
-        HttpLimits { first_bytes_timeout: self.limits.first_bytes_timeout.max(PROXY_IDLE_TIMEOUT), ..self.limits }
+        HttpLimits { first_request_timeout: self.limits.idle_timeout, ..self.limits }
     }
 }

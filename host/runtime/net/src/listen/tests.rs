@@ -1,4 +1,4 @@
-//! Tests the gate with clients that misbehave. Deadlines are short, so that the tests do not take long.
+//! Tests the gate with clients that misbehave. The time limits of HTTP have their tests beside that module.
 
 use std::net::Ipv4Addr;
 
@@ -17,7 +17,6 @@ use super::http_gate::{HttpGate, HttpLimits};
 use super::proxy::TrustedProxies;
 use super::*;
 
-const SHORT: HttpLimits = HttpLimits { first_bytes_timeout: Duration::from_millis(100), ..HttpLimits::REST };
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: a\r\n\r\n";
 
 struct Server {
@@ -66,35 +65,6 @@ async fn read_rest(socket: &mut TcpStream) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-#[tokio::test]
-async fn connections_that_never_finish_a_request_are_closed() {
-    let server = serve(SHORT, hello()).await;
-    let mut sockets = Vec::new();
-    for request_start in
-        [&b""[..], b"G", b"GET / HTTP/1.1\r\nhost: a\r\n", b"PRI * HT", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"]
-    {
-        let mut socket = TcpStream::connect(server.address).await.unwrap();
-        socket.write_all(request_start).await.unwrap();
-        sockets.push((request_start, socket));
-    }
-
-    // Skips the time that a connection gets for closing. If the server is late, the test only takes longer.
-    sleep(3 * SHORT.first_bytes_timeout).await;
-    tokio::time::advance(CLOSE_WITHIN).await;
-
-    for (request_start, mut socket) in sockets {
-        let response = read_rest(&mut socket).await;
-        assert!(!response.contains("200"), "{request_start:?}: {response}");
-    }
-
-    // A client that sends one request and then nothing.
-    let mut socket = TcpStream::connect(server.address).await.unwrap();
-    socket.write_all(REQUEST).await.unwrap();
-    let response = read_rest(&mut socket).await;
-    assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("127.0.0.1"), "{response}");
-    assert_eq!(server.gate.open_connections(), 0);
-}
-
 type NoBody = http_body_util::Empty<bytes::Bytes>;
 
 fn no_body() -> Request<NoBody> {
@@ -109,35 +79,6 @@ async fn http2(server: &Server) -> (hyper::client::conn::http2::SendRequest<NoBo
         let _however_it_ends = connection.await;
     });
     (sender, connection)
-}
-
-#[tokio::test]
-async fn an_http2_connection_stays_open_during_a_call() {
-    let (more, pieces) = tokio::sync::mpsc::channel(1);
-    let pieces = Arc::new(Mutex::new(Some(pieces)));
-    let answer = get(move || {
-        let pieces = pieces.lock().take().unwrap();
-        async move { axum::body::Body::from_stream(tokio_stream::wrappers::ReceiverStream::new(pieces)) }
-    });
-
-    let limits = HttpLimits { first_bytes_timeout: Duration::from_millis(500), ..HttpLimits::REST };
-    let server = serve(limits, Router::new().route("/", answer)).await;
-    let (mut client, connection) = http2(&server).await;
-    let mut answer = in_time(client.send_request(no_body())).await.unwrap().into_body();
-
-    // The call lasts longer than the idle timeout.
-    for _ in 0..2 {
-        sleep(limits.first_bytes_timeout).await;
-        more.send(Ok::<_, std::convert::Infallible>("piece")).await.unwrap();
-        assert_eq!(in_time(answer.frame()).await.unwrap().unwrap().into_data().unwrap(), "piece");
-    }
-    assert_eq!((server.gate.open_connections(), server.rejected.get()), (1, 0));
-
-    drop(more);
-    assert!(in_time(answer.collect()).await.unwrap().to_bytes().is_empty());
-    // There is no call now, so the connection ends. It does not count as rejected.
-    in_time(connection).await.unwrap();
-    assert_eq!(server.rejected.get(), 0);
 }
 
 #[tokio::test]
@@ -278,34 +219,19 @@ async fn only_trusted_proxies_name_their_clients() {
     assert!(ask(&server, "GET / HTTP/1.0\r\n\r\n").await.ends_with("\r\n127.0.0.1"), "no header");
 }
 
-/// An answer without an end.
-async fn endless() -> axum::body::Body {
-    let pieces = std::iter::repeat_with(|| Ok::<_, std::convert::Infallible>(vec![b'x'; 64 << 10]));
-    axum::body::Body::from_stream(tokio_stream::iter(pieces))
-}
-
 #[tokio::test]
-async fn a_client_that_does_not_read_is_disconnected() {
-    let limits = HttpLimits { write_timeout: Duration::from_millis(500), ..HttpLimits::REST };
-    let server = serve(limits, Router::new().route("/", get(endless))).await;
-    let mut reader = TcpStream::connect(server.address).await.unwrap();
-    reader.write_all(REQUEST).await.unwrap();
-    let mut silent = TcpStream::connect(server.address).await.unwrap();
-    silent.write_all(REQUEST).await.unwrap();
+async fn an_idle_connection_makes_room_for_a_new_one() {
+    let limits = HttpLimits { connections: 2, first_request_timeout: Duration::from_secs(3_600), ..HttpLimits::REST };
+    let server = serve(limits, hello()).await;
+    let mut idle = TcpStream::connect(server.address).await.unwrap();
+    let mut unused = TcpStream::connect(server.address).await.unwrap();
+    idle.write_all(REQUEST).await.unwrap();
+    in_time(idle.read_u8()).await.unwrap();
 
-    let mut piece = vec![0; 64 << 10];
-    let mut both_connected = false;
-    let mut one_closed = false;
-    in_time(async {
-        while !one_closed {
-            // A client that reads stays connected, however long the answer is.
-            assert!(reader.read(&mut piece).await.unwrap() > 0);
-            both_connected |= server.gate.open_connections() == 2;
-            one_closed = both_connected && server.gate.open_connections() == 1;
-        }
-    })
-    .await;
-    assert!(reader.read(&mut piece).await.unwrap() > 0);
+    assert!(ask(&server, "GET / HTTP/1.0\r\n\r\n").await.ends_with("127.0.0.1"));
+    assert!(read_rest(&mut idle).await.contains("keep-alive: timeout=75"));
+    unused.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
+    assert!(read_rest(&mut unused).await.ends_with("127.0.0.1"));
 }
 
 #[tokio::test]
@@ -332,7 +258,7 @@ async fn an_address_that_has_all_connections_gets_no_more() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn an_address_that_has_all_connections_makes_room_for_another() {
-    let limits = HttpLimits { connections: 2, first_bytes_timeout: Duration::from_secs(3_600), ..HttpLimits::REST };
+    let limits = HttpLimits { connections: 2, first_request_timeout: Duration::from_secs(3_600), ..HttpLimits::REST };
     let server = serve(limits, hello()).await;
     let mut oldest = TcpStream::connect(server.address).await.unwrap();
     let mut newest = TcpStream::connect(server.address).await.unwrap();
@@ -389,9 +315,8 @@ fn a_trusted_proxy_keeps_its_connections() {
     let open = [connect("10.0.0.5"), connect("10.0.0.6")];
     assert!(open.iter().all(|open| open.len() == 1_000) && !must_close.is_cancelled());
 
-    // Proxies keep idle connections open, and expect the same of the node.
-    let idle_s = |from: &str| gate.limits_for(from.parse().unwrap()).first_bytes_timeout.as_secs();
-    assert_eq!((idle_s("10.0.0.5"), idle_s("10.0.0.6")), (75, 5));
+    let first_request_s = |from: &str| gate.limits_for(from.parse().unwrap()).first_request_timeout.as_secs();
+    assert_eq!((first_request_s("10.0.0.5"), first_request_s("10.0.0.6")), (75, 5));
 }
 
 #[tokio::test]

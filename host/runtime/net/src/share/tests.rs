@@ -62,6 +62,31 @@ fn the_newest_share_gives_way_and_a_single_one_never_does() {
 }
 
 #[test]
+fn the_client_with_the_most_loses_its_longest_idle_share_first() {
+    // The shares of visitors, those that became idle in this order, the newcomer, and the share that gives way.
+    for (holders, idle, newcomer, expected) in [
+        ([1, 1, 1, 2], &[3, 1, 0][..], 3, Some(1)),
+        ([1, 1, 1, 2], &[3], 3, Some(2)),
+        ([1, 1, 1, 2], &[3, 0], 1, Some(0)),
+        ([1, 1, 1, 2], &[3], 1, None),
+        ([1, 2, 3, 4], &[2, 0], 5, Some(2)),
+    ] {
+        let shared = Shared::new("connections", 4);
+        let mut held = Held::default();
+        assert!(holders.iter().all(|number| held.take(&shared, visitor(*number), 1)));
+        for (share, _) in &held.0 {
+            // A share that is in use again does not count as idle.
+            share.idle_mark().set(true);
+            share.idle_mark().set(false);
+        }
+        idle.iter().for_each(|at: &usize| held.0[*at].0.idle_mark().set(true));
+
+        assert_eq!(held.take(&shared, visitor(newcomer), 1), expected.is_some(), "{holders:?} {idle:?}");
+        assert_eq!(held.displaced().iter().position(|is_displaced| *is_displaced), expected, "{holders:?} {idle:?}");
+    }
+}
+
+#[test]
 fn displaced_shares_that_stay_are_limited() {
     let shared = Shared::new("streams", 16);
     let mut held = Held::default();

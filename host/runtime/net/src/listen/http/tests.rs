@@ -1,0 +1,187 @@
+//! Tests the time limits of the REST listener as they are shipped, on a paused clock and a simulated line.
+
+use axum::body::Bytes;
+use axum::extract::Path;
+use axum::routing::{get, post};
+use futures_util::{StreamExt as _, stream};
+use http::StatusCode;
+use http_body_util::BodyExt as _;
+use hyper::client::conn as client;
+use prometheus_client::metrics::counter::Counter;
+use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+
+use super::*;
+use crate::listen::proxy::TrustedProxies;
+
+const SECOND: Duration = Duration::from_secs(1);
+const DAY: Duration = Duration::from_secs(86_400);
+const VERSIONS: [Version; 2] = [Version::HTTP_11, Version::HTTP_2];
+/// What the sockets between the node and the line hold.
+const BUFFER_BYTES: usize = 64 << 10;
+/// Bytes per second of a line that delays nothing.
+const FAST: usize = usize::MAX;
+
+fn router() -> Router {
+    let pause = || stream::once(sleep(1_000 * SECOND)).map(|()| Ok::<_, Infallible>("end"));
+    Router::new()
+        .route("/bytes/{count}", get(async |Path(count): Path<usize>| vec![b'x'; count]))
+        .route("/pause", get(async move || Body::from_stream(pause())))
+        .route("/refuse", post(async || StatusCode::PAYLOAD_TOO_LARGE))
+}
+
+/// The client's end of a connection, and a task that returns after how many seconds the node has closed it.
+fn connect(bytes_per_s: usize, proxies: TrustedProxies) -> (DuplexStream, JoinHandle<u64>) {
+    let (node_end, line_start) = duplex(BUFFER_BYTES);
+    let (line_end, client_end) = duplex(1 << 10);
+    let (from_node, to_node) = tokio::io::split(line_start);
+    let (from_client, to_client) = tokio::io::split(line_end);
+    tokio::spawn(carry(from_node, to_client, bytes_per_s));
+    tokio::spawn(carry(from_client, to_node, bytes_per_s));
+
+    let gate = HttpGate::new(proxies, HttpLimits::REST, Counter::default());
+    let peer = Peer { address: ([192, 0, 2, 1], 1).into(), gate, must_close: CancellationToken::new() };
+    let activity = Activity::new(&HttpLimits::REST, None);
+    let routes = Routes { rest: router(), grpc: Router::new() };
+    let serving = serve_stream(activity.clone().meter(node_end), peer, routes, activity, CancellationToken::new());
+    let opened = Instant::now();
+    (client_end, tokio::spawn(serving.map(move |()| opened.elapsed().as_secs())))
+}
+
+async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, bytes_per_s: usize) {
+    let mut packet = [0; 500];
+    while let Ok(bytes @ 1..) = from.read(&mut packet).await {
+        if bytes_per_s != FAST {
+            sleep(SECOND.mul_f64(bytes as f64 / bytes_per_s as f64)).await;
+        }
+        if to.write_all(&packet[..bytes]).await.is_err() {
+            return;
+        }
+    }
+    let _is_closed = to.shutdown().await;
+}
+
+enum Client {
+    Http1(client::http1::SendRequest<Body>),
+    Http2(client::http2::SendRequest<Body>),
+}
+
+impl Client {
+    async fn new(version: Version, bytes_per_s: usize) -> (Self, JoinHandle<u64>) {
+        Self::behind(TrustedProxies::default(), version, bytes_per_s).await
+    }
+
+    async fn behind(proxies: TrustedProxies, version: Version, bytes_per_s: usize) -> (Self, JoinHandle<u64>) {
+        let (io, closed) = connect(bytes_per_s, proxies);
+        if version == Version::HTTP_2 {
+            let (sender, connection) = client::http2::handshake(TokioExecutor::new(), TokioIo::new(io)).await.unwrap();
+            tokio::spawn(connection);
+            (Self::Http2(sender), closed)
+        } else {
+            let (sender, connection) = client::http1::handshake(TokioIo::new(io)).await.unwrap();
+            tokio::spawn(connection);
+            (Self::Http1(sender), closed)
+        }
+    }
+
+    async fn send(&mut self, request: Request<Body>) -> hyper::Result<Response<Incoming>> {
+        match self {
+            Self::Http1(sender) => {
+                sender.ready().await?;
+                sender.send_request(request).await
+            }
+            Self::Http2(sender) => sender.send_request(request).await,
+        }
+    }
+
+    async fn open(&mut self, path: &str) -> hyper::Result<Response<Incoming>> {
+        self.send(Request::get(format!("http://a{path}")).body(Body::empty()).unwrap()).await
+    }
+
+    /// The length of the answer; `None` if it is cut.
+    async fn read(&mut self, path: &str) -> Option<usize> {
+        Some(self.open(path).await.ok()?.into_body().collect().await.ok()?.to_bytes().len())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_at_8_kbit_arrives_and_one_that_trickles_is_cut() {
+    for version in VERSIONS {
+        for (bytes_per_s, expected) in [(1_000, Some(1_000_000)), (200, None)] {
+            let (mut client, _) = Client::new(version, bytes_per_s).await;
+            assert_eq!(client.read("/bytes/1000000").await, expected, "{version:?} at {bytes_per_s} bytes per second");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_head_at_8_kbit_arrives() {
+    for version in VERSIONS {
+        let (mut client, _) = Client::new(version, 1_000).await;
+        assert_eq!(client.read(&format!("/bytes/1?{}", "X".repeat(12_000))).await, Some(1), "{version:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_does_not_read_is_disconnected_within_three_minutes() {
+    for version in VERSIONS {
+        let (mut client, closed) = Client::new(version, FAST).await;
+        let _unread = client.open("/bytes/8000000").await.unwrap();
+        assert!(timeout(DAY, closed).await.unwrap().unwrap() <= 180, "{version:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_answer_does_not_close_the_connection_that_a_proxy_shares() {
+    let proxies = TrustedProxies::from(vec!["192.0.2.1/32".parse().unwrap()]);
+    let (mut proxy, _) = Client::behind(proxies, Version::HTTP_2, FAST).await;
+    let _unread = proxy.open("/bytes/8000000").await.unwrap();
+    assert_eq!(proxy.read("/pause").await, Some(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_lasts_during_a_call_and_75_s_after_the_last() {
+    for version in VERSIONS {
+        let (mut client, closed) = Client::new(version, FAST).await;
+        assert_eq!(client.read("/pause").await, Some(3), "{version:?}");
+        sleep(74 * SECOND).await;
+        assert_eq!(client.read("/bytes/100000").await, Some(100_000), "{version:?}");
+        assert_eq!(timeout(DAY, closed).await.unwrap().unwrap(), 1_000 + 74 + 75, "{version:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_connection_has_5_s_for_its_first_request() {
+    // HTTP/2 announces the end, and waits as long again for the client to confirm it.
+    for (start, expected_s) in
+        [("", 5), ("G", 5), ("GET / HTTP/1.1\r\nhost: a\r\n", 5), ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 10)]
+    {
+        let (mut io, closed) = connect(FAST, TrustedProxies::default());
+        io.write_all(start.as_bytes()).await.unwrap();
+        let closed_s = timeout(DAY, closed).await.unwrap().unwrap();
+        assert!((5..=expected_s).contains(&closed_s), "{start:?}: {closed_s} s");
+    }
+
+    let (mut io, closed) = connect(FAST, TrustedProxies::default());
+    while io.write_all(b"G").await.is_ok() && !closed.is_finished() {
+        sleep(SECOND).await;
+    }
+    assert_eq!(closed.await.unwrap(), 5, "a trickle gains no time");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_can_finish_a_request_that_is_refused_early() {
+    for version in VERSIONS {
+        let (mut client, _) = Client::new(version, FAST).await;
+        let (finish, finished) = tokio::sync::oneshot::channel();
+        let pieces = stream::iter(0..200).map(|_| Bytes::from(vec![0; 10_000]));
+        let last = stream::once(async { finish.send(()) }).map(|_| Bytes::from("end"));
+        let body = Body::from_stream(pieces.chain(last).map(Ok::<_, Infallible>));
+
+        let answer = client.send(Request::post("http://a/refuse").body(body).unwrap()).await.unwrap();
+        assert_eq!(answer.status(), StatusCode::PAYLOAD_TOO_LARGE);
+        assert_eq!(finished.await, Ok(()), "{version:?}");
+        assert_eq!(client.read("/bytes/1").await, Some(1), "{version:?}");
+    }
+}
