@@ -1,9 +1,10 @@
-//! A small HTTP client for the REST API, over TCP, TLS or the admin socket. A JSON answer has a deadline and a size
-//! limit. A download or a stream may take any time, but data must keep arriving.
+//! A small HTTP client for the REST API, over TCP, TLS or the admin socket. A JSON answer has a size limit.
+//! Requests and answers may take any time, but data must keep moving.
 
 mod body;
 mod change;
 mod connection;
+mod deadline;
 mod download;
 mod key;
 pub mod pages;
@@ -60,7 +61,7 @@ pub const DEFAULT_URL: &str = "http://127.0.0.1:8080";
 const HTTPS_PORT: u16 = 443;
 /// Deadline for an answer: long enough for a claim that waits for a slow disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Deadline for an upload over a slow connection.
+/// Deadline for the answer to records, with time for repetitions that wait for their seal.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(90);
 /// Deadline for uploading and compiling a component. It is longer than the node's own, whose error has more details.
 const STAGE_TIMEOUT: Duration = UPLOAD_TIMEOUT.saturating_add(Duration::from_secs(STAGE_S));
@@ -416,7 +417,7 @@ impl ApiClient {
 }
 
 async fn within<T>(time_limit: Duration, exchange: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    timeout(time_limit, exchange).await.unwrap_or_else(|_| {
+    deadline::while_progressing(time_limit, exchange).await.unwrap_or_else(|| {
         Err(no_answer(
             format!("no answer within {}", exact_duration(time_limit.as_millis())),
             "the node is overloaded or stopped: check its log; it may still carry out the request",

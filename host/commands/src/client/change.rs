@@ -10,8 +10,9 @@ use api::view::Status;
 use http::Method;
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
+use super::deadline::while_progressing;
 use super::{Answered, ApiClient, RequestBody};
 use crate::failure::Failure;
 use crate::text::note;
@@ -110,7 +111,7 @@ impl ApiClient {
             }
             None
         });
-        if let Ok(Some(answer)) = timeout(time_limit, repeating).await {
+        if let Some(Some(answer)) = while_progressing(time_limit, repeating).await {
             return answer;
         }
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Once;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION, WWW_AUTHENTICATE};
@@ -11,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
+use net::progress::limit_unsent;
 use rest::access::TOKEN_HEADER;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
@@ -18,9 +20,13 @@ use tokio::time::timeout;
 
 use super::body::RequestBody;
 use super::change::no_answer;
+use super::deadline::meter;
 use super::{ApiClient, Target, Token, printable};
 use crate::failure::Failure;
 use crate::text::note;
+
+/// A handshake with a chain of certificates takes about 8 s at 8 kbit/s.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl ApiClient {
     pub(super) async fn send_request(
@@ -136,6 +142,7 @@ impl ApiClient {
             Target::Tcp { is_tls, host, port, .. } => {
                 let connected = connect(host, *port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
                 let stream = connected.map_err(|error| self.unreachable(&error.into()))?;
+                limit_unsent(&stream);
                 if *is_tls {
                     Box::pin(self.exchange_over_tls(host, stream, request)).await?
                 } else {
@@ -167,9 +174,9 @@ impl ApiClient {
         stream: TcpStream,
         request: Request<Full<Bytes>>,
     ) -> Result<Response<Incoming>, Failure> {
-        let stream = timeout(CONNECT_TIMEOUT, self.tls.connect(host, stream)).await.map_err(|_| {
+        let stream = timeout(HANDSHAKE_TIMEOUT, self.tls.connect(host, stream)).await.map_err(|_| {
             Failure::new(
-                format!("no TLS handshake with {host} within {} s", CONNECT_TIMEOUT.as_secs()),
+                format!("no TLS handshake with {host} within {} s", HANDSHAKE_TIMEOUT.as_secs()),
                 "if the server has no TLS, write http:// instead of https://",
             )
         })??;
@@ -250,7 +257,7 @@ where
         )
     };
 
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(meter(stream))).await.map_err(broken)?;
     // The connection's task ends after the last byte of the answer, or with this process.
     drop(tokio::spawn(connection));
     sender.send_request(request).await.map_err(|error| {
