@@ -1,5 +1,5 @@
-//! Floods each public read of the API in turn, from one address, with and without gzip. The flood must not disturb the
-//! rounds, a second client or an operator.
+//! Floods each public read of the API in turn, from one address, with and without gzip. Then it holds all connections
+//! with clients that trickle, and with clients that idle. No flood may disturb the rounds, a second client or an operator.
 //!
 //! The flooded super leads a group of three at the start. Each party connects from its own address on loopback.
 
@@ -15,9 +15,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, value_parser};
+use net::listen::http_gate::HttpLimits;
+use net::listen::raise_descriptor_limit;
 use tokio_util::sync::CancellationToken;
 
-use self::client::{Client, Encoding, FloodCounts, Probe};
+use self::client::{Behaviour, Client, Encoding, FloodCounts, Probe};
 use self::network::Network;
 use self::rounds::{RoundFigures, RoundWatch};
 use crate::api_clients::find_leader;
@@ -29,13 +31,19 @@ const SECOND_CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
 const OPERATOR: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 4);
 /// Time for the flood to fill the super's queues, before the other clients begin.
 const HEAD_START: Duration = Duration::from_millis(250);
+/// The same for clients that hold connections, which must open all of them.
+const HOLDERS_HEAD_START: Duration = Duration::from_secs(3);
+/// Clients that trickle or idle ask for more connections than a node has.
+const HELD_CONNECTIONS: usize = HttpLimits::REST.connections + HttpLimits::REST.connections / 10;
+/// The other clients read this route while connections are held.
+const STATUS: &str = "/v1/status";
 /// Duration of the other clients' run without a flood.
 const QUIET_TIME: Duration = Duration::from_millis(150);
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// Number of connections of the flood.
+    /// Number of connections of a flood of reads.
     #[arg(long, default_value_t = 60, value_parser = value_parser!(u16).range(1..))]
     connections: u16,
     /// Number of followers.
@@ -69,6 +77,7 @@ struct Measurement {
 
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
+    ensure!(raise_descriptor_limit() > 8 * HELD_CONNECTIONS as u64, "too few file descriptors: raise `ulimit -n`");
     let dir = tempfile::tempdir()?;
     let network = Network::start(options, dir.path())?;
     let node = retry("a leader", || find_leader(&network.supers))?;
@@ -97,10 +106,20 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             report::print_row(encoding, &quiet);
 
             let flooder = Client::new(node.rest, FLOODER, &read.target, encoding)?;
-            let flooded = measure_flood(options, &flooder, &others, &mut watch)?;
+            let flooded = measure_flood(options, &flooder, Behaviour::Read, &others, &mut watch)?;
             report::print_row(encoding, &flooded);
             floods.push(flooded);
         }
+    }
+
+    let others = other_clients(node, STATUS, Encoding::Plain)?;
+    for (name, behaviour, target) in [("trickle", Behaviour::Trickle, "/v1/claims"), ("idle", Behaviour::Idle, STATUS)]
+    {
+        println!("{HELD_CONNECTIONS} clients that {name}");
+        let flooder = Client::new(node.rest, FLOODER, target, Encoding::Plain)?;
+        let flooded = measure_flood(options, &flooder, behaviour, &others, &mut watch)?;
+        report::print_row(Encoding::Plain, &flooded);
+        floods.push(flooded);
     }
     Ok(report::print_targets(quiet_rounds, &floods))
 }
@@ -115,17 +134,24 @@ fn other_clients(node: &SuperProcess, target: &str, encoding: Encoding) -> Resul
 fn measure_flood(
     options: &Options,
     flooder: &Client,
+    behaviour: Behaviour,
     others: &[Client; 3],
     watch: &mut RoundWatch<'_>,
 ) -> Result<Measurement> {
+    let duration = Duration::from_secs(options.seconds);
+    let (connections, head_start, probe_time) = match behaviour {
+        Behaviour::Read => (options.connections.into(), HEAD_START, duration.saturating_sub(HEAD_START)),
+        Behaviour::Trickle | Behaviour::Idle => (HELD_CONNECTIONS, HOLDERS_HEAD_START, duration),
+    };
+
     let stop = CancellationToken::new();
     std::thread::scope(|scope| {
-        let flood = scope.spawn(|| flooder.flood(options.connections, &stop));
+        let flood = scope.spawn(|| flooder.flood(behaviour, connections, &stop));
         let probes = scope.spawn(|| {
             // The flood lasts until the last request of the others has ended, because its end would help that request.
             let _stop_flood = stop.clone().drop_guard();
-            std::thread::sleep(HEAD_START);
-            client::probe(others, Duration::from_secs(options.seconds).saturating_sub(HEAD_START))
+            std::thread::sleep(head_start);
+            client::probe(others, probe_time)
         });
         let rounds = watch.until(|| stop.is_cancelled())?;
 

@@ -1,4 +1,4 @@
-//! A client that repeats one read from a chosen address. It neither stores nor decompresses bodies, so it leaves most
+//! A client that repeats one request from a chosen address. It neither stores nor decompresses bodies, so it leaves most
 //! of the processor time to the supers.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,7 +12,8 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::{ACCEPT_ENCODING, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode, Uri};
 use parking_lot::Mutex;
-use tokio::net::TcpSocket;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +24,19 @@ use crate::figures::Samples;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two requests of a probe.
 const PROBE_PAUSE: Duration = Duration::from_millis(50);
+/// Pause between two bytes of a body that trickles, and before a client that holds a connection opens the next one.
+const HOLDER_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a flood does with each of its connections.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Behaviour {
+    /// Repeats the read.
+    Read,
+    /// Posts a long body byte by byte, also after a refusal.
+    Trickle,
+    /// Reads once, and keeps the connection.
+    Idle,
+}
 
 /// The encoding of bodies that a client accepts.
 #[derive(Clone, Copy, Debug)]
@@ -96,17 +110,29 @@ impl Client {
         runtime()?.block_on(self.read_in_time())
     }
 
-    /// Sends requests over all connections until `stop`. It retries and reconnects at once, and leaves streams open.
-    pub(super) fn flood(&self, connections: u16, stop: &CancellationToken) -> Result<FloodCounts> {
+    /// Sends requests over all connections until `stop`. Reads retry and reconnect at once, and leave streams open.
+    pub(super) fn flood(
+        &self,
+        behaviour: Behaviour,
+        connections: usize,
+        stop: &CancellationToken,
+    ) -> Result<FloodCounts> {
         let (runtime, counts) = (runtime()?, Arc::new(Mutex::new(FloodCounts::default())));
         for _ in 0..connections {
             let (client, counts) = (self.clone(), Arc::clone(&counts));
             runtime.spawn(async move {
                 loop {
-                    let _closed = client.read_until_closed(&counts).await;
+                    let _closed = match behaviour {
+                        Behaviour::Read => client.read_until_closed(&counts).await,
+                        Behaviour::Trickle => client.hold_until_closed("POST", 50_000, &counts).await,
+                        Behaviour::Idle => client.hold_until_closed("GET", 0, &counts).await,
+                    };
                     counts.lock().failed += 1;
-                    // A socket can fail without waiting, and this task would then never give up the thread.
-                    tokio::task::yield_now().await;
+                    match behaviour {
+                        // A socket can fail without waiting, and this task would then never give up the thread.
+                        Behaviour::Read => tokio::task::yield_now().await,
+                        Behaviour::Trickle | Behaviour::Idle => tokio::time::sleep(HOLDER_PAUSE).await,
+                    }
                 }
             });
         }
@@ -120,6 +146,34 @@ impl Client {
             let mut response = self.send(&mut connection).await?;
             counts.lock().count(response.status());
             while response.body_mut().frame().await.transpose()?.is_some() {}
+        }
+    }
+
+    /// Sends one request, whose body trickles if it has one. Then it waits until the super closes the connection.
+    async fn hold_until_closed(&self, method: &str, body_bytes: usize, counts: &Mutex<FloodCounts>) -> Result<()> {
+        let (mut reads, mut writes) = self.open_socket().await?.into_split();
+        let Self { api, target, .. } = self;
+        let head = format!("{method} {target} HTTP/1.1\r\nhost: {api}\r\ncontent-length: {body_bytes}\r\n\r\n");
+
+        let sending = async {
+            writes.write_all(head.as_bytes()).await?;
+            for _ in 0..body_bytes {
+                tokio::time::sleep(HOLDER_PAUSE).await;
+                writes.write_all(b" ").await?;
+            }
+            std::future::pending().await
+        };
+        let receiving = async {
+            let (mut version, mut status) = ([0; b"HTTP/1.1 ".len()], [0; 3]);
+            reads.read_exact(&mut version).await?;
+            reads.read_exact(&mut status).await?;
+            counts.lock().count(StatusCode::from_bytes(&status)?);
+            reads.read_to_end(&mut Vec::new()).await?;
+            Ok(())
+        };
+        tokio::select! {
+            failed = sending => failed,
+            closed = receiving => closed,
         }
     }
 
@@ -161,11 +215,15 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<SendRequest<String>> {
+        handshake(self.open_socket().await?).await
+    }
+
+    async fn open_socket(&self) -> Result<TcpStream> {
         let socket = TcpSocket::new_v4()?;
         // A regular close reserves the port for a minute, so a flood that reconnects would use up its address's ports.
         socket.set_zero_linger()?;
         socket.bind((self.from, 0).into())?;
-        handshake(socket.connect(self.api).await?).await
+        Ok(socket.connect(self.api).await?)
     }
 
     async fn send(&self, connection: &mut SendRequest<String>) -> Result<Response<Incoming>> {

@@ -11,7 +11,7 @@ const CLIENTS: [&str; 3] = ["second client", "operator, same address", "operator
 pub(super) fn print_head(options: &Options, reads: usize) {
     let Options { connections, members, seconds, round_ms, .. } = options;
     println!("public reads: {reads}; followers: {members}; rounds of {round_ms} ms");
-    println!("each flood lasts {seconds} s; its connections: {connections}\n");
+    println!("each flood lasts {seconds} s; connections of a flood of reads: {connections}\n");
 
     print!("  {:<18} {:>23} {:>15}", "", "requests of the flood", "rounds");
     for name in CLIENTS {
