@@ -27,7 +27,7 @@ pub use download::Download;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
 use http::uri::Authority;
-use http::{HeaderValue, Method, Response, StatusCode, Uri};
+use http::{HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use kernel::base::format::exact_duration;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
@@ -274,8 +274,7 @@ impl ApiClient {
     }
 
     fn with_level(&self, route: &str) -> String {
-        let separator = if route.contains('?') { '&' } else { '?' };
-        self.read_level.map_or_else(|| route.into(), |read| format!("{route}{separator}read={read}"))
+        self.read_level.map_or_else(|| route.into(), |read| with_parameter(route, &format!("read={read}")))
     }
 
     /// Sends a change as JSON to a route. If the answer is lost, the request is repeated: the change is made once.
@@ -361,19 +360,30 @@ impl ApiClient {
         within(time_limit, exchange).await.map_err(|failure| failure.at(location))
     }
 
-    /// Opens a stream of server-sent events. Returns as soon as the node has accepted the request.
-    pub fn stream<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Download, Failure>> {
+    /// Opens a stream of server-sent events. Returns as soon as the node has accepted the request. `after` is the id of
+    /// an earlier event, and takes precedence over a start in the route.
+    pub(crate) fn stream<'a>(
+        &'a self,
+        route: &'a str,
+        after: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Download, Failure>> {
         Box::pin(async move {
             let location = self.location(&Method::GET, route);
-            let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "text/event-stream")).await;
+            let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "text/event-stream", after)).await;
             let silent = |_| Err(Failure::new("no answer", "the node is overloaded or stopped: check its log"));
             opened.unwrap_or_else(silent).map(Download::new).map_err(|failure| failure.at(location))
         })
     }
 
+    /// Like [`Self::stream`], but the answer ends after the events that the node has stored.
+    pub(crate) async fn stored_events(&self, route: &str, after: Option<&str>) -> Result<Download, Failure> {
+        self.stream(&with_parameter(route, "follow=false"), after).await
+    }
+
     /// Requests a route whose successful answer the caller reads as it arrives.
-    async fn open(&self, route: &str, accept: &str) -> Result<Response<Incoming>, Failure> {
-        let headers = [(ACCEPT, accept), (end_mark::HEADER, "true")];
+    async fn open(&self, route: &str, accept: &str, after: Option<&str>) -> Result<Response<Incoming>, Failure> {
+        let mut headers = vec![(ACCEPT, accept), (end_mark::HEADER, "true")];
+        headers.extend(after.map(|id| (HeaderName::from_static("last-event-id"), id)));
         let response = self.send_with_headers(Method::GET, route, None, &headers).await?;
         let status = response.status();
         if status.is_success() {
@@ -394,7 +404,7 @@ impl ApiClient {
             let stalled = |_| Failure::new("the download stalled", "the node is overloaded or stopped: check its log");
 
             let download = async {
-                let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "application/octet-stream"));
+                let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "application/octet-stream", None));
                 let response = opened.await.map_err(stalled)??;
                 for text in response.headers().get_all(NOTE_HEADER).iter().filter_map(|text| text.to_str().ok()) {
                     note(&format!("note: {}", printable(text)));
@@ -423,6 +433,11 @@ async fn within<T>(time_limit: Duration, exchange: impl Future<Output = Result<T
             "the node is overloaded or stopped: check its log; it may still carry out the request",
         ))
     })
+}
+
+fn with_parameter(route: &str, parameter: &str) -> String {
+    let separator = if route.contains('?') { '&' } else { '?' };
+    format!("{route}{separator}{parameter}")
 }
 
 /// A text as the value of a parameter in a URL.

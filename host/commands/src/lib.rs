@@ -14,6 +14,7 @@
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
 //! | [`help`], [`lists`] | the groups and the layout of the help, and the word `list` |
 //! | [`client`], [`failure`], [`text`] | the client for the REST API, errors with hints, and output |
+//! | [`stream`] | streams of events that reconnect |
 //!
 //! A program lists its commands in an enum, describes itself in a [`program::Program`], and calls [`main`]. Texts
 //! always say `pingward COMMAND`; [`renaming`] adapts them to a program with another name.
@@ -45,6 +46,7 @@ pub mod setup;
 pub mod signed;
 pub mod skipped_lines;
 pub mod spreadsheet;
+pub mod stream;
 mod suggest;
 pub mod super_url;
 pub mod text;

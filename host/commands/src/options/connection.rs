@@ -90,6 +90,15 @@ impl ConnectionOptions {
         self.connect(Peer::Node, Rights::Optional)
     }
 
+    /// Like [`Self::node_api`], but one for each `--api`, for commands that turn to the next node if one fails.
+    pub(crate) fn node_apis(&self) -> Result<Vec<ApiClient>, Failure> {
+        if self.api.is_empty() {
+            return Ok(vec![self.node_api()?]);
+        }
+        let env = Environment::of_process();
+        self.api.iter().map(|url| self.choose(Some(url.as_str()), Peer::Node, Rights::Optional, &env)).collect()
+    }
+
     /// Like [`Self::node_api`], for requests that need the rights of that node's operator.
     pub fn node_operator_api(&self) -> Result<ApiClient, Failure> {
         self.connect(Peer::Node, Rights::Required)

@@ -16,7 +16,7 @@ use crate::client::{ApiClient, decode, printable, query_parameters};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
-use crate::read::events::{Event, EventReader};
+use crate::stream::{Event, EventReader, LiveStream};
 use crate::text::{field, note, pluralize, print, time};
 
 /// Continuing after the last line could skip a gap, or append to half a line.
@@ -29,6 +29,9 @@ const MAX_FAULTS: usize = 8;
 /// With --output json, each line has a record with its certificate, which `pingward verify` can check, and its `place`
 /// in the order in which records were sealed. To continue later, pass the last `place` to --after. `pingward record import`
 /// reads such lines.
+///
+/// Without --once, the command reconnects after a lost connection, and continues after the last record. With several
+/// --api, the next node is used when one fails.
 ///
 /// With --once, exit code 0 means that the output has every record that was sealed when the command began.
 /// Records that were deleted by storage limits or given up are named, and do not count.
@@ -53,10 +56,8 @@ pub struct Watch {
 
 impl Watch {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let api = self.source.node_api()?;
         let mut printer = Printer {
             watch: &self,
-            api: &api,
             place: self.after.clone().or_else(|| self.once.then(|| START.into())),
             printed: 0,
             lacks_bodies: false,
@@ -64,19 +65,17 @@ impl Watch {
             faults: Vec::new(),
         };
         if self.once {
-            return printer.export().await;
+            return printer.export(&self.source.node_api()?).await;
         }
 
-        printer.print_stream().await?;
-        Err(Failure::new("the node closed the stream", "the node is stopping: restart it, then continue with --after")
-            .at(api.address()))
+        let stream = LiveStream::new(self.source.node_apis()?, printer.route());
+        Err(stream.follow(|event| printer.print_event(event)).await)
     }
 }
 
 /// Prints the records of a node, and remembers how far it got.
 struct Printer<'a> {
     watch: &'a Watch,
-    api: &'a ApiClient,
     /// All records up to this place are printed, or are not wanted.
     place: Option<String>,
     printed: u64,
@@ -88,11 +87,11 @@ struct Printer<'a> {
 }
 
 impl Printer<'_> {
-    async fn export(mut self) -> Result<(), Failure> {
-        let mut result = self.print_stream().await;
+    async fn export(mut self, api: &ApiClient) -> Result<(), Failure> {
+        let mut result = self.print_existing(api).await;
         let Some(has_end_mark) = self.has_end_mark else { return result };
         if result.is_ok() && !has_end_mark && self.place.is_some() && self.faults.is_empty() {
-            result = self.confirm_end().await;
+            result = self.confirm_end(api).await;
         }
 
         if self.lacks_bodies {
@@ -114,24 +113,33 @@ impl Printer<'_> {
 
         let count = pluralize(&self.printed, "record", "records");
         let message = format!("the export of {count} is incomplete: {}", self.faults.join("; "));
-        Err(Failure::new(message, hint).at(self.api.address()).with("records", self.printed))
+        Err(Failure::new(message, hint).at(api.address()).with("records", self.printed))
     }
 
-    async fn print_stream(&mut self) -> Result<(), Failure> {
+    fn route(&self) -> String {
         // The node selects by complete keys only.
         let author = self.watch.author.as_ref().map(IdPrefix::digits).filter(|digits| digits.len() == 64);
         let query = query_parameters(&[("after", &self.place), ("author", &author.map(Into::into))]);
-        let body = self.api.stream(&format!("/v1/records/watch?follow={}{query}", !self.watch.once)).await?;
+        format!("/v1/records/watch{}", query.replacen('&', "?", 1))
+    }
+
+    async fn print_existing(&mut self, api: &ApiClient) -> Result<(), Failure> {
+        let body = api.stored_events(&self.route(), None).await?;
         self.has_end_mark = Some(body.has_end_mark());
 
         let mut events = EventReader::new(body);
-        while let Some(Event { id, kind, data }) = events.next_event().await? {
-            if kind == LAGGED {
-                self.report(decode(&data)?);
-            } else if kind == "record" {
-                self.print_record(&id, &data)?;
-                self.place = Some(id);
-            }
+        while let Some(event) = events.next_event().await? {
+            self.print_event(event)?;
+        }
+        Ok(())
+    }
+
+    fn print_event(&mut self, Event { id, kind, data }: Event) -> Result<(), Failure> {
+        if kind == LAGGED {
+            self.report(decode(&data)?);
+        } else if kind == "record" {
+            self.print_record(&id, &data)?;
+            self.place = Some(id);
         }
         Ok(())
     }

@@ -78,13 +78,14 @@ pub async fn events(
         (None, None, None) => Start::Now,
     };
 
-    let share = Requester::current().take(&app.capacity.event_streams, 1);
-    let share = share.ok_or_else(|| Problem::of(Code::TooManyStreams))?;
+    // A read of the stored events ends soon, so it counts only as a request.
+    let follow = query.follow.unwrap_or(true);
+    let take_share = || Requester::current().take(&app.capacity.event_streams, 1);
+    let share = follow.then(|| take_share().ok_or_else(|| Problem::of(Code::TooManyStreams))).transpose()?;
     let subscription = app.context().events.subscribe(start, &kinds).ok_or_else(|| Problem::of(Code::Stopping))?;
 
     let (sender, lines, mut abort) = AbortGuard::channel(BUFFERED_EVENTS, event_stream::aborted());
     let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _share: share };
-    let follow = query.follow.unwrap_or(true);
     tokio::spawn(async move {
         if writer.run(subscription, follow).await.is_ok() || follow {
             abort.disarm();
@@ -111,7 +112,7 @@ fn parse_kinds(text: Option<&str>) -> Result<Vec<EventKind>, Problem> {
 struct EventWriter {
     sender: mpsc::Sender<event_stream::Item>,
     metrics: Arc<Metrics>,
-    _share: Share,
+    _share: Option<Share>,
 }
 
 impl EventWriter {
@@ -185,7 +186,7 @@ mod tests {
         let events = Events::new(7);
         let (sender, _unread) = mpsc::channel(1);
         let capacity = Shared::new("streams", 1);
-        let share = Requester::current().take(&capacity, 1).unwrap();
+        let share = Requester::current().take(&capacity, 1);
         let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: share };
         let subscription = events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
         events.publish(EventKind::Round, 1, serde_json::json!({}));
@@ -200,8 +201,7 @@ mod tests {
     async fn a_stream_without_wanted_events_sends_its_position() {
         let events = Events::new(7);
         let (sender, lines) = mpsc::channel(BUFFERED_EVENTS);
-        let share = Requester::current().take(&Shared::new("streams", 1), 1).unwrap();
-        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: share };
+        let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: None };
         let subscription = events.subscribe(Start::Now, &[EventKind::Ban]).unwrap();
 
         let publishing = async {

@@ -10,22 +10,22 @@ use std::time::Duration;
 use api::view::{PoolState, PoolView};
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::read::events::EventReader;
+use commands::stream::LiveStream;
 use local::retry::RetryDelay;
 use tokio::sync::watch::Sender;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::selection::{Selection, with_upgrade_hint};
 use super::{STALE, STALE_HINT};
 
 const EVENTS: &str = "/v1/events?kinds=round,ban,change,owner,settings";
-/// Longest time between two reads. It limits the delay if a stream is silently lost, or a proxy buffers it.
+/// Longest time between two reads. It limits the delay without a stream, or if a proxy buffers it.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest time between two reads. A settlement can cause many events.
 const READ_PAUSE: Duration = Duration::from_millis(20);
 /// Time after which a super that does not answer is given up for the next one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Range of the waits after all supers have failed, or a stream has ended.
+/// Range of the waits after all supers have failed.
 const RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(100), Duration::from_secs(2));
 
 /// The pool, or why no super has the one of the cluster.
@@ -94,7 +94,7 @@ impl Source {
     /// Sends every reading, also an unchanged one. Returns the refusal of a token that cannot be renewed.
     pub async fn follow(mut self, readings: Sender<Option<Reading>>) -> Failure {
         let mut retry = RETRY;
-        let mut stream: Option<(String, EventReader)> = None;
+        let mut stream: Option<(String, LiveStream)> = None;
         loop {
             let reading = match self.read().await {
                 Err(failure) if self.needs_new_token => return failure,
@@ -103,46 +103,26 @@ impl Source {
             let api = if reading.is_ok() { self.apis.first() } else { None };
             readings.send_replace(Some(reading));
 
-            stream = match (api, stream) {
-                (Some(api), Some((address, mut events))) if address == api.address() => {
-                    if wait_for_events(&mut events).await {
-                        retry.reset();
-                        Some((address, events))
-                    } else {
-                        sleep(retry.after_failure()).await;
-                        None
-                    }
-                }
-                (api, _) => {
-                    // The next read follows at once, and sees the changes that happened before the subscription.
-                    let stream = subscribe(api).await;
-                    if stream.is_none() {
-                        sleep(retry.after_failure()).await;
-                    }
-                    stream
-                }
+            // The stream is that of the super in use, because another one may be cut off.
+            stream = stream.filter(|(address, _)| api.is_some_and(|api| *address == api.address()));
+            let Some(api) = api else {
+                sleep(retry.after_failure()).await;
+                continue;
             };
+
+            retry.reset();
+            let subscribe = || (api.address(), LiveStream::new(vec![api.clone()], EVENTS.into()));
+            wait_for_updates(&mut stream.get_or_insert_with(subscribe).1).await;
         }
     }
 }
 
-async fn subscribe(api: Option<&ApiClient>) -> Option<(String, EventReader)> {
-    let api = api?;
-    let body = timeout(POLL_INTERVAL, api.stream(EVENTS)).await.ok()?.ok()?;
-    Some((api.address(), EventReader::new(body)))
-}
-
-/// Waits for an event or the next poll, and skips the events that follow closely. Returns whether the stream is open.
-async fn wait_for_events(events: &mut EventReader) -> bool {
-    let Ok(mut event) = timeout(POLL_INTERVAL, events.next_event()).await else { return true };
-
-    let mut pause = std::pin::pin!(sleep(READ_PAUSE));
-    while matches!(event, Ok(Some(_))) {
-        tokio::select! {
-            biased;
-            () = &mut pause => return true,
-            next = events.next_event() => event = next,
-        }
+/// Waits for an update or the next poll, and skips the updates that follow closely.
+async fn wait_for_updates(stream: &mut LiveStream) {
+    if timeout(POLL_INTERVAL, stream.next()).await.is_err() {
+        return;
     }
-    false
+
+    let end = Instant::now() + READ_PAUSE;
+    while Instant::now() < end && timeout_at(end, stream.next()).await.is_ok() {}
 }

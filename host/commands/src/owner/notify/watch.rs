@@ -1,7 +1,7 @@
 //! `pingward notify watch`: sends notifications about some nodes, from the public API of a super.
 //!
-//! An event only says which nodes to read again. The notifications follow from the node's condition, so it does not
-//! matter which super answers, or whether events were missed.
+//! An event only makes a read sooner. The notifications follow from the node's condition, so it does not matter which
+//! super answers, whether events were missed, or whether the super has a stream for this watcher.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -33,7 +33,7 @@ use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
 use crate::options::output::Format;
 use crate::options::resolve;
-use crate::read::events::{Event, EventReader};
+use crate::stream::{LiveStream, Update};
 use crate::text::{format_utc, print};
 
 const EVENTS: &str = "/v1/events?kinds=standing,warning,owner,round";
@@ -112,7 +112,7 @@ impl Watch {
         let sink = notifier.sink();
         let format = self.connection.output.output;
         let mut watcher =
-            Watcher { reported, file, offline_after, config, sink, format, outage: None, super_url: None };
+            Watcher { reported, file, offline_after, config, sink, format, outage: None, super_url: None, round: None };
 
         let ended = tokio::select! {
             ended = Box::pin(watcher.run(&apis)) => ended,
@@ -166,8 +166,9 @@ fn successor(failure: &Failure) -> Option<NodeId> {
     NodeId::parse(failure.fact("successor").filter(|_| failure.has_code(Code::KeyReplaced))?.as_str()?).ok()
 }
 
-/// The node that an event is about. The next reading of all nodes covers an event that cannot be read.
-fn node_of(event: &Event) -> Option<NodeId> {
+/// The node that an update is about; `None` if it can concern any node.
+fn node_of(update: &Update) -> Option<NodeId> {
+    let Update::Event(event) = update else { return None };
     let node = match EventKind::parse(&event.kind)? {
         EventKind::Standing => decode::<MoveView>(&event.data).ok()?.node,
         EventKind::Warning => decode::<WarningEvent>(&event.data).ok()?.node,
@@ -189,6 +190,8 @@ struct Watcher {
     outage: Option<Outage>,
     /// Where links lead: to the console of the super that answered last.
     super_url: Option<String>,
+    /// The last round after which all nodes were read.
+    round: Option<u64>,
 }
 
 /// A period in which no super answers.
@@ -222,49 +225,52 @@ impl Watcher {
         Ok(())
     }
 
-    /// Follows one super until it fails.
+    /// Follows one super until a read fails.
     async fn follow(&mut self, api: &ApiClient) -> Result<Infallible, Failure> {
-        let mut events = EventReader::new(api.stream(EVENTS).await?);
+        let mut status: Status = api.read("/v1/status").await?;
         // The reader of a message may be unable to use the address that this process uses.
-        let announced = api.read::<Status>("/v1/status").await.ok().and_then(|status| status.group?.public_url);
+        let announced = status.group.take().and_then(|group| group.public_url);
         self.super_url = announced.into_iter().chain([api.address()]).find_map(|url| parse_public_url(&url).ok());
         tracing::info!(api = api.address(), nodes = self.reported.nodes().len(), "watching");
 
-        let mut has_new_round = true;
+        let mut stream = LiveStream::new(vec![api.clone()], EVENTS.into());
         loop {
-            // A node that was shut down, or is missing in suspect rounds, causes no event.
-            for node in self.reported.nodes() {
-                self.read_node(api, node).await?;
-            }
-
-            self.outage = None;
-            let mut changes = Vec::from_iter(self.reported.end_outage(system_time_ms()));
-            if has_new_round {
-                changes.extend(self.reported.end_round(system_time_ms()));
-            }
-            self.report(changes).await;
-
-            has_new_round = self.follow_events(api, &mut events).await?;
+            self.read_all(api, status.round).await?;
+            self.follow_events(api, &mut stream).await?;
+            status = api.read("/v1/status").await?;
         }
     }
 
-    /// Follows the events until it is time to read all nodes. Returns whether a round was settled meanwhile.
-    async fn follow_events(&mut self, api: &ApiClient, events: &mut EventReader) -> Result<bool, Failure> {
+    /// Reads all nodes, because one that was shut down, or is missing in suspect rounds, causes no event. `round` is the
+    /// last settled one.
+    async fn read_all(&mut self, api: &ApiClient, round: Option<u64>) -> Result<(), Failure> {
+        for node in self.reported.nodes() {
+            self.read_node(api, node).await?;
+        }
+
+        self.outage = None;
+        let mut changes = Vec::from_iter(self.reported.end_outage(system_time_ms()));
+        if std::mem::replace(&mut self.round, round) != round {
+            changes.extend(self.reported.end_round(system_time_ms()));
+        }
+        self.report(changes).await;
+        Ok(())
+    }
+
+    /// Follows the events until it is time to read all nodes.
+    async fn follow_events(&mut self, api: &ApiClient, stream: &mut LiveStream) -> Result<(), Failure> {
         let nodes = u32::try_from(self.reported.nodes().len()).unwrap_or(u32::MAX);
         let earliest = Instant::now() + (PAUSE_PER_NODE * nodes).clamp(MIN_PAUSE, MAX_PAUSE);
         let mut next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
 
-        let mut has_new_round = false;
-        while let Ok(event) = timeout_at(next_reading, events.next_event()).await {
-            let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
-            if EventKind::parse(&event.kind) == Some(EventKind::Round) {
-                has_new_round = true;
-                next_reading = next_reading.min(earliest);
-            } else if let Some(node) = node_of(&event).filter(|node| self.reported.watches(node)) {
-                self.read_node(api, node).await?;
+        while let Ok(update) = timeout_at(next_reading, stream.next()).await {
+            match node_of(&update) {
+                Some(node) if self.reported.watches(&node) => self.read_node(api, node).await?,
+                Some(_) => {}
+                None => next_reading = next_reading.min(earliest),
             }
         }
-        Ok(has_new_round)
+        Ok(())
     }
 
     async fn read_node(&mut self, api: &ApiClient, node: NodeId) -> Result<(), Failure> {

@@ -24,9 +24,13 @@ pub(super) fn line(kind: &str, data: &Value) -> String {
 /// `None` if this release does not know the event.
 fn describe(kind: &str, data: &Value) -> Option<String> {
     if kind == LAGGED {
-        let LaggedEvent { missed, hint } = decode(data).ok()?;
-        let missed = missed.map_or_else(|| "events".into(), |count| pluralize(&count, "event", "events"));
-        return Some(format!("this command has missed {missed}; {hint}"));
+        return Some(match decode::<LaggedEvent>(data).ok()?.missed {
+            Some(count) => format!("this command has missed {}", pluralize(&count, "event", "events")),
+            None => {
+                "this command may have missed events: the node has restarted, is another one, or no longer has them"
+                    .into()
+            }
+        });
     }
 
     match EventKind::parse(kind)? {

@@ -4,7 +4,7 @@ use api::view::{RecordsPage, Status};
 use rest::watch::RecordPosition;
 
 use super::{Printer, RETRY_HINT};
-use crate::client::printable;
+use crate::client::{ApiClient, printable};
 use crate::failure::Failure;
 use crate::text::note;
 
@@ -13,10 +13,10 @@ const MAX_STREAMS: usize = 100;
 
 impl Printer<'_> {
     /// Continues after the last record until the node has no more, and compares that place with the node's status.
-    pub(super) async fn confirm_end(&mut self) -> Result<(), Failure> {
-        self.warn_of_restore().await?;
+    pub(super) async fn confirm_end(&mut self, api: &ApiClient) -> Result<(), Failure> {
+        self.warn_of_restore(api).await?;
 
-        let kept = self.api.read::<Status>("/v1/status").await?.kept;
+        let kept = api.read::<Status>("/v1/status").await?.kept;
         let mut end = None;
         if let Some(kept) = kept {
             self.faults.extend(kept.records_failure.or(kept.records_incomplete).as_deref().map(printable));
@@ -28,7 +28,7 @@ impl Printer<'_> {
 
         for _ in 0..MAX_STREAMS {
             let before = self.place.clone();
-            self.print_stream().await?;
+            self.print_existing(api).await?;
 
             let position = self.place.as_deref().and_then(|place| place.parse::<RecordPosition>().ok());
             let reached = position.map(|position| position.sealed_at.0);
@@ -45,12 +45,12 @@ impl Printer<'_> {
     }
 
     /// Such a node takes a place without an incarnation for one of the current incarnation.
-    async fn warn_of_restore(&self) -> Result<(), Failure> {
+    async fn warn_of_restore(&self, api: &ApiClient) -> Result<(), Failure> {
         if self.watch.after.as_ref().is_none_or(|after| after == "0" || after.contains(':')) {
             return Ok(());
         }
 
-        let oldest: RecordsPage = self.api.read("/v1/records?after=0&limit=1").await?;
+        let oldest: RecordsPage = api.read("/v1/records?after=0&limit=1").await?;
         if oldest.next.is_some_and(|position| position.contains(':')) {
             note("warning: if --after is from before the last restore, this node has skipped records; upgrade it");
         }
