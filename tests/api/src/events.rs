@@ -2,7 +2,7 @@ use api::events::EventKind;
 use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt as _;
-use rest::bus::STORED_EVENTS;
+use rest::bus::{Events, STORED_EVENTS, Start};
 use serde_json::Value;
 use tower::ServiceExt as _;
 
@@ -81,6 +81,13 @@ async fn a_client_with_an_unknown_last_event_id_receives_lagged() {
         assert_eq!(events[0].1, "lagged", "{last}");
         assert!(events[0].2["hint"].as_str().unwrap().contains("reload the data"));
     }
+}
+
+#[test]
+fn a_node_does_not_know_the_ids_of_others_that_started_in_the_same_millisecond() {
+    let subscribe = |start| Events::starting_at(7).subscribe(start, &EventKind::ALL).unwrap();
+    let position = subscribe(Start::Now).position();
+    assert!((0..3).any(|_| subscribe(Start::After(position)).skip_gap().is_some()));
 }
 
 #[tokio::test]

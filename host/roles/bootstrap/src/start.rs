@@ -75,7 +75,7 @@ async fn start_bootstrap(base: Base) -> anyhow::Result<Node> {
     let node = base.key.id();
     let rest = base.rest_address;
     let context = base.context(
-        Events::new(system_time_ms()),
+        Events::starting_at(system_time_ms()),
         Arc::new(BootstrapPart {
             directory: directory_cache.directory(),
             envelope: directory_cache.envelope(),

@@ -60,7 +60,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
 
     let info = announce::own_info(base.config.role, &base.config.name, base.rest_address);
     let (part, Senders { order, warnings }) = create_part(&base, &replica, options.compiler, info.clone())?;
-    let events = Events::new(net::cluster_time::system_time_ms());
+    let events = Events::starting_at(net::cluster_time::system_time_ms());
     let context = base.context(events.clone(), create_api(Arc::clone(&part)));
     watch_cluster(&base, &context, &part, warnings);
 

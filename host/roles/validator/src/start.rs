@@ -101,7 +101,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     startup.ask_to_join(grpc);
 
     let Startup { cluster, signer, view, .. } = startup;
-    let events = Events::new(system_time_ms());
+    let events = Events::starting_at(system_time_ms());
     records.publish_events(events.clone(), &base.tasks);
     let part = Arc::new(ValidatorPart { view: view.subscribe(), signer, records, progress });
     if let Some(sink) = base.options.notifications.clone() {

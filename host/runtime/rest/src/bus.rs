@@ -25,10 +25,13 @@ pub use subscription::{Gap, Start, Subscription, Update};
 /// Events that are stored for slow readers and for readers that reconnect: some minutes of a busy cluster.
 pub const STORED_EVENTS: usize = 4_096;
 
+/// Number of different runs that can start in one millisecond.
+const RUNS_PER_MS: u64 = 1_000_000;
+
 /// The id of an event: the run of the node, and the number within it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventId {
-    /// When the node started, ms since 1970. Numbers restart at each start.
+    /// Differs between nodes, and between the starts of one node. Numbers restart at each start.
     pub run: u64,
     /// The event's number, from 1.
     pub number: u64,
@@ -100,7 +103,15 @@ impl fmt::Debug for Events {
 }
 
 impl Events {
-    /// Starts without events. `run` is when the node started, ms since 1970.
+    /// Starts the events of a node. `now_ms` is the time since 1970.
+    pub fn starting_at(now_ms: u64) -> Self {
+        // Two nodes can start in the same millisecond, and a client that changes between them must learn of the gap.
+        // Without randomness, the time alone still tells almost all runs apart.
+        let random = getrandom::u64().unwrap_or_default() % RUNS_PER_MS;
+        Self::new(now_ms.wrapping_mul(RUNS_PER_MS).wrapping_add(random))
+    }
+
+    /// Starts without events. `run` is the first part of each id.
     pub fn new(run: u64) -> Self {
         let inner =
             Inner { number: 0, stored: VecDeque::new(), dropped: BTreeMap::new(), last: Some(watch::Sender::new(0)) };

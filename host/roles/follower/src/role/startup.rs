@@ -65,7 +65,7 @@ impl PreparedFollower {
                 health: None,
                 stop_at_first_failure: false,
                 network_faults: dialer.network_faults,
-                events: Events::new(platform.time_ms()),
+                events: Events::starting_at(platform.time_ms()),
                 platform,
                 metrics: FollowerMetrics::default(),
                 faults: Arc::default(),
