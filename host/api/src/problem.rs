@@ -3,6 +3,8 @@
 //! A problem says what happened (`title`, `detail`), in which request (`instance`), and how to fix it (`hint`). Its
 //! `code` is stable across releases. The command line shows the same code.
 
+use std::sync::LazyLock;
+
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -16,8 +18,11 @@ mod access;
 mod codes;
 mod convert;
 mod owner;
+mod routes;
 
 pub use codes::{Code, Row};
+use routes::with_routes;
+pub use routes::{ROUTES, without_routes};
 
 /// The media type of a problem.
 pub const CONTENT_TYPE: &str = "application/problem+json";
@@ -138,8 +143,13 @@ impl Problem {
 
     /// Like [`Self::response`], with any status.
     pub fn response_with(self, status: StatusCode, instance: Option<&str>) -> Response {
-        let mut view = self.view(instance);
-        view.status = status.as_u16();
+        let view = self.view(instance);
+        let view = ProblemView {
+            status: status.as_u16(),
+            detail: with_routes(&view.detail),
+            hint: with_routes(&view.hint),
+            ..view
+        };
         let mut response = (status, Json(view)).into_response();
 
         let headers = response.headers_mut();
@@ -147,8 +157,9 @@ impl Problem {
         if self.status() == StatusCode::UNAUTHORIZED {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"pingward\""));
         }
-        if [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&status) {
-            let wait_s = self.more.get("retry_ms").and_then(Value::as_u64).map_or(1, |ms| ms.div_ceil(1_000).max(1));
+        let retry_ms = self.more.get("retry_ms").and_then(Value::as_u64);
+        if retry_ms.is_some() || self.code.is_temporary() {
+            let wait_s = retry_ms.map_or(1, |ms| ms.div_ceil(1_000).max(1));
             headers.insert(header::RETRY_AFTER, HeaderValue::from(wait_s));
         }
 
@@ -177,7 +188,9 @@ pub struct ProblemTable {
 
 /// The table of codes, as returned by `GET /v1/problems`.
 pub fn table() -> ProblemTable {
-    ProblemTable { problems: Code::ALL.iter().map(|code| code.row()).collect() }
+    static HINTS: LazyLock<Vec<String>> =
+        LazyLock::new(|| Code::ALL.iter().map(|code| with_routes(code.row().hint)).collect());
+    ProblemTable { problems: Code::ALL.iter().zip(&*HINTS).map(|(code, hint)| Row { hint, ..code.row() }).collect() }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The rules that hold for every route. Each test walks the description of the API, so it covers a new operation, or
 //! fails until that has a sample.
 
+mod hints;
 mod pages;
 mod parameters;
 mod repeats;

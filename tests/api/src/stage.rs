@@ -99,7 +99,13 @@ async fn an_invalid_component_is_rejected_before_it_reaches_the_cluster() {
     assert!(findings[0]["check"].is_string() && findings[0]["cure"].is_string(), "{findings}");
     assert_eq!(upload(&rig, "/v1/policies/reward", &[("component", strikes())]).await.code(), "not_admitted");
     assert_eq!(upload(&rig, "/v1/policies/dance", &[("component", strikes())]).await.code(), "unknown_slot");
-    assert_eq!(send(&rig, path, "application/json", b"{}".to_vec()).await.code(), "bad_form");
+    let bare = send(&rig, path, "application/wasm", strikes().to_vec()).await;
+    assert_eq!(bare.code(), "bad_form");
+    assert!(
+        bare.text.contains("expected multipart/form-data") && bare.text.contains("-F component=@"),
+        "{}",
+        bare.text
+    );
     let cut = form(&[("component", strikes())]);
     assert_eq!(
         send(&rig, path, "multipart/form-data; boundary=x", cut[..cut.len() / 2].to_vec()).await.code(),

@@ -33,7 +33,7 @@ impl From<KeyError> for Problem {
         match error {
             KeyError::WrongSigner(key) => {
                 Self::new(Code::WrongSigner, format!("the key {key} owns this node, and must sign the request"))
-                    .hint("sign it with that key; on the command line, pass an owner key with --owner-key FILE")
+                    .hint("sign it with that key; on the command line, pass an owner key with `--owner-key FILE`")
                     .with("signer", key.to_string())
             }
             KeyError::NoOwner => {

@@ -30,6 +30,14 @@ macro_rules! codes {
     };
 }
 
+impl Code {
+    /// Whether the same request can succeed after a wait.
+    pub(super) const fn is_temporary(self) -> bool {
+        matches!(self.row().status, 429 | 503)
+            || matches!(self, Self::PolicyNotReady | Self::GroupBusy | Self::NotCaughtUp)
+    }
+}
+
 /// An error code with its cause and fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = ProblemCode)]
@@ -178,7 +186,7 @@ codes! {
         "the owner has retired this node", "to run a node again, give it a new key";
     WrongSigner "wrong_signer" 403 "this key may not make the request",
         "only the owner key of a node claims, retires or changes keys; without an owner, only the node's own key does",
-        "sign the request with that key; on the command line, pass an owner key with --owner-key FILE";
+        "sign the request with that key; on the command line, pass an owner key with `--owner-key FILE`";
     NoOwner "no_owner" 409 "the node has no owner key",
         "only an owner key can replace the key of a node",
         "set one first: `pingward owner set --key NODE_KEY --owner-key FILE`";
@@ -259,7 +267,7 @@ codes! {
     LastCopy "last_copy" 409 "the validator has the last copy of records",
         "no other connected validator stores some sealed records that this one has, or may have",
         "add or start another validator, and wait until `pingward validators list` shows that it lacks none; \
-         --force removes the validator at once, and gives up these copies";
+         `--force` removes the validator at once, and gives up these copies";
     UnknownNode "unknown_node" 404 "there is no such node",
         "no node has this key", "check the key or name; `pingward nodes` lists all nodes";
     UnknownAccount "unknown_account" 404 "there is no such account",
@@ -286,10 +294,11 @@ codes! {
         "the slots are `reward`, `ban`, `signing` and `check`", "use one of them";
     NotOfRounds "not_of_rounds" 409 "the slot decides no rounds",
         "its policy runs on validators when records arrive: it decided no round, so there is none to replay",
-        "test a signing policy on your own records: `pingward policy test` and `pingward policy check` need no node";
+        "no route replays records. On your machine, `pingward policy stage signing FILE --dry-run` does, and \
+         `pingward policy test` tries your own; to check a policy without staging it, send `?preview=true`";
     NotReplayable "not_replayable" 409 "a check cannot be simulated or replayed",
         "it judges the replies of services, and replies are not stored",
-        "try it on one service with `pingward check URL`; to try it on all nodes, activate it while checks.mode is `observe`";
+        "try it on one service with `pingward check URL` or `?try_on=NODE`; to try it on all nodes, activate it while checks.mode is `observe`";
     BadEndpoint "bad_endpoint" 400 "the endpoint is invalid",
         "its host, port, path or server name has the wrong form",
         "write it like mirror.example.org:443/debian, 192.0.2.1:123 or [2001:db8::1]:80";
@@ -332,7 +341,8 @@ codes! {
         "look at the current list with `pingward policy approvers`, then make and sign the new one again";
     BadForm "bad_form" 400 "the form is invalid",
         "the body is not multipart/form-data, or a part is unknown, missing or of the wrong type",
-        "send a component file or the name of a built-in one, a config as JSON or TOML, or both";
+        "send multipart/form-data with the part `component` (a file) or `builtin` (a name), the part `config` (JSON or TOML), \
+         or both; with curl: -F component=@policy.wasm";
     TooEarly "too_early" 409 "the round is too early",
         "a policy change applies after its notice period, which has at least two rounds",
         "choose a later round, or leave the round out to get the earliest";

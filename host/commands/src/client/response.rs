@@ -1,6 +1,6 @@
 //! Reads the answers of the API, and turns its problems into failures.
 
-use api::problem::Code;
+use api::problem::{Code, without_routes};
 use bytes::Bytes;
 use http::Response;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -64,6 +64,10 @@ fn own_hint(problem: &Value) -> Option<String> {
              `pingward operators add NAME --role auditor`"
                 .into(),
         ),
+        Code::WrongRole => {
+            let url = printable(problem.get("super_url")?.as_str()?);
+            Some(format!("ask a super: use --api {url}, or --config with this node's config file"))
+        }
         Code::Forbidden => {
             let role = printable(problem.get("needs")?.as_str()?);
             Some(format!(
@@ -79,7 +83,9 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
     let success = (200..300).contains(&status);
     let has_no_body = bytes.is_empty() && status != 200;
     let body: Result<Value, _> = if has_no_body { Ok(Value::Null) } else { serde_json::from_slice(bytes) };
-    let text = |value: &Value, name: &str| value.get(name).and_then(Value::as_str).map(printable);
+    let text = |value: &Value, name: &str| {
+        value.get(name).and_then(Value::as_str).map(|text| printable(&without_routes(text)))
+    };
 
     match body {
         Ok(body) if success => Ok(body),

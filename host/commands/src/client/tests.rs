@@ -46,6 +46,9 @@ fn a_problem_is_shown_with_detail_hint_and_code() {
         "error: asked 50, earned 10 [overclaim]\n  where: POST /v1/claims\n  hint: ask for less\n"
     );
 
+    let body = br#"{"code":"unknown_node","hint":"`pingward nodes` (GET /v1/nodes) lists all nodes"}"#;
+    assert_eq!(parse_response(404, body).unwrap_err().hint.unwrap(), "`pingward nodes` lists all nodes");
+
     let failure = parse_response(502, b"<html>").unwrap_err();
     assert_eq!(failure.message, "the answer is not JSON (status 502)");
     assert_eq!(parse_response(202, b"").unwrap(), Value::Null);

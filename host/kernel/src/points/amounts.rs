@@ -37,7 +37,7 @@ impl fmt::Display for AmountError {
             Self::Malformed => f.write_str(
                 "write digits with an optional decimal point, such as 1000 or 0.25, and no separators of thousands",
             ),
-            Self::TooPrecise(decimals) => write!(f, "this amount needs --decimals {decimals} or more"),
+            Self::TooPrecise(decimals) => write!(f, "this amount needs `--decimals {decimals}` or more"),
             Self::TooLarge => f.write_str("this amount is too large"),
             Self::Zero => f.write_str("this amount must be above zero"),
         }

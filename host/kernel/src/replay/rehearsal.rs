@@ -144,7 +144,7 @@ impl fmt::Display for Concern {
             Self::ExcludesMost { excluded, members } => write!(
                 f,
                 "suspend or ban {excluded} of {}, which would then get neither traffic nor pay. Check its limits, and \
-                 how it treats nodes that are new to it; --dry-run shows whom it would exclude",
+                 how it treats nodes that are new to it; a dry run shows whom it would exclude",
                 pluralize(members, "node", "nodes")
             ),
             Self::Fails(fault) => write!(f, "fail: {fault}. Correct the policy or its config before you activate it"),

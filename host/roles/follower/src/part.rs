@@ -83,10 +83,11 @@ impl Part for FollowerPart {
     }
 
     fn refusal(&self, role: Role, _: &str) -> Problem {
-        rest::wrong_role(role).hint(match self.view.borrow().super_url() {
-            Some(url) => format!("ask a super: use --api {url}, or --config with this node's config file"),
-            None => "ask a super; none has announced its URL, so ask the cluster's operator for it".into(),
-        })
+        let problem = rest::wrong_role(role);
+        match self.view.borrow().super_url() {
+            Some(url) => problem.hint(format!("send this request to a super, at {url}")).with("super_url", url),
+            None => problem.hint("ask a super; none has announced its URL, so ask the cluster's operator for it"),
+        }
     }
 }
 

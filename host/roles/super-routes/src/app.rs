@@ -72,9 +72,7 @@ impl App {
                 if problem.code != Code::NoLeader {
                     return problem;
                 }
-                problem.hint(
-                    "add ?read=local (on the command line: --read local) to read this super's state, which may be old",
-                )
+                problem.hint("add `--read local` to read this super's state, which may be old")
             }),
         }
     }

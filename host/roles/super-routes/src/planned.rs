@@ -68,5 +68,5 @@ fn interrupted(problem: Problem, done: usize, count: usize) -> Problem {
     }
     let detail =
         format!("the change is applied up to part {done} of {count}; the next part failed: {}", problem.detail);
-    Problem { detail, ..problem }.hint("run the command again to apply the rest; nothing is applied twice")
+    Problem { detail, ..problem }.hint("repeat the same change to apply the rest; nothing is applied twice")
 }

@@ -75,7 +75,7 @@ impl RecordReader for SuperApi {
             let named = [request.incarnation, request.seek.and_then(|seek| seek.key().earlier)];
 
             let refused = |why: &str| {
-                let hint = "ask a follower or a validator, with --api and its address";
+                let hint = "ask a follower or a validator; `pingward validators list` shows the validators";
                 Err(Problem::new(Code::BadQuery, why).hint(hint))
             };
             if named.into_iter().flatten().any(|genesis| genesis != ours) {

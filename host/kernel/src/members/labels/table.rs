@@ -217,7 +217,7 @@ impl State {
 
         // The request means to replace earlier values, but this key has none.
         if removes_others && self.members.values().all(|member| member.label(given).is_none()) {
-            let cure = "Rename the column, or add the new label without --remove-others";
+            let cure = "Rename the column, or add the new label without `--remove-others`";
             return Err(Rejection::Malformed { what: format!("no label was set: {note}. {cure}") });
         }
         Ok(Some(note))

@@ -182,13 +182,13 @@ impl fmt::Display for SigningConcern {
             Self::RefusesMost { refused, tried, commonest_reason } => write!(
                 f,
                 "the policy would refuse {refused} of {}, most often with \"{commonest_reason}\". A refusal is final. \
-                 Check the config; --dry-run shows the records",
+                 Check the config; the command `pingward policy stage signing FILE --dry-run` shows the records",
                 records(tried)
             ),
             Self::NoVerdict(fault) => write!(
                 f,
                 "the policy gave no verdict on a recently signed record: {fault}. If that happens on validators too, \
-                 records wait. Try it with --dry-run"
+                 records wait. Try it with the command `pingward policy stage signing FILE --dry-run`"
             ),
             Self::NoRecords => f.write_str(
                 "the policy was not rehearsed, because this super no longer has the latest signed records. Try it on \

@@ -242,7 +242,7 @@ impl Request {
         {
             if member.is_none() && store.past_numbers(node)?.is_empty() {
                 let detail = format!("keys: {node} is not a follower, and history has none with this key");
-                let hint = "for the nodes of an owner key, use `owner` (on the command line: --owner)";
+                let hint = "for the nodes of an owner key, use `--owner`";
                 return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
             }
         }

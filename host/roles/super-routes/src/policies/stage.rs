@@ -327,7 +327,7 @@ impl StageForm {
 
         let bad = |detail: String| Problem::new(Code::BadForm, detail);
         let form = Multipart::from_request(request, &()).await;
-        let mut form = form.map_err(|error| bad(error.body_text()))?;
+        let mut form = form.map_err(|_| bad("Content-Type: expected multipart/form-data with a boundary".into()))?;
 
         let Self { mut component, mut component_digest, mut builtin, mut config, mut dry_run } = Self::default();
         while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {

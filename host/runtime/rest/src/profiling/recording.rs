@@ -18,10 +18,11 @@ pub(super) async fn record(kind: ProfileKind, seconds: u64) -> Result<Response, 
         ProfileKind::Heap => Kind::Heap,
     };
     let recording = blocking(move || Recording::start(kind)).await?.map_err(|error| {
-        Problem::new(Code::CannotProfile, error.to_string()).hint(match error {
-            StartError::Busy => "retry when it is complete",
-            StartError::System(_) => "let the node read /proc/self, or use `perf`",
-        })
+        let problem = Problem::new(Code::CannotProfile, error.to_string());
+        match error {
+            StartError::Busy => problem.hint("retry when it is complete").with("retry_ms", 1_000),
+            StartError::System(_) => problem.hint("let the node read /proc/self, or use `perf`"),
+        }
     })?;
     tracing::info!(?kind, seconds, "recording a profile");
 
