@@ -4,7 +4,7 @@
 mod body;
 mod change;
 mod connection;
-mod deadline;
+pub mod deadline;
 mod download;
 mod key;
 pub mod pages;

@@ -76,7 +76,7 @@ codes! {
     BodyTruncated "body_truncated" 400 "the body is incomplete",
         "the body has fewer bytes than the request announced", "send the complete request again";
     BodyTimeout "body_timeout" 408 "the body arrived too slowly",
-        "the body was not complete before the timeout", "send the request again without pauses";
+        "the body has stalled, or has arrived at less than 8 kbit/s", "send the request again; on a slow line, send fewer requests at once";
     Busy "busy" 503 "this node is busy",
         "the node is processing its maximum number of requests", "retry in a few seconds";
     TooManyStreams "too_many_streams" 503 "too many clients read the event stream",

@@ -14,7 +14,7 @@ tokio::task_local! {
 }
 
 /// Runs `work`; `None` if it takes longer than `time_limit` and the time that its transfers have earned.
-pub(super) async fn while_progressing<T>(time_limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+pub async fn while_progressing<T>(time_limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     let allowance = Arc::new(Mutex::new(Allowance::running(time_limit)));
     let mut limits = LIMITS.try_with(Vec::clone).unwrap_or_default();
     limits.push(Arc::clone(&allowance));

@@ -40,8 +40,7 @@ pub(crate) async fn limit<F: Future<Output = Result<Response, Problem>>>(
 }
 
 fn stalled() -> Problem {
-    Problem::new(Code::BodyTimeout, "the body has stalled, or has arrived at less than 8 kbit/s")
-        .hint("send the request again; on a slow line, send fewer requests at once")
+    Problem::new(Code::BodyTimeout, Code::BodyTimeout.row().cause)
 }
 
 struct WatchedBody {

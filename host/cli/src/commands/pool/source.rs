@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::view::{PoolState, PoolView};
+use commands::client::deadline::while_progressing;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::stream::LiveStream;
@@ -55,7 +56,7 @@ impl Source {
 
         for api in self.apis.clone() {
             let silent = || Failure::new(format!("{} does not answer", api.address()), "check that super's log");
-            reading = timeout(ANSWER_TIMEOUT, self.read_from(&api)).await.unwrap_or_else(|_| Err(silent()));
+            reading = while_progressing(ANSWER_TIMEOUT, self.read_from(&api)).await.unwrap_or_else(|| Err(silent()));
             self.needs_new_token &= reading.as_ref().is_err_and(|failure| api.needs_new_token(failure));
             if reading.is_ok() {
                 break;

@@ -6,7 +6,7 @@ import { createSavedStore, createStore } from "./store.js";
 export const ROOT = new URL("../../", import.meta.url);
 // A bookmark may contain the password of a proxy, and `fetch` refuses such URLs.
 Object.assign(ROOT, { username: "", password: "" });
-/** Longer than the node's own timeout, whose error says more. */
+/** The longest silence. It is longer than the node's own timeout, whose error says more. */
 const TIMEOUT_MS = 35_000;
 
 /** The operator's token; empty if nobody is signed in. One proxy can serve several nodes, each with its own token. */
@@ -22,18 +22,51 @@ export class Problem extends Error {
   }
 }
 
+/** A signal that aborts after a time, unless `restart` is called again. */
+function createTimeout() {
+  const controller = new AbortController();
+  let timer;
+  const restart = (ms) => {
+    clearTimeout(timer);
+    timer = setTimeout(() => controller.abort(), ms);
+  };
+  return { signal: controller.signal, restart, stop: () => clearTimeout(timer) };
+}
+
+/** The time that a body needs at 8 kbit/s, ms. A browser does not show the progress of an upload. */
+function uploadMs(body = "") {
+  const parts = body instanceof FormData ? [...body.values()] : [body];
+  return new Blob(parts).size;
+}
+
+/** The same response, which calls `onChunk` whenever a part of its body arrives. */
+function withProgress(response, onChunk, flush) {
+  const transform = (chunk, output) => {
+    onChunk();
+    output.enqueue(chunk);
+  };
+  return response.body ? new Response(response.body.pipeThrough(new TransformStream({ transform, flush })), response) : response;
+}
+
 /** Sends a request, and returns the response if it succeeded. A `signal` replaces the timeout. */
 export async function request(path, { bearer = token.get(), headers, timeoutMs = TIMEOUT_MS, ...options } = {}) {
   const unreachable = (detail) => ({ code: "unreachable", detail, hint: "Check the server and your connection." });
+  const timeout = createTimeout();
+  timeout.restart(timeoutMs + uploadMs(options.body));
   const response = await fetch(new URL(path, ROOT), {
-    signal: AbortSignal.timeout(timeoutMs),
+    signal: timeout.signal,
     ...options,
     // The browser may need the header Authorization for the password of a proxy.
     headers: { ...headers, "pingward-token": bearer },
   }).catch(() => {
     throw new Problem(unreachable("The server does not answer"));
   });
-  if (response.ok) return response;
+  if (response.ok && options.signal) return response;
+  // The timeout of a poll can be short, but the parts of a large answer may arrive far apart.
+  const waitForChunk = () => timeout.restart(Math.max(timeoutMs, TIMEOUT_MS));
+  waitForChunk();
+  if (response.ok) return withProgress(response, waitForChunk, timeout.stop);
+
   const problem = await response.json().catch(() => null);
   const error = new Problem(problem?.detail ? problem : unreachable(`A proxy answered with status ${response.status}`));
   if (error.code === "bad_token" && bearer && bearer === token.get()) {
