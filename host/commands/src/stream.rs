@@ -146,7 +146,8 @@ impl State {
                 let opened = Update::Opened { address: api.address(), has_position: after.is_some() };
                 (body, Failure::plain("the node closed the stream"), Some(opened))
             }
-            Err(failure) if failure.has_code(Code::TooManyStreams) => {
+            // The stored records need a stream too.
+            Err(failure) if failure.has_code(Code::TooManyStreams) && self.route.starts_with("/v1/events") => {
                 (api.stored_events(&self.route, after).await?, failure, None)
             }
             Err(failure) => return Err(failure),

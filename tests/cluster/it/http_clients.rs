@@ -173,7 +173,11 @@ fn a_node_says_that_its_record_is_waiting_and_answers_before_it_stops() {
         assert_eq!((&problem["state"], &problem["sequence"]), (&json!("ordered"), &json!(2)), "{problem}");
     }
 
-    let (api, envelope) = (notary.follower.api.clone(), notary.sign(1, b"waits too"));
+    let stream = request(&notary.follower.api, "GET", "/v1/records/watch?follow=false&after=2", &[], b"").unwrap();
+    assert!(stream.text.contains(":2\n") && !stream.text.contains("ends_at"), "{}", stream.text);
+
+    let api = notary.follower.api.clone();
+    let envelope = notary.sign(1, b"waits too");
     let waiting = std::thread::spawn(move || request(&api, "POST", "/v1/records?wait=sealed", &[], &envelope));
     until("its order", || get(&notary.leader.api, "/v1/records?after=2")["records"][0].is_object().then_some(()));
     follower.stop();

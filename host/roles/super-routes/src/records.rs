@@ -260,7 +260,8 @@ fn locate_sequence(state: &kernel::State, after: InIncarnation<u64>) -> Start {
         return Start::certain(RecordPosition::OLDEST.within(earlier));
     }
 
-    let (sequence, last) = (after.position, state.meta.records.sequence);
+    let sequence = after.position;
+    let last = state.meta.records.sequence;
     // The first seal that the client needs follows this one. It is the latest, unless a later record is sealed.
     let mut seal = state.meta.records.sealed_at;
     let mut kept = 0;

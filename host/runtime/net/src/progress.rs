@@ -21,6 +21,8 @@ pub const UNREAD_TIMEOUT: Duration = Duration::from_secs(600);
 const TIME_PER_BYTE: Duration = Duration::from_millis(2);
 /// The most time that a peer can save. Buffers hide the progress of a slow reader for up to about 128 KiB.
 const MAX_SAVED: Duration = Duration::from_secs(150);
+/// The longest stall of a peer that has saved all the time that it can.
+pub(crate) const LONGEST_STALL: Duration = STALL_TIMEOUT.saturating_add(MAX_SAVED);
 
 /// The time for which a peer may still make no progress.
 #[derive(Clone, Copy, Debug)]

@@ -216,7 +216,7 @@ impl Pool {
         }
 
         let Some((largest, number, Holding { amount: freed, displaced: Some(displaced), .. })) =
-            self.first_to_give_way(newcomer, amount)
+            self.select_displaced(newcomer, amount)
         else {
             return false;
         };
@@ -232,7 +232,7 @@ impl Pool {
         true
     }
 
-    fn first_to_give_way(&self, newcomer: Client, amount: usize) -> Option<(Client, u64, &Holding)> {
+    fn select_displaced(&self, newcomer: Client, amount: usize) -> Option<(Client, u64, &Holding)> {
         let wanted = self.held_by(newcomer) + amount;
         let accounts = self.accounts.iter().filter(|(client, account)| account.held >= wanted || **client == newcomer);
         let candidates = accounts.filter_map(|(&client, account)| {

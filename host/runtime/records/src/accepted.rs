@@ -33,6 +33,10 @@ impl AcceptedRecords {
         latest.push_back(accepted);
     }
 
+    pub(crate) fn has(&self, sequence: u64) -> bool {
+        self.0.lock().iter().any(|accepted| accepted.sequence == sequence)
+    }
+
     /// Improves the answer that no record with such a digest is sealed, if this node has accepted one.
     pub(crate) fn explain(&self, problem: Problem, is_wanted: impl Fn(&Digest) -> bool) -> Problem {
         if problem.code != Code::UnknownRecord {

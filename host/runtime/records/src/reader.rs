@@ -3,6 +3,7 @@
 mod overtaken;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::view::{MissingRecords, RecordView, RecordsPage, SinceView};
@@ -78,7 +79,8 @@ impl RecordReader for RecordsPart {
             match self.readable()? {
                 Some(sync) => {
                     let listing = Listing::new(sync, request)?;
-                    listing.page(wait_for_overtaken(self, &listing.sync).await?).await
+                    let waiting = wait_for_overtaken(&listing.sync, self.feed.complete_to(), self.ingress.now_ms());
+                    listing.page(waiting.await?).await
                 }
                 None if *self.has_no_validators.borrow() => {
                     Ok(RecordsPage { complete: Some(true), ..RecordsPage::default() })
@@ -99,6 +101,7 @@ impl RecordReader for RecordsPart {
             cluster: self.cluster.clone(),
             directory: self.directory.clone(),
             has_no_validators: self.has_no_validators.clone(),
+            accepted: Arc::clone(&self.accepted),
             export: None,
         })
     }
@@ -201,6 +204,8 @@ impl Listing {
             std::mem::swap(&mut has_newer, &mut has_older);
         }
 
+        // A client continues after this position, and would miss a waiting record before it.
+        let passed = records.last().map(|found| self.position_of(found)).or((!is_backward).then(|| *seek.key()));
         let (since_ms, last_stored) = self.stored_span().await?;
         let is_beyond = matches!(seek, Seek::After((index, after)) if index == last && after > last_stored);
         Ok(RecordsPage {
@@ -210,7 +215,7 @@ impl Listing {
             ends_at: (is_beyond && records.is_empty()).then(|| last_stored.to_string()),
             complete: Some(absence == Absence::NeverSealed),
             missing: MissingRecords::of(absence),
-            waiting: reach.waiting.filter(|_| has_current),
+            waiting: reach.waiting.filter(|waiting| has_current && Some((last, *waiting)) < passed),
             records: records.iter().map(RecordView::of).collect(),
         })
     }

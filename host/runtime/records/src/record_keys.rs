@@ -90,7 +90,8 @@ impl RecordKeys {
         &self,
         work: impl FnOnce(&mut UsedKeys) -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        let (used, folder) = (Arc::clone(&self.used), self.folder.clone());
+        let used = Arc::clone(&self.used);
+        let folder = self.folder.clone();
         blocking(move || work(used.lock().get_or_insert_with(|| UsedKeys::open(folder)))).await
     }
 }
@@ -124,7 +125,7 @@ impl HeldKey<'_> {
     }
 
     async fn set(&self, used: Option<KeyUse>) -> Result<(), Problem> {
-        let (id, now_ms) = (self.id, self.now_ms);
+        let Self { id, now_ms, .. } = *self;
         self.keys.with_used(move |keys| keys.set(id, used, now_ms)).await
     }
 }

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use wire::records::record_with_shared_proofs;
 
 use self::export::Export;
+use crate::accepted::AcceptedRecords;
 use crate::sync::{RecordSync, SyncMode};
 
 /// How long an export waits for a node that has just started to open its stores.
@@ -37,6 +38,7 @@ pub(crate) struct LocalStore {
     /// The last directory that the node received.
     pub(crate) directory: watch::Receiver<Option<Arc<Directory>>>,
     pub(crate) has_no_validators: watch::Receiver<bool>,
+    pub(crate) accepted: Arc<AcceptedRecords>,
     pub(crate) export: Option<Export>,
 }
 
@@ -60,13 +62,19 @@ impl Source for LocalStore {
     fn locate(&self, after: After) -> Answer<'_, Start> {
         let sync = self.sync.borrow().clone();
         Box::pin(async move {
-            match (sync, after) {
-                (Some(sync), after) => read_stores(&sync, move |sync| start::locate(sync, after)).await,
-                (None, After::Event(after)) => Ok(Start::certain(after)),
+            let mut start = match (sync, after) {
+                (Some(sync), after) => read_stores(&sync, move |sync| start::locate(sync, after)).await?,
+                (None, After::Event(after)) => Start::certain(after),
                 (None, After::Sequence(InIncarnation { earlier, position })) => {
-                    Ok(Start::at_sequence(RecordPosition { genesis: earlier, ..RecordPosition::OLDEST }, position, 0))
+                    Start::at_sequence(RecordPosition { genesis: earlier, ..RecordPosition::OLDEST }, position, 0)
                 }
+            };
+
+            // The receipt of a record that is not sealed yet has a valid position too.
+            if let Some(sequence) = start.sequence.as_mut().filter(|sequence| sequence.is_beyond_end) {
+                sequence.is_beyond_end = !self.accepted.has(sequence.number);
             }
+            Ok(start)
         })
     }
 
@@ -250,6 +258,7 @@ mod tests {
             cluster: cluster_rx,
             directory: directory_rx,
             has_no_validators,
+            accepted: Arc::default(),
             export: None,
         };
         (Node { sync: sync_tx, cluster, sealed, directory, no_validators }, source)

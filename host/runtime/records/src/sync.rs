@@ -164,6 +164,11 @@ impl RecordSync {
         self.state.lock().is_current
     }
 
+    #[cfg(test)]
+    pub(crate) fn set_current(&self) {
+        self.state.lock().is_current = true;
+    }
+
     /// Reports that a validator's stream to the leader has begun or ended.
     pub fn set_has_leader(&self, has_leader: bool) {
         self.state.lock().has_leader = has_leader;

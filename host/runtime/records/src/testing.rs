@@ -47,6 +47,15 @@ pub(crate) fn batch(genesis: Genesis, number: u64, count: u64) -> SealedBatch {
     SealedBatch { log_index, previous, ordered_ms: 1, certificate, verdicts, records }
 }
 
+/// A [`batch`] whose seal is the one with this index, from 0, whatever its number.
+pub(crate) fn nth_seal(index: u64, number: u64, count: u64) -> SealedBatch {
+    SealedBatch {
+        log_index: LogIndex(10 * index + 10),
+        previous: LogIndex(10 * index),
+        ..batch(GENESIS, number, count)
+    }
+}
+
 /// A follower that knows no other node.
 pub(crate) fn follower_sync(stores: RecordStores) -> RecordSync {
     let key = NodeKey::from_seed(&[1; 32]);

@@ -1,7 +1,7 @@
 //! Remembers for which records the idempotency keys were used, also across a restart.
 //!
 //! The keys are in two generations, each with a file of CBOR items. A new generation replaces the older one, so no key
-//! is ever deleted singly. The files are not flushed, because a flush would delay each record: a power cut can lose the
+//! has to expire singly. The files are not flushed, because a flush would delay each record: a power cut can lose the
 //! latest keys.
 
 use std::collections::BTreeMap;
@@ -17,8 +17,10 @@ use minicbor::{Decode, Encode};
 
 /// A key is valid for this time.
 pub const VALID_MS: u64 = 60 * 60 * 1_000;
-/// Maximum number of uses in a generation. A key is thus remembered until at least this many later records had one.
-const GENERATION_USES: usize = 50_000;
+/// Maximum number of keys in a generation. A key is thus remembered until at least this many later records had one.
+const GENERATION_KEYS: usize = 50_000;
+/// A file is written again once this many of its items are outdated, such as those of refused records.
+const OUTDATED_ITEMS: usize = if cfg!(test) { 100 } else { GENERATION_KEYS };
 const NEWER_FILE: &str = "record-keys";
 const OLDER_FILE: &str = "record-keys.old";
 
@@ -71,7 +73,7 @@ pub(crate) struct UsedKeys {
 
 #[derive(Debug, Default)]
 struct Generation {
-    uses: BTreeMap<Digest, Option<KeyUse>>,
+    uses: BTreeMap<Digest, KeyUse>,
     /// Number of its items, which can repeat a key.
     items: usize,
     began_ms: Option<u64>,
@@ -100,11 +102,14 @@ impl Generation {
     fn add(&mut self, (key, used): Item) {
         self.began_ms = self.began_ms.or(used.as_ref().map(|used| used.used_ms));
         self.items += 1;
-        self.uses.insert(key, used);
+        match used {
+            Some(used) => self.uses.insert(key, used),
+            None => self.uses.remove(&key),
+        };
     }
 
     fn is_over(&self, now_ms: u64) -> bool {
-        self.items >= GENERATION_USES
+        self.uses.len() >= GENERATION_KEYS
             || self.began_ms.is_some_and(|began_ms| now_ms >= began_ms.saturating_add(VALID_MS))
     }
 }
@@ -117,21 +122,26 @@ impl UsedKeys {
 
     /// The use of a key, unless it is free.
     pub(crate) fn get(&self, key: Digest, now_ms: u64) -> Option<&KeyUse> {
-        let used = self.newer.uses.get(&key).or_else(|| self.older.uses.get(&key))?.as_ref();
+        let used = self.newer.uses.get(&key).or_else(|| self.older.uses.get(&key));
         used.filter(|used| now_ms < used.used_ms.saturating_add(VALID_MS))
     }
 
     /// Stores the use of a key, or frees the key. A full disk must not stop records, so the use is then only in memory.
     pub(crate) fn set(&mut self, key: Digest, used: Option<KeyUse>, now_ms: u64) {
         let mut written = Ok(());
-        if self.newer.is_over(now_ms) {
+        // A key is freed in the generation that has it.
+        if used.is_some() && self.newer.is_over(now_ms) {
             self.older = std::mem::take(&mut self.newer);
             written = self.retire_file();
         }
 
         let item = (key, used);
-        let written = written.and_then(|()| self.append(&item));
+        written = written.and_then(|()| self.append(&item));
         self.newer.add(item);
+        if self.newer.items >= self.newer.uses.len() + OUTDATED_ITEMS {
+            self.newer.items = self.newer.uses.len();
+            written = self.rewrite();
+        }
 
         if let Some(error) = written.as_ref().err().filter(|_| !self.is_failing) {
             tracing::warn!(%error, "cannot store the idempotency keys of records; a restart will forget the latest ones");
@@ -143,9 +153,19 @@ impl UsedKeys {
         self.folder.as_ref().map_or(Ok(()), |folder| fs::rename(folder.join(NEWER_FILE), folder.join(OLDER_FILE)))
     }
 
+    fn rewrite(&mut self) -> io::Result<()> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        let items = self.newer.uses.iter().map(|(key, used)| encode(&(*key, Some(used.clone()))));
+        let bytes = items.collect::<io::Result<Vec<_>>>()?.concat();
+
+        files::replace_file(&folder.join(NEWER_FILE), &bytes)?;
+        self.newer.file_bytes = bytes.len() as u64;
+        Ok(())
+    }
+
     fn append(&mut self, item: &Item) -> io::Result<()> {
         let Some(folder) = &self.folder else { return Ok(()) };
-        let bytes = minicbor::to_vec(item).map_err(|error| io::Error::other(error.to_string()))?;
+        let bytes = encode(item)?;
 
         let mut options = OpenOptions::new();
         let file =
@@ -154,6 +174,10 @@ impl UsedKeys {
         self.newer.file_bytes += bytes.len() as u64;
         Ok(())
     }
+}
+
+fn encode(item: &Item) -> io::Result<Vec<u8>> {
+    minicbor::to_vec(item).map_err(|error| io::Error::other(error.to_string()))
 }
 
 #[cfg(test)]
@@ -200,6 +224,23 @@ mod tests {
 
         let keys = open();
         assert_eq!([1, 2, 3, 4].map(|number| keys.get(key(number), 7).cloned()), [used_at(5), None, None, used_at(6)]);
+    }
+
+    #[test]
+    fn refused_records_displace_no_key_and_fill_no_disk() {
+        let folder = tempfile::tempdir().unwrap();
+        for (folder, count) in [(None, 100_001), (Some(folder.path().to_owned()), 1_000)] {
+            let mut keys = UsedKeys::open(folder);
+            keys.set(key(0), used_at(5), 5);
+            for number in 1..=count {
+                keys.set(key(number), used_at(5), 5);
+                keys.set(key(number), None, 5);
+            }
+            assert!(keys.get(key(0), 6).is_some());
+        }
+
+        assert!(fs::metadata(folder.path().join(NEWER_FILE)).unwrap().len() < 20_000);
+        assert!(UsedKeys::open(Some(folder.path().into())).get(key(0), 6).is_some());
     }
 
     #[test]

@@ -23,6 +23,8 @@ use crate::access::OperatorAuth;
 const PATH_BYTES: usize = 103;
 /// Maximum number of connections over the socket. They all count as one client.
 const CONNECTIONS: usize = 64;
+/// No connection is displaced here, so idle ones must not keep an operator out for long.
+const LIMITS: HttpLimits = HttpLimits { idle_timeout: HttpLimits::REST.first_request_timeout, ..HttpLimits::REST };
 
 /// Why the admin socket could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -138,7 +140,7 @@ impl AdminSocket {
                         let router = router.clone();
                         let stop = stop.clone();
                         connections.spawn(async move {
-                            serve_http_connection(socket, router, &HttpLimits::REST, stop).await;
+                            serve_http_connection(socket, router, &LIMITS, stop).await;
                             drop(permit);
                         });
                     }

@@ -43,8 +43,8 @@ pub fn read_well_formed_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload
 /// sign it.
 pub fn read_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload, Problem>> {
     let problem = match parse_object::<Envelope>(body) {
-        Ok(envelope) => match open_envelope(&envelope) {
-            Ok(payload) => return Some(reject_dry_run(body).map(|()| payload)),
+        Ok(envelope) => match reject_dry_run(body).and_then(|()| open_envelope(&envelope)) {
+            Ok(payload) => return Some(Ok(payload)),
             Err(problem) => problem,
         },
         Err(reason) if resembles_envelope(body) => {

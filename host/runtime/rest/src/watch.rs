@@ -253,6 +253,7 @@ impl<T: StreamItem> StreamWriter<T> {
     /// if the node knows it yet.
     async fn run(mut self, after: Option<After>, end: Option<RecordPosition>, follow: bool) -> Result<(), EndReason> {
         let slots = self.sender.capacity();
+        let after = after.map(|after| after.with_current(end.and_then(|end| end.genesis)));
         self.send_if_some(T::first(after.or(end.map(After::Event)))).await?;
         match after {
             _ if follow => self.follow(after, end).await?,

@@ -12,6 +12,10 @@ use super::http_gate::HttpLimits;
 use crate::progress::{Allowance, Metered, STALL_TIMEOUT, Transfer};
 use crate::share::IdleMark;
 
+/// The bytes that extend the wait for a request: enough for a TLS handshake and the largest head. Without a limit, pings
+/// would keep a connection open for ever.
+const BYTES_BEFORE_REQUEST: usize = 48 << 10;
+
 /// Why a connection has waited too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Expiry {
@@ -42,6 +46,8 @@ struct State {
     reading: Allowance,
     /// Runs while the connection has nothing to do.
     next_request: Allowance,
+    /// The bytes that can still extend `next_request`.
+    awaited_bytes: usize,
     idle_timeout: Duration,
     idle_mark: Option<IdleMark>,
 }
@@ -74,17 +80,22 @@ impl State {
 
     fn count_transfer(&mut self, transfer: Transfer) {
         match transfer {
-            Transfer::Received(bytes) => self.next_request.earn(bytes),
+            Transfer::Received(bytes) => self.extend_wait(bytes),
             Transfer::Sent(bytes) => {
                 self.is_blocked = false;
                 self.reading.earn(bytes);
                 // The client needs the node's part of the TLS handshake before it can send a request.
                 if !self.has_had_request {
-                    self.next_request.earn(bytes);
+                    self.extend_wait(bytes);
                 }
             }
             Transfer::Blocked => self.is_blocked = true,
         }
+    }
+
+    fn extend_wait(&mut self, bytes: usize) {
+        self.next_request.earn(bytes.min(self.awaited_bytes));
+        self.awaited_bytes = self.awaited_bytes.saturating_sub(bytes);
     }
 
     /// Makes a change, and starts or stops the allowances to match it.
@@ -98,6 +109,7 @@ impl State {
 
         if self.is_idle() {
             self.next_request = Allowance::running(self.idle_timeout);
+            self.awaited_bytes = BYTES_BEFORE_REQUEST;
             self.reading.renew();
         }
         if let Some(mark) = &self.idle_mark {
@@ -120,6 +132,7 @@ impl Activity {
             has_had_request: false,
             reading: Allowance::new(STALL_TIMEOUT),
             next_request: Allowance::running(limits.first_request_timeout),
+            awaited_bytes: BYTES_BEFORE_REQUEST,
             idle_timeout: limits.idle_timeout,
             idle_mark,
         }))
@@ -185,5 +198,28 @@ pub(super) struct WorkGuard {
 impl Drop for WorkGuard {
     fn drop(&mut self) {
         self.activity.update(|state| *state.count(self.work) -= 1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pings_do_not_keep_a_connection_without_a_request_for_ever() {
+        let activity = Activity::new(&HttpLimits::REST, None);
+        let pinging = async {
+            loop {
+                activity.update(|state| state.count_transfer(Transfer::Received(600)));
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+
+        tokio::select! {
+            expiry = timeout(Duration::from_secs(300), activity.expired()) => assert_eq!(expiry, Ok(Expiry::Silent)),
+            () = pinging => {}
+        }
     }
 }

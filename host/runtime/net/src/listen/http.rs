@@ -39,7 +39,7 @@ use super::half_close::{CurrentRequest, HalfClosable};
 use super::http_gate::{HttpGate, HttpLimits};
 use super::proxy::ForwardedRequest;
 use super::{CLOSE_WITHIN, accept_all, https};
-use crate::progress::{UNREAD_TIMEOUT, limit_unsent};
+use crate::progress::{LONGEST_STALL, UNREAD_TIMEOUT, limit_unsent};
 
 /// Maximum number of headers in an HTTP request.
 const HEADERS: usize = 64;
@@ -258,14 +258,14 @@ where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let gate = Arc::clone(&peer.gate);
+    // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
+    let ping_timeout = if peer.is_proxy() { UNREAD_TIMEOUT } else { LONGEST_STALL };
     let service = service_fn(move |request: Request<Incoming>| {
         let router = if is_grpc(&request) { routes.grpc.clone() } else { routes.rest.clone() };
         serve_request(Some(peer.clone()), router, RequestBody::wrap(request), activity).map(Ok::<_, Infallible>)
     });
 
-    // A ping waits behind the answers that a slow client has not read yet.
-    let connection =
-        http2_bounded(CALLS).keep_alive_timeout(UNREAD_TIMEOUT).serve_connection(TokioIo::new(io), service);
+    let connection = http2_bounded(CALLS).keep_alive_timeout(ping_timeout).serve_connection(TokioIo::new(io), service);
     let mut connection = pin!(connection);
     match stop.run_until_cancelled(before_expiry(activity, &mut connection)).await {
         Some(Ok(Err(error))) => return tracing::trace!(%error, "an HTTP/2 connection ended"),

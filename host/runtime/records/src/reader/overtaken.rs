@@ -7,13 +7,14 @@
 use std::time::Duration;
 
 use api::problem::Problem;
+use kernel::LogIndex;
 use kernel::records::record_set::RecordSet;
 use rest::capacity::blocking;
 use rest::store_failed;
 use store::StoreError;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::RecordsPart;
 use crate::sync::RecordSync;
 
 /// Maximum wait of a list.
@@ -30,9 +31,13 @@ pub(super) struct Reach {
     pub waiting: Option<u64>,
 }
 
-pub(super) async fn wait_for_overtaken(part: &RecordsPart, sync: &RecordSync) -> Result<Reach, Problem> {
+/// `stored` changes with each stored batch. `now_ms` is the cluster's time.
+pub(super) async fn wait_for_overtaken(
+    sync: &RecordSync,
+    mut stored: watch::Receiver<LogIndex>,
+    now_ms: u64,
+) -> Result<Reach, Problem> {
     let deadline = Instant::now() + MAX_WAIT;
-    let mut stored = part.feed.complete_to();
     let mut last = None;
 
     loop {
@@ -41,7 +46,7 @@ pub(super) async fn wait_for_overtaken(part: &RecordsPart, sync: &RecordSync) ->
         let (reach, overtaken_ms) = blocking(move || read_reach(&sync, last)).await?.map_err(store_failed)?;
         last = Some(reach.last);
 
-        let is_recent = overtaken_ms.is_some_and(|ms| part.ingress.now_ms() < ms.saturating_add(STUCK_MS));
+        let is_recent = overtaken_ms.is_some_and(|ms| now_ms < ms.saturating_add(STUCK_MS));
         if !is_recent || !matches!(timeout_at(deadline, stored.changed()).await, Ok(Ok(()))) {
             return Ok(reach);
         }
@@ -66,4 +71,54 @@ fn read_reach(sync: &RecordSync, last: Option<u64>) -> Result<(Reach, Option<u64
     let Some((_, hole)) = holes.ranges().next_back() else { return Ok((reach, None)) };
     let Some((seal, _)) = store.first_seal_from(*hole.end())? else { return Ok((reach, None)) };
     Ok((reach, store.sealed_at(seal)?.map(|batch| batch.ordered_ms)))
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::records::filter::RecordFilter;
+    use rest::records::{InIncarnation, PageRequest};
+    use store::{Disk, Seek};
+    use tokio::time::sleep;
+
+    use super::super::Listing;
+    use super::*;
+    use crate::stores::RecordStores;
+    use crate::testing::{GENESIS, follower_sync, nth_seal};
+
+    /// A follower on which record 4 has overtaken record 3.
+    fn follower() -> RecordSync {
+        let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
+        sync.set_current();
+        sync.store(&[nth_seal(0, 1, 1), nth_seal(1, 2, 1), nth_seal(2, 4, 1)]).unwrap();
+        sync
+    }
+
+    /// The sequence numbers of a first page, and its `waiting`.
+    async fn list(sync: &RecordSync, stored: &watch::Sender<LogIndex>, limit: usize) -> (Vec<u64>, Option<u64>) {
+        let seek = Some(Seek::After(InIncarnation::current(0)));
+        let request = PageRequest { incarnation: None, filter: RecordFilter::default(), seek, limit };
+        let reach = wait_for_overtaken(sync, stored.subscribe(), 1).await.unwrap();
+        let page = Listing::new(sync.clone(), request).unwrap().page(reach).await.unwrap();
+        (page.records.iter().map(|record| record.sequence).collect(), page.waiting)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_list_waits_for_an_overtaken_record_and_leaves_out_newer_holes() {
+        let sync = follower();
+        let stored = watch::Sender::new(LogIndex(0));
+        let sealing = async {
+            sleep(Duration::from_secs(1)).await;
+            sync.store(&[nth_seal(3, 6, 1), nth_seal(4, 3, 1)]).unwrap();
+            stored.send_replace(LogIndex(50));
+        };
+        assert_eq!(tokio::join!(list(&sync, &stored, 9), sealing).0, (vec![1, 2, 3, 4], None));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_page_that_passes_a_waiting_record_names_it() {
+        let sync = follower();
+        let stored = watch::Sender::new(LogIndex(0));
+        assert_eq!(list(&sync, &stored, 9).await, (vec![1, 2, 4], Some(3)));
+        assert_eq!(list(&sync, &stored, 1).await, (vec![1], None));
+    }
 }

@@ -18,7 +18,8 @@ pub(super) fn locate(sync: &RecordSync, after: After) -> Result<Start, StoreErro
 /// As in the list, a sequence number without a genesis is one of the current incarnation.
 fn locate_sequence(sync: &RecordSync, after: InIncarnation<u64>) -> Result<Start, StoreError> {
     let current = sync.stores().current().genesis();
-    let (genesis, sequence) = (after.earlier.unwrap_or(current), after.position);
+    let genesis = after.earlier.unwrap_or(current);
+    let sequence = after.position;
     if !sync.incarnations().contains(&genesis) {
         return Ok(Start::UNKNOWN);
     }
@@ -95,22 +96,16 @@ fn may_have(
 #[cfg(test)]
 mod tests {
     use kernel::LogIndex;
-    use kernel::records::sealed_batch::SealedBatch;
     use store::Disk;
 
     use super::super::next_page;
     use super::*;
     use crate::stores::RecordStores;
-    use crate::testing::{GENESIS, batch, follower_sync};
+    use crate::testing::{GENESIS, follower_sync, nth_seal};
 
     /// A follower with these batches of two records each, in the order of their seals. It lacks the `skipped` first ones.
     fn follower(numbers: &[u64], skipped: usize) -> RecordSync {
-        let sealed = (0..).zip(numbers).map(|(index, number)| SealedBatch {
-            log_index: LogIndex(10 * index + 10),
-            previous: LogIndex(10 * index),
-            ..batch(GENESIS, *number, 2)
-        });
-
+        let sealed = (0..).zip(numbers).map(|(index, number)| nth_seal(index, *number, 2));
         let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
         sync.stores().current().skip_to(LogIndex(10 * skipped as u64)).unwrap();
         sync.store(&sealed.skip(skipped).collect::<Vec<_>>()).unwrap();

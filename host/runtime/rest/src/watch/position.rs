@@ -67,6 +67,16 @@ pub enum After {
     Sequence(InIncarnation<u64>),
 }
 
+impl After {
+    /// Names the incarnation of a sequence number, so that the position keeps its meaning after a restore.
+    pub(super) fn with_current(self, genesis: Option<Genesis>) -> Self {
+        match self {
+            Self::Event(_) => self,
+            Self::Sequence(after) => Self::Sequence(InIncarnation { earlier: after.earlier.or(genesis), ..after }),
+        }
+    }
+}
+
 impl fmt::Display for After {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
