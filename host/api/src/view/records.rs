@@ -318,8 +318,8 @@ pub struct RecordsPage {
     /// Why the page is not complete. Releases before 0.11.0 do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<super::MissingRecords>,
-    /// Sequence number of the first record before the end of this page that is still not sealed. To get it,
-    /// continue before this number. Absent on a super, whose list has the waiting records too.
+    /// Sequence number of the first record before the end of this page that is not sealed yet, or that this node
+    /// has yet to fetch. To get it, continue before this number. Absent on a super, whose list has the waiting records too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<u64>,
     /// Value of `after` for the next page; null on the last one.

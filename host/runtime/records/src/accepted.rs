@@ -37,19 +37,25 @@ impl AcceptedRecords {
         self.0.lock().iter().any(|accepted| accepted.sequence == sequence)
     }
 
-    /// Improves the answer that no record with such a digest is sealed, if this node has accepted one.
+    /// Improves the answer that no sealed record with such a digest was found, if this node has accepted one.
     pub(crate) fn explain(&self, problem: Problem, is_wanted: impl Fn(&Digest) -> bool) -> Problem {
-        if problem.code != Code::UnknownRecord {
-            return problem;
-        }
         let found = self.0.lock().iter().rev().find(|accepted| is_wanted(&accepted.digest)).copied();
         let Some(Accepted { author, sequence, .. }) = found else { return problem };
 
-        let detail = format!("record {sequence} is accepted, and is waiting for the validators to seal it");
-        Problem::new(Code::UnknownRecord, detail)
-            .hint("read it again later, or repeat its submission as POST /v1/records?wait=sealed")
-            .with("state", "ordered")
-            .with("sequence", sequence)
-            .with("author", author.to_string())
+        let problem = match problem.code {
+            Code::UnknownRecord => {
+                let detail = format!("record {sequence} is accepted, and is waiting for the validators to seal it");
+                Problem::new(Code::UnknownRecord, detail)
+                    .hint("read it again later, or repeat its submission as POST /v1/records?wait=sealed")
+                    .with("state", "ordered")
+                    .with("author", author.to_string())
+            }
+            Code::NotReady => {
+                let detail = format!("record {sequence} is accepted, and may still be waiting: {}", problem.detail);
+                Problem { detail, ..problem }
+            }
+            _ => return problem,
+        };
+        problem.with("sequence", sequence)
     }
 }

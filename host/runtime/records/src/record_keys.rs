@@ -81,7 +81,14 @@ impl RecordKeys {
         let exclusive = self.in_flight.enter(id).await;
 
         match self.with_used(move |used| used.get(id, now_ms).cloned()).await? {
-            Some(first) if first.body != body => Err(Rejection::KeyUsed { now_ms: first.used_ms }.into()),
+            Some(first) if first.body != body => {
+                let problem = Problem::from(Rejection::KeyUsed { now_ms: first.used_ms });
+                // The outcome of the first request may be unknown.
+                Err(Problem {
+                    detail: "a record with another body was submitted with this Idempotency-Key".into(),
+                    ..problem
+                })
+            }
             first => Ok(HeldKey { keys: self, id, body, now_ms, first, _exclusive: exclusive }),
         }
     }

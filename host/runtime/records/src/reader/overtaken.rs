@@ -27,7 +27,7 @@ const STUCK_MS: u64 = 10_000;
 pub(super) struct Reach {
     /// The highest sequence number that it may have.
     pub last: u64,
-    /// The first record before that one that is still not sealed.
+    /// The first record before that one that is still not sealed, or not fetched.
     pub waiting: Option<u64>,
 }
 
@@ -57,16 +57,17 @@ pub(super) async fn wait_for_overtaken(
 fn read_reach(sync: &RecordSync, last: Option<u64>) -> Result<(Reach, Option<u64>), StoreError> {
     let store = sync.stores().current();
     let genesis = store.genesis();
-    // This node may lack any record, so it cannot tell which ones are waiting. Its list says that it is not complete.
-    if sync.unsearched()?.records.contains(genesis, u64::MAX) {
-        return Ok((Reach { last: last.unwrap_or(u64::MAX), waiting: None }, None));
-    }
-
-    let sealed = sync.inventory(&RecordSet::default())?.all().within(genesis);
+    let inventory = sync.inventory(&RecordSet::default())?;
+    let sealed = inventory.all().within(genesis);
     let newest = sealed.ranges().next_back().map_or(0, |(_, range)| *range.end());
-    let last = last.unwrap_or(newest);
-    let holes = RecordSet::of(genesis, 1..=last).without(&sealed);
-    let reach = Reach { last, waiting: holes.ranges().next().map(|(_, range)| *range.start()) };
+    // A node that is not current asks the validators for newer records than it knows.
+    let is_behind = sync.unsearched()?.records.contains(genesis, u64::MAX);
+    let last = last.unwrap_or(if is_behind { u64::MAX } else { newest });
+
+    // To a client, a record that this node has yet to fetch is like one that is not sealed yet.
+    let holes = RecordSet::of(genesis, 1..=last.min(newest)).without(&sealed);
+    let absent = holes.clone().union(&inventory.missing.within(genesis));
+    let reach = Reach { last, waiting: absent.ranges().next().map(|(_, range)| *range.start()) };
 
     let Some((_, hole)) = holes.ranges().next_back() else { return Ok((reach, None)) };
     let Some((seal, _)) = store.first_seal_from(*hole.end())? else { return Ok((reach, None)) };
