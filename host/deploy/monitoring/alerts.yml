@@ -5,7 +5,7 @@ groups:
       - alert: PingwardRoundsStalled
         expr: |-
           min by (cluster) (pingward_alerts{code="no_rounds"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRoundsStalled", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="no_rounds"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -20,7 +20,7 @@ groups:
       - alert: PingwardSuspectRounds
         expr: |-
           max by (cluster) (pingward_alerts{code="rounds_suspect"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuspectRounds", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="rounds_suspect"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -35,7 +35,7 @@ groups:
       - alert: PingwardLargeOutage
         expr: |-
           max by (cluster, rank) (pingward_alerts{code="large_outage"}) > 0
-          or (
+          or on (cluster, rank) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLargeOutage", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="large_outage"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -50,7 +50,7 @@ groups:
       - alert: PingwardNetworkDegraded
         expr: |-
           max by (cluster) ((pingward_network_health{state="degraded"} and on (cluster, instance) pingward_leading == 1)) == 1
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNetworkDegraded", alertstate="firing"})
             unless on (cluster) ((pingward_network_health{state=~"healthy|empty"} and on (cluster, instance) pingward_leading == 1) == 1)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -65,7 +65,7 @@ groups:
       - alert: PingwardNetworkDown
         expr: |-
           max by (cluster) ((pingward_network_health{state="down"} and on (cluster, instance) pingward_leading == 1)) == 1
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNetworkDown", alertstate="firing"})
             unless on (cluster) ((pingward_network_health{state=~"healthy|degraded|empty"} and on (cluster, instance) pingward_leading == 1) == 1)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -82,7 +82,7 @@ groups:
           max by (cluster) (increase(pingward_standing_changes_total{to="banned"}[1h]) and on (cluster, instance) pingward_leading == 1) >= 5
           # The average covers only the time with data, so a new Prometheus does not take missing hours for quiet ones.
           > 3 * 3600 * max by (cluster) (avg_over_time(rate(pingward_standing_changes_total{to="banned"}[5m])[1d:5m] offset 1h))
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardManyBans", alertstate="firing"})
             unless on (cluster) (pingward_leading == 1)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -110,7 +110,7 @@ groups:
       - alert: PingwardNoLeader
         expr: |-
           min by (cluster) (pingward_alerts{code="no_majority"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNoLeader", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="no_majority"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -125,7 +125,7 @@ groups:
       - alert: PingwardSuperSilent
         expr: |-
           max by (cluster, name, node) (pingward_alerts{code="super_silent"}) > 0
-          or (
+          or on (cluster, name, node) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperSilent", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="super_silent"}
             unless on (cluster) pingward_alerts{code="super_silent", name=""}
@@ -141,7 +141,7 @@ groups:
       - alert: PingwardSuperBehind
         expr: |-
           max by (cluster, name, node) (pingward_alerts{code="super_behind"}) > 0
-          or (
+          or on (cluster, name, node) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperBehind", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="super_behind"}
             unless on (cluster) pingward_alerts{code="super_behind", name=""}
@@ -157,7 +157,7 @@ groups:
       - alert: PingwardSuperDistant
         expr: |-
           max without (code) (pingward_alerts{code="super_distant"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperDistant", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="super_distant"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -172,7 +172,7 @@ groups:
       - alert: PingwardSuperOverloaded
         expr: |-
           max without (code) (pingward_alerts{code="super_overloaded"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperOverloaded", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="super_overloaded"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -188,7 +188,7 @@ groups:
         expr: |-
           pingward_open == 0
           and on (cluster) pingward_has_leader == 1
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperClosed", alertstate="firing"})
             unless on (cluster, instance) (pingward_open == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -204,7 +204,7 @@ groups:
         expr: |-
           pingward_has_leader == 1
           unless on (cluster, instance) pingward_alerts
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardAlertsNotExported", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -220,7 +220,7 @@ groups:
         expr: |-
           # A rolling restart can cause one change per voter.
           max by (cluster) (changes(pingward_leader_term[15m]) - pingward_group_voters) > 1
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLeaderFlapping", alertstate="firing"})
             unless on (cluster) (pingward_leading == 1)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -235,7 +235,7 @@ groups:
       - alert: PingwardStateDiverged
         expr: |-
           max by (cluster) (pingward_alerts{code="state_diverged"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStateDiverged", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="state_diverged"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -250,7 +250,7 @@ groups:
       - alert: PingwardForgedCommand
         expr: |-
           max by (cluster, name, node) (pingward_alerts{code="forged_command"}) > 0
-          or (
+          or on (cluster, name, node) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardForgedCommand", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="forged_command"}
             unless on (cluster) pingward_alerts{code="forged_command", name=""}
@@ -266,7 +266,7 @@ groups:
       - alert: PingwardLinkDoubted
         expr: |-
           max without (code) (pingward_alerts{code="link_doubted"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLinkDoubted", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="link_doubted"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -281,7 +281,7 @@ groups:
       - alert: PingwardMembersRefused
         expr: |-
           max by (cluster) (pingward_alerts{code="members_refused"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMembersRefused", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="members_refused"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -296,7 +296,7 @@ groups:
       - alert: PingwardRestoreUnconfirmed
         expr: |-
           max by (cluster) (pingward_alerts{code="restore_unconfirmed"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestoreUnconfirmed", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="restore_unconfirmed"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -311,7 +311,7 @@ groups:
       - alert: PingwardOtherCluster
         expr: |-
           max without (code) (pingward_alerts{code="other_cluster"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardOtherCluster", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="other_cluster"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -326,7 +326,7 @@ groups:
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSlowCommits", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -341,7 +341,7 @@ groups:
       - alert: PingwardClockOff
         expr: |-
           max without (code) (pingward_alerts{code="clock_off"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardClockOff", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="clock_off"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -353,12 +353,42 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the cluster's time."
           description: "`pingward status` shows which time is wrong; correct it (in the manual: page \"operations\", section \"correct a clock\")."
+      - alert: PingwardTimeJumped
+        expr: |-
+          max by (cluster) (pingward_alerts{code="time_jumped"}) > 0
+          or on (cluster) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTimeJumped", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="time_jumped"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The time of a cluster with one super has jumped, after a downtime or a change of the super's clock."
+          description: "If `date -u` shows the right time: `pingward cluster time confirm`. Otherwise correct the clock (in the manual: page \"operations\", section \"correct a clock\")."
+      - alert: PingwardTokenExpiring
+        expr: |-
+          max by (cluster) (pingward_alerts{code="token_expiring"}) > 0
+          or on (cluster) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTokenExpiring", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="token_expiring"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The token of a named operator [expires soon](../security.md#renewals), or has expired."
+          description: "`pingward operators list` shows whose it is. An admin renews their own token with `pingward operators add`. For another operator, revoke the name, and add it again if it is still needed."
   - name: pingward-policies
     rules:
       - alert: PingwardPolicyFaults
         expr: |-
           max by (cluster, slot) (pingward_alerts{code="policy_failing"}) > 0
-          or (
+          or on (cluster, slot) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyFaults", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="policy_failing"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -372,7 +402,7 @@ groups:
       - alert: PingwardPayStopped
         expr: |-
           max by (cluster) (pingward_alerts{code="pay_stopped"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPayStopped", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="pay_stopped"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -387,7 +417,7 @@ groups:
       - alert: PingwardPolicyNotPrepared
         expr: |-
           max by (cluster, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0
-          or (
+          or on (cluster, name, slot) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyNotPrepared", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="policy_cannot_run"}
             unless on (cluster) pingward_alerts{code="policy_cannot_run", name=""}
@@ -403,7 +433,7 @@ groups:
       - alert: PingwardMovesHeld
         expr: |-
           max by (cluster, slot) (pingward_alerts{code="moves_held"}) > 0
-          or (
+          or on (cluster, slot) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMovesHeld", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="moves_held"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -418,7 +448,7 @@ groups:
       - alert: PingwardPolicyUnapproved
         expr: |-
           max by (cluster, slot) (pingward_alerts{code="policy_unapproved"}) > 0
-          or (
+          or on (cluster, slot) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyUnapproved", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="policy_unapproved"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -433,7 +463,7 @@ groups:
       - alert: PingwardConfigNotApplied
         expr: |-
           max by (cluster) (pingward_alerts{code="config_not_applied"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotApplied", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="config_not_applied"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -448,7 +478,7 @@ groups:
       - alert: PingwardConfigNotLoaded
         expr: |-
           max without (code) (pingward_alerts{code="config_not_loaded"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotLoaded", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="config_not_loaded"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -465,7 +495,7 @@ groups:
       - alert: PingwardCheckMissing
         expr: |-
           max by (cluster) (pingward_alerts{code="check_missing"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckMissing", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="check_missing"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -480,7 +510,7 @@ groups:
       - alert: PingwardChecksVoid
         expr: |-
           max by (cluster) (pingward_alerts{code="checks_void"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksVoid", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="checks_void"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -495,7 +525,7 @@ groups:
       - alert: PingwardChecksDisagree
         expr: |-
           max by (cluster) (pingward_alerts{code="checks_disagree"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksDisagree", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="checks_disagree"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -510,7 +540,7 @@ groups:
       - alert: PingwardChecksExcused
         expr: |-
           max by (cluster) (pingward_alerts{code="checks_excused"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksExcused", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="checks_excused"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -525,7 +555,7 @@ groups:
       - alert: PingwardCheckFaults
         expr: |-
           max by (cluster) (pingward_alerts{code="check_faults"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckFaults", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="check_faults"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -540,7 +570,7 @@ groups:
       - alert: PingwardPoolEmpty
         expr: |-
           max by (cluster) (pingward_alerts{code="pool_empty"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolEmpty", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="pool_empty"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -555,7 +585,7 @@ groups:
       - alert: PingwardPoolOld
         expr: |-
           max by (cluster) (pingward_alerts{code="pool_old"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolOld", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="pool_old"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -572,7 +602,7 @@ groups:
       - alert: PingwardValidatorsMissing
         expr: |-
           max by (cluster) (pingward_alerts{code="validators_missing", quorum="safe"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorsMissing", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="validators_missing"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -587,7 +617,7 @@ groups:
       - alert: PingwardQuorumAtRisk
         expr: |-
           max by (cluster) (pingward_alerts{code="validators_missing", quorum="at_risk"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardQuorumAtRisk", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="validators_missing", quorum!="lost"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -602,7 +632,7 @@ groups:
       - alert: PingwardQuorumLost
         expr: |-
           max by (cluster) (pingward_alerts{code="validators_missing", quorum="lost"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardQuorumLost", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="validators_missing"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -618,7 +648,7 @@ groups:
         expr: |-
           max by (cluster) (pingward_alerts{code="batch_stuck"}) > 0
           unless on (cluster) pingward_alerts{code="validators_missing", quorum="lost"}
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBatchStuck", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="batch_stuck"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -630,10 +660,25 @@ groups:
         annotations:
           summary: "A batch of records does not get enough signatures, although a quorum is connected."
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
+      - alert: PingwardValidatorDiskLow
+        expr: |-
+          max by (cluster) (pingward_alerts{code="validator_disk_low"}) > 0
+          or on (cluster) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorDiskLow", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="validator_disk_low"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A validator has less free space than a follower's [reserve](../records.md#limit-storage-and-traffic). Or its records grow, and the free space is under a tenth of their size."
+          description: "Add space, or lower its `records.keep_bytes` and restart it."
       - alert: PingwardRecordsFewCopies
         expr: |-
           max by (cluster) (pingward_alerts{code="records_few_copies", copies="few"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsFewCopies", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="records_few_copies", copies!="none"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -648,7 +693,7 @@ groups:
       - alert: PingwardRecordsLost
         expr: |-
           max by (cluster) (pingward_alerts{code="records_few_copies", copies="none"}) > 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsLost", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="records_few_copies"})
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -663,7 +708,7 @@ groups:
       - alert: PingwardStatementRefused
         expr: |-
           max by (cluster, name) (pingward_alerts{code="statement_refused"}) > 0
-          or (
+          or on (cluster, name) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementRefused", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="statement_refused"}
             unless on (cluster) pingward_alerts{code="statement_refused", name=""}
@@ -679,7 +724,7 @@ groups:
       - alert: PingwardStatementUnchecked
         expr: |-
           max by (cluster, name) (pingward_alerts{code="statement_unchecked"}) > 0
-          or (
+          or on (cluster, name) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementUnchecked", alertstate="firing"})
             unless on (cluster, name) pingward_alerts{code="statement_unchecked"}
             unless on (cluster) pingward_alerts{code="statement_unchecked", name=""}
@@ -695,7 +740,7 @@ groups:
       - alert: PingwardStatementOverdue
         expr: |-
           max by (cluster) ((pingward_statement_age_rounds and on (cluster, instance) pingward_leading == 1) - 2 * pingward_statement_interval_rounds) > 10
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementOverdue", alertstate="firing"})
             unless on (cluster) (pingward_leading == 1)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -712,7 +757,7 @@ groups:
       - alert: PingwardHistoryShort
         expr: |-
           max without (code) (pingward_alerts{code="history_short"}) > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardHistoryShort", alertstate="firing"})
             unless on (cluster, instance) (pingward_alerts{code="history_short"})
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -727,7 +772,7 @@ groups:
       - alert: PingwardBackupOld
         expr: |-
           min by (cluster) (pingward_backup_age_seconds) > 26 * 3600 or max by (cluster) (pingward_has_backup) == 0
-          or (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBackupOld", alertstate="firing"})
             unless on (cluster) (pingward_leading == 1)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -745,7 +790,7 @@ groups:
         expr: |-
           pingward_follower_standing{standing="banned"} == 1
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerBanned", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -768,7 +813,7 @@ groups:
         expr: |-
           pingward_follower_standing{standing="suspended"} == 1
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerUnhealthy|PingwardFollowerNotAttached", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerSuspended", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -792,7 +837,7 @@ groups:
         expr: |-
           pingward_follower_healthy == 0
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerNotAttached", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerUnhealthy", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -816,7 +861,7 @@ groups:
         expr: |-
           pingward_follower_attached == 0
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerNotAttached", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -840,7 +885,7 @@ groups:
         expr: |-
           pingward_follower_check_result{result="failed"} == 1
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerWarned|PingwardFollowerNotPinged", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerServiceFails", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -864,7 +909,7 @@ groups:
         expr: |-
           pingward_follower_standing{standing="warned"} == 1
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerServiceFails|PingwardFollowerNotPinged", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerWarned", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -888,7 +933,7 @@ groups:
         expr: |-
           pingward_follower_rounds_since_ping > 3 and pingward_follower_attached == 1
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerServiceFails|PingwardFollowerWarned", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerNotPinged", alertstate="firing"})
             unless on (cluster, instance) (pingward_follower_rounds_since_ping <= 3)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -907,7 +952,7 @@ groups:
           unless on (cluster, instance)
             last_over_time(ALERTS{alertname=~"PingwardFollower.+", severity!="info", alertstate="firing"}[15m])
           unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerBanned|PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached|PingwardFollowerServiceFails|PingwardFollowerWarned|PingwardFollowerNotPinged", alertstate="firing"}
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerMissesRounds", alertstate="firing"})
             unless on (cluster, instance) ((
               pingward_follower_attached == 1
@@ -930,7 +975,7 @@ groups:
       - alert: PingwardRecordsBehind
         expr: |-
           pingward_records_behind_seconds > 60
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsBehind", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -947,7 +992,7 @@ groups:
       - alert: PingwardValidatorNotInSet
         expr: |-
           pingward_validator_in_set == 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorNotInSet", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -964,7 +1009,7 @@ groups:
           pingward_validator_supers_connected == 0
           or pingward_validator_supers_connected
             < on (cluster) group_left () max by (cluster) ((pingward_group_voters_answering and on (cluster, instance) pingward_leading == 1))
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorDisconnected", alertstate="firing"})
             unless on (cluster, instance) (pingward_validator_supers_connected
             unless on (cluster) max by (cluster) (pingward_leading) == 0)
@@ -980,7 +1025,7 @@ groups:
       - alert: PingwardValidatorPolicyFailed
         expr: |-
           pingward_validator_failed_policies > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorPolicyFailed", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -995,7 +1040,7 @@ groups:
       - alert: PingwardValidatorSignsNoStatements
         expr: |-
           pingward_validator_statement_problem > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorSignsNoStatements", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1010,7 +1055,7 @@ groups:
       - alert: PingwardValidatorMissingRecords
         expr: |-
           pingward_validator_missing_entries > 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorMissingRecords", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1027,7 +1072,7 @@ groups:
       - alert: PingwardRecordsNotWritable
         expr: |-
           pingward_records_writable == 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRecordsNotWritable", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1047,7 +1092,7 @@ groups:
             pingward_bootstrap_directory_age_seconds > 3600
             or (pingward_bootstrap_directory_requests_total unless pingward_bootstrap_directory_age_seconds)
           )
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardDirectoryStale", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1095,7 +1140,7 @@ groups:
       - alert: PingwardRestartLoop
         expr: |-
           changes(process_start_time_seconds{job=~".*pingward.*"}[30m]) >= 3
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestartLoop", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1119,7 +1164,7 @@ groups:
       - alert: PingwardCertificateExpiring
         expr: |-
           pingward_certificate_expiring == 1
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCertificateExpiring", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1136,7 +1181,7 @@ groups:
           # The short range prevents an alert after one large write, such as a backup.
           predict_linear(pingward_disk_free_bytes[1h], 4 * 3600) < 0
           and predict_linear(pingward_disk_free_bytes[15m], 4 * 3600) < 0
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardDiskFillingUp", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1151,7 +1196,7 @@ groups:
       - alert: PingwardDiskAlmostFull
         expr: |-
           pingward_disk_free_bytes < clamp_max(0.05 * pingward_disk_size_bytes, 5 * 1024 ^ 3)
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardDiskAlmostFull", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -1166,7 +1211,7 @@ groups:
       - alert: PingwardOpenFilesHigh
         expr: |-
           process_open_fds{job=~".*pingward.*"} / process_max_fds{job=~".*pingward.*"} > 0.8
-          or (
+          or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardOpenFilesHigh", alertstate="firing"})
             unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})

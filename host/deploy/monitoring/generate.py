@@ -168,7 +168,11 @@ def rule_query(alert: Alert, row: list[Alert]) -> str:
 max without (alertname, alertstate, severity) (ALERTS{{alertname="{alert["name"]}", alertstate="firing"}})
 {ends}
 and {subject} (up{{JOB}} or ALERTS{{alertname="PingwardNodeGone"}})"""
-    return f"{expand(query)}\nor (\n{textwrap.indent(expand(continued), '  ')}\n)"
+
+    # `ALERTS` also has the labels that an operator adds to the rule. Without `on`, both halves would give the same alert,
+    # and Prometheus would refuse the result.
+    identity = ", ".join(["cluster", *labels_of(alert)])
+    return f"{expand(query)}\nor on ({identity}) (\n{textwrap.indent(expand(continued), '  ')}\n)"
 
 
 def alerts_of(rows):

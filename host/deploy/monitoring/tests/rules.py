@@ -1,18 +1,25 @@
 """Converts scenarios.toml to unit tests for promtool, and runs them."""
 
 import json
+import os
 import re
 import subprocess
 import sys
 import tempfile
 import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
 
-from generate import FOLDER, ROLES, alerts_of, annotations, read_rows, read_scopes, read_source
+from generate import FOLDER, ROLES, Alert, alerts_of, annotations, read_rows, read_scopes, read_source
 
 HEALTHY = tomllib.loads((FOLDER / "tests/healthy.toml").read_text())
 SCOPES = read_scopes([*alerts_of(read_rows()).values(), *read_source()["without_rule"]])
 NODES = ["super-1", "super-2", "super-3", "follower-1", "validator-1", "bootstrap-1"]
 OTHER_PROGRAM = {"up": "0", "process_start_time_seconds": "0+1x200", "process_open_fds": "9", "process_max_fds": "9"}
+# Labels that operators add. In Kubernetes, a rule's `namespace` can replace that of the target.
+RULE_LABELS = {"team": "ops", "namespace": "monitoring"}
+TARGET_LABELS = {"namespace": "pingward"}
 
 
 def samples(text, minutes):
@@ -70,14 +77,15 @@ def node_series(node, labels, changes, minutes, version="1"):
         yield input_series(series, {"job": "pingward", "instance": node, **labels}, values)
 
 
-def unit_test(title, scenario, alerts):
+def unit_test(title: str, scenario: dict[str, Any], alerts: dict[str, Alert], has_labels: bool) -> dict[str, Any]:
     """The promtool test of a scenario."""
     minutes = scenario.get("minutes", 16)
     cluster = {} if scenario.get("alone") else {"cluster": "lab"}
+    rule_labels, target_labels = (RULE_LABELS, TARGET_LABELS) if has_labels else ({}, {})
     other_target = {"job": "database", "instance": "database-1", **cluster}
     inputs = [input_series(name, other_target, samples(text, minutes)) for name, text in OTHER_PROGRAM.items()]
     for node in scenario.get("nodes", NODES):
-        inputs += node_series(node, cluster, scenario, minutes)
+        inputs += node_series(node, cluster | target_labels, scenario, minutes)
     if cluster:
         # The names of the instances repeat, so that a rule that ignores the cluster fails.
         for node in ["super-1", "follower-1"]:
@@ -90,7 +98,8 @@ def unit_test(title, scenario, alerts):
         for labels in firing if isinstance(firing, list) else [firing]:
             values = {"own_name": "mirror", "own_key": "f1", **labels}
             texts = {key: text.format(**values) for key, text in annotations(alert).items()}
-            expected[name].append({"exp_labels": {"severity": alert["severity"], **cluster, **labels}, "exp_annotations": texts})
+            all_labels = {"severity": alert["severity"], **cluster, **labels, **rule_labels}
+            expected[name].append({"exp_labels": all_labels, "exp_annotations": texts})
     end = f"{minutes}m"
     ever_fired = {
         "expr": f'count by (alertname) (count_over_time(ALERTS{{alertstate="firing"}}[1d])) # {title}',
@@ -110,6 +119,22 @@ def unit_test(title, scenario, alerts):
     }
 
 
+def passes(scenarios: dict[str, Any], alerts: dict[str, Alert], has_labels: bool) -> bool:
+    """Runs all scenarios, with the rules as shipped or with an operator's labels."""
+    rules = (FOLDER / "alerts.yml").read_text()
+    if has_labels:
+        added = "".join(rf"\n\1{label}: {value}" for label, value in RULE_LABELS.items())
+        rules = re.sub(r"(?m)^( +)severity: \w+$", rf"\g<0>{added}", rules)
+
+    tests = [unit_test(title, scenario, alerts, has_labels) for title, scenario in scenarios.items()]
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder, "with-labels.yml" if has_labels else "as-shipped.yml")
+        file.with_name("alerts.yml").write_text(rules)
+        file.write_text(json.dumps({"rule_files": ["alerts.yml"], "evaluation_interval": "1m", "tests": tests}))
+        # With Go's default, promtool spends almost a third of its time collecting garbage.
+        return subprocess.run(["promtool", "test", "rules", file], env=os.environ | {"GOGC": "800"}).returncode == 0
+
+
 def main():
     alerts = alerts_of(read_rows())
     scenarios = tomllib.loads((FOLDER / "tests/scenarios.toml").read_text())
@@ -119,13 +144,11 @@ def main():
     tested = {f"Pingward{name}" for scenario in scenarios.values() for name in scenario.get("fires", {})}
     if different := tested ^ alerts.keys():
         sys.exit(f"scenarios.toml: these alerts fire in no scenario, or do not exist: {sorted(different)}")
-    tests = [unit_test(title, scenario, alerts) for title, scenario in scenarios.items()]
-    with tempfile.NamedTemporaryFile("w", prefix="scenarios-", suffix=".yml") as file:
-        json.dump({"rule_files": [str(FOLDER / "alerts.yml")], "evaluation_interval": "1m", "tests": tests}, file)
-        file.flush()
-        if subprocess.run(["promtool", "test", "rules", file.name]).returncode:
+
+    with ThreadPoolExecutor() as pool:
+        if not all(pool.map(lambda has_labels: passes(scenarios, alerts, has_labels), [False, True])):
             sys.exit(1)
-    print(f"{len(alerts)} alerts pass {len(tests)} scenarios")
+    print(f"{len(alerts)} alerts pass {len(scenarios)} scenarios, also with further labels")
 
 
 if __name__ == "__main__":
