@@ -63,7 +63,7 @@ fn the_newest_share_gives_way_and_a_single_one_never_does() {
 
 #[test]
 fn the_client_with_the_most_loses_its_longest_idle_share_first() {
-    // The shares of visitors, those that became idle in this order, the newcomer, and the share that gives way.
+    // The shares of visitors, those that became idle in this order, the newcomer, and the share that is displaced.
     for (holders, idle, newcomer, expected) in [
         ([1, 1, 1, 2], &[3, 1, 0][..], 3, Some(1)),
         ([1, 1, 1, 2], &[3], 3, Some(2)),
