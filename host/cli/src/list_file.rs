@@ -4,6 +4,7 @@
 //! its URLs may be those of something else, such as sponsors. The kernel decides which URLs become members.
 
 mod columns;
+mod hosts;
 mod json;
 mod lines;
 mod skipped;
@@ -18,10 +19,12 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::files::{read_text, unify_line_ends};
 pub use commands::skipped_lines::SkippedLines;
-use kernel::members::list::rows::{InputRow, ListRow, prepare};
+use kernel::members::list::rows::{InputRow, ListRow, has_unchecked_scheme, prepare};
 
 pub use self::columns::names;
+pub use self::hosts::ascii_host_hint;
 use self::skipped::Reason;
+pub use self::skipped::unreadable_rows;
 
 /// Maximum size of a file, which is also that of a request that syncs a list.
 const FILE_BYTES: u64 = 32 << 20;
@@ -89,7 +92,7 @@ pub struct ListFile {
     /// The line at which each row begins, from 1.
     lines: Vec<usize>,
     pub skipped: SkippedLines,
-    /// The possible ids of the skipped rows whose URL cannot be read. A sync must not drop their members.
+    /// The possible ids of the rows that cannot be read. A sync must not drop their members.
     pub unreadable_ids: Vec<String>,
     /// The keys of the labels that the rows can have.
     pub label_keys: Vec<String>,
@@ -109,28 +112,42 @@ impl ListFile {
             list.cut_off_keys = layout.keys_from(columns);
         }
 
+        let mut first_cut = None;
         for record in rows {
-            if layout.is_inactive(&record) {
+            let is_active = layout.is_active(&record);
+            if is_active == Some(false) {
                 Reason::Inactive.skip(record.line, &mut list.skipped);
                 continue;
             }
 
-            match record.url.as_deref().map_err(|reason| *reason).and_then(without_variables) {
-                Ok(url) => {
-                    list.lines.push(record.line);
-                    list.rows.push(InputRow {
-                        url: url.into(),
-                        id: layout.id(&record),
-                        labels: layout.labels(&record),
-                    });
-                }
+            let url = match record.url.as_deref().map_err(|reason| *reason).and_then(without_variables) {
+                Ok(url) => url,
                 Err(reason) => {
                     reason.skip(record.line, &mut list.skipped);
                     list.unreadable_ids.extend(layout.possible_ids(&record));
+                    continue;
                 }
+            };
+
+            let row = InputRow { url: url.into(), id: layout.id(&record), labels: layout.labels(&record) };
+            if is_active.is_none() && !has_unchecked_scheme(url) {
+                Reason::UnknownSwitch.skip(record.line, &mut list.skipped);
+                list.unreadable_ids.extend(row.intended_id());
+                continue;
             }
+
+            if record.url.as_deref() != Ok(url) {
+                first_cut.get_or_insert(record.line);
+            }
+            list.lines.push(record.line);
+            list.rows.push(row);
         }
 
+        if let Some(line) = first_cut {
+            list.notes.push(format!(
+                "each URL is cut off at its first variable, as in line {line}; if the service needs that part, write its value"
+            ));
+        }
         Ok(list)
     }
 
@@ -145,14 +162,20 @@ impl ListFile {
         self.lines.get(row).copied().unwrap_or_default()
     }
 
+    /// Counts a row that the kernel has skipped. Only the reader can say how to write an international host.
+    pub fn add_skipped_row(&self, skipped: &mut SkippedLines, row: usize, code: &str, text: &str) {
+        let hint = self.rows.get(row).filter(|_| code == "bad_url").and_then(|row| ascii_host_hint(&row.url));
+        skipped.add(code, hint.as_deref().unwrap_or(text), self.line(row));
+    }
+
     /// The rows that a super would accept for an empty cluster, with their lines. The others count as skipped.
     pub fn into_members(mut self) -> (Vec<(usize, ListRow)>, SkippedLines) {
         let prepared = prepare(&self.rows);
+        let mut skipped = std::mem::take(&mut self.skipped);
         for (row, skip) in prepared.skipped {
-            let line = self.line(row);
-            self.skipped.add(skip.code(), &skip.to_string(), line);
+            self.add_skipped_row(&mut skipped, row, skip.code(), &skip.to_string());
         }
-        (prepared.rows.into_iter().map(|(at, row)| (self.line(at), row)).collect(), self.skipped)
+        (prepared.rows.into_iter().map(|(at, row)| (self.line(at), row)).collect(), skipped)
     }
 }
 
@@ -216,7 +239,7 @@ fn read_any_form(text: &str, options: &ReadingOptions) -> Result<Records, Failur
 
 /// Cuts a URL at its first variable, such as pacman's `$repo`.
 fn without_variables(url: &str) -> Result<&str, Reason> {
-    match url.split_once('$') {
+    match url.split_once('$').filter(|_| !has_unchecked_scheme(url)) {
         None => Ok(url),
         Some((prefix, _)) if prefix.ends_with('/') => Ok(prefix),
         Some(_) => Err(Reason::Variable),

@@ -26,6 +26,12 @@ impl SkippedLines {
         self.0.keys().any(|(code, _)| code == wanted)
     }
 
+    /// The line of each row whose reason has none of these codes.
+    pub fn lines_except(&self, codes: &[&str]) -> Vec<usize> {
+        let others = self.0.iter().filter(|((code, _), _)| !codes.contains(&code.as_str()));
+        others.flat_map(|(_, lines)| lines).copied().collect()
+    }
+
     /// One sentence for each reason.
     pub fn text(&self) -> String {
         let line = |((_, text), lines): (&(String, String), &Vec<usize>)| {

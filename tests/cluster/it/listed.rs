@@ -69,6 +69,35 @@ fn a_list_is_checked_without_a_cluster() {
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(output.status.success() && report["results"][0]["line"] == 5 && report["passed"] == 1, "{report}");
     assert_eq!(report["skipped"][0]["lines"], serde_json::json!([1, 2, 4]), "{report}");
+
+    std::fs::write(folder.path().join("list"), format!("{good}/$repo\nhtps://a.example\n")).unwrap();
+    let output = check(&[]);
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(text.contains("first variable") && text.contains("1 row is unreadable, in line 2"), "{text}");
+}
+
+#[test]
+fn a_path_with_an_escape_and_a_plus_is_requested_and_published_as_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let checks = CHECKS.replace("[policy.ban]", "config = { path = \"/file\" }\n[policy.ban]");
+    let site = Site::of_super(folder.path(), "super-1", 500, &checks);
+
+    // This server does not decode paths, so only the exact request finds the file.
+    let www = site.folder.join("www");
+    std::fs::create_dir_all(www.join("my%20files/c++")).unwrap();
+    std::fs::write(www.join("my%20files/c++/file"), "x").unwrap();
+    let server = Website::new(Content::Files(www)).start(Ipv4Addr::LOCALHOST);
+    let url = format!("http://{}/my%20files/c++/", server.address);
+    std::fs::write(site.folder.join("list"), &url).unwrap();
+
+    let _supernode = site.start();
+    until("the API", || try_get(&site.api, "/v1/pool"));
+    site.run_ok(&["nodes", "sync", "list", "--yes"]);
+    until("the URL in the pool", || try_get(&site.api, "/v1/pool").filter(|pool| pool["entries"][0]["url"] == url));
+    site.run_ok(&["pool", "watch", "--format", "urls", "--config", "node.toml", "--once", "--out-file", "urls"]);
+    let urls = std::fs::read_to_string(site.folder.join("urls")).unwrap();
+    assert!(urls.lines().any(|line| line == url), "{urls}");
 }
 
 #[test]
@@ -138,7 +167,9 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
 
     let rows = [format!("mine,{secure}/pub/,DE"), format!("other,{plain},FR"), format!("broken,{broken},DE")];
     write_list(&rows);
-    assert!(ok("nodes sync list.csv --dry-run").contains("would have 3 nodes") && member_key(api, "mine").is_none());
+    let preview = ok("nodes sync list.csv --dry-run");
+    assert!(preview.contains("would have 3 nodes") && member_key(api, "mine").is_none());
+    assert!(preview.contains("become public"), "{preview}");
     assert!(ok("nodes sync list.csv --yes").contains("has 3 nodes: 3 added"));
     wait_for_pool("", &["mine", "other"]);
     wait_for_pool("?label=country=DE", &["mine"]);
@@ -155,6 +186,9 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     assert!(ends_with(2, "pool watch --format urls --config node.toml --once --out-file -").contains("name a file"));
     write_list(&[rows[0].clone(), rows[1].replace("://", ":/"), rows[2].clone()]);
     assert!(refusal("nodes sync list.csv --yes").contains("1 node keeps its old URL and labels: `other`"));
+    write_list(&[&rows[..], &["new,htps://new.example,DE".into()]].concat());
+    let text = refusal("nodes sync list.csv --yes");
+    assert!(text.contains("1 row is unreadable, in line 5") && !text.contains("become public"), "{text}");
 
     let before = member("other");
     write_list(&rows[..1]);

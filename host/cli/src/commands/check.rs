@@ -38,9 +38,9 @@ const DEFAULT_TIMEOUT: &str = "10s";
 
 /// Try a check on a service or a list from this machine, without a node
 ///
-/// The exit code is 0 only if every checked service passes. A list is CSV or JSON with a column `url`, or has one URL
-/// per line. Its table shows the failures first. As in `pingward nodes sync`, URLs that differ only in their scheme are
-/// one service, which is checked with TLS.
+/// The exit code is 0 only if every checked service passes, and no row is unreadable. A list is CSV or JSON with a column
+/// `url`, or has one URL per line. Its table shows the failures first. As in `pingward nodes sync`, URLs that differ only
+/// in their scheme are one service, which is checked with TLS.
 ///
 /// The request and the verdict are those of a super. Unlike a super, this command dials any address and port.
 #[derive(Debug, Args)]

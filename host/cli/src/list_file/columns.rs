@@ -7,7 +7,6 @@ use commands::spreadsheet::{has_mail_address, key, whole_number};
 use kernel::base::plain;
 use kernel::members::labels::{LABELS, Labels, WEIGHT};
 
-use super::skipped::Reason;
 use super::{ColumnOptions, ReadingOptions, Record, Records};
 
 /// The value of an option that chooses no column.
@@ -17,8 +16,9 @@ const URL_KEYS: [&str; 10] =
     ["url", "urls", "uri", "base_url", "baseurl", "mirror_url", "mirror", "server", "endpoint", "address"];
 /// The new labels of a file with too many columns. Such a file is usually a status report, whose other columns change.
 const USUAL_LABELS: [&str; 4] = ["country", "country_code", "region", "continent"];
-/// The keys of columns that can switch a row off, and the values that do so.
+/// The keys of columns that can switch a row off, and the values that they can have.
 const SWITCH_KEYS: [&str; 2] = ["active", "enabled"];
+const ON_VALUES: [&str; 6] = ["true", "t", "yes", "y", "on", "1"];
 const OFF_VALUES: [&str; 6] = ["false", "f", "no", "n", "off", "0"];
 /// Most names in a message.
 const SHOWN_NAMES: usize = 20;
@@ -30,6 +30,11 @@ pub fn url_rank(name: &str, options: &ReadingOptions) -> Option<usize> {
         Some(chosen) => (key(chosen) == name).then_some(0),
         None => URL_KEYS.iter().position(|known| *known == name),
     }
+}
+
+/// Whether a column with this name can switch a row off.
+pub fn is_switch(name: &str) -> bool {
+    SWITCH_KEYS.contains(&key(name).as_str())
 }
 
 /// The failure for a table whose URLs are only in columns of which it is not known what they mean.
@@ -79,7 +84,7 @@ impl Layout {
             Some(name) => Some(find("--id-column", name)?),
             None => find_column(&keys, "id")?,
         };
-        let switches = keys.iter().enumerate().filter(|(_, key)| SWITCH_KEYS.contains(&key.as_str()));
+        let switches = keys.iter().enumerate().filter(|(_, key)| is_switch(key));
         let mut layout = Self { id, switches: switches.map(|(at, _)| at).collect(), ..Self::default() };
 
         if !options.has_labels() {
@@ -183,17 +188,23 @@ impl Layout {
         self.labels.iter().filter(|(_, at)| *at >= column).map(|(key, _)| key.clone()).collect()
     }
 
-    pub fn is_inactive(&self, record: &Record) -> bool {
+    /// Whether a row is switched on, as it is by an empty cell. `None` if a value means neither yes nor no.
+    pub fn is_active(&self, record: &Record) -> Option<bool> {
         // The cells of such a row may be in the wrong columns.
-        if record.url == Err(Reason::TooManyCells) {
-            return false;
+        if !record.shifted_cells.is_empty() {
+            return Some(true);
         }
-        let mut values = self.switches.iter().filter_map(|at| cell(record, *at));
-        values.any(|value| OFF_VALUES.contains(&value.to_lowercase().as_str()))
+
+        let cells = self.switches.iter().filter_map(|at| cell(record, *at));
+        let values: Vec<String> = cells.map(|value| without_zero_fraction(value).to_lowercase()).collect();
+        if values.iter().any(|value| OFF_VALUES.contains(&value.as_str())) {
+            return Some(false);
+        }
+        values.iter().all(|value| ON_VALUES.contains(&value.as_str())).then_some(true)
     }
 
     pub fn id(&self, record: &Record) -> Option<String> {
-        cell(record, self.id?).map(id_of_cell)
+        cell(record, self.id?).map(without_zero_fraction)
     }
 
     /// The ids that an unreadable row may have. Keeping a member too many is safer than dropping the row's own.
@@ -201,7 +212,7 @@ impl Layout {
         if self.id.is_none() || record.shifted_cells.is_empty() {
             return self.id(record).into_iter().collect();
         }
-        record.shifted_cells.iter().map(String::as_str).map(id_of_cell).collect()
+        record.shifted_cells.iter().map(String::as_str).map(without_zero_fraction).collect()
     }
 
     pub fn labels(&self, record: &Record) -> Vec<(String, String)> {
@@ -221,10 +232,10 @@ fn values_by_column(records: &Records) -> Vec<Vec<&str>> {
     values
 }
 
-fn id_of_cell(id: &str) -> String {
-    // Programs that export whole numbers as `7.0` must not turn every row into a new member.
-    let number = id.strip_suffix(".0").or_else(|| id.strip_suffix(",0"));
-    number.filter(|digits| digits.parse::<u64>().is_ok()).unwrap_or(id).into()
+/// Some programs export whole numbers as `7.0`. That must not change an id, and so turn every row into a new member.
+fn without_zero_fraction(cell: &str) -> String {
+    let number = cell.strip_suffix(".0").or_else(|| cell.strip_suffix(",0"));
+    number.filter(|digits| digits.parse::<u64>().is_ok()).unwrap_or(cell).into()
 }
 
 fn cell(record: &Record, column: usize) -> Option<&str> {

@@ -8,7 +8,7 @@ use kernel::base::plain;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::columns::{names, no_url_column, url_rank};
+use super::columns::{is_switch, names, no_url_column, url_rank};
 use super::lines::{is_url, url_of_cell};
 use super::skipped::Reason;
 use super::{ReadingOptions, Record, Records};
@@ -139,7 +139,11 @@ fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records,
         let url = row.get(url_field).unwrap_or(row);
         let url = cell(url).ok_or(Reason::NoUrl).and_then(|cell| url_of_cell(&cell));
         let cells = row.as_object().into_iter().flatten();
-        let cells = cells.filter_map(|(name, value)| Some((records.columns.binary_search(name).ok()?, cell(value)?)));
+        let cells = cells.filter_map(|(name, value)| {
+            // An object must not pass for an empty switch, which means yes.
+            let text = if has_object(value) && is_switch(name) { value.to_string() } else { cell(value)? };
+            Some((records.columns.binary_search(name).ok()?, text))
+        });
         let cells = cells.collect();
         records.rows.push(Record { line: *line, url, cells, shifted_cells: Vec::new() });
     }

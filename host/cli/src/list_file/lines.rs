@@ -68,7 +68,9 @@ fn uncomment(line: &str) -> (&str, bool) {
 }
 
 fn read_line(line: &str) -> Result<Found<'_>, Reason> {
-    let found = Found::first_in(line).ok_or(Reason::NoUrl)?;
+    // A mistyped URL still has a dot, a colon or a slash within it, unlike a heading such as `Europe:`.
+    let has_address = line.trim_end().trim_end_matches(['.', ':']).contains(['.', ':', '/']);
+    let found = Found::first_in(line).ok_or(if has_address { Reason::NoUrl } else { Reason::Heading })?;
     if found.after.contains("://") {
         return Err(Reason::SeveralUrls);
     }

@@ -1,12 +1,43 @@
 //! Why a line of a list gives no member.
 
 use commands::skipped_lines::SkippedLines;
+use commands::text::pluralize;
+
+/// The codes of the reasons, also of the kernel's, that are no mistake in the file. Any other one makes a row unreadable.
+const HARMLESS_CODES: [&str; 14] = [
+    // The row is left out on purpose.
+    "commented",
+    "inactive",
+    "heading",
+    "other_scheme",
+    "other_protocol",
+    "has_tls_twin",
+    "repeated_url",
+    // The row is valid, but the cluster has another use for its URL or id.
+    "endpoint_taken",
+    "claimed_elsewhere",
+    "moves_claimed",
+    "taken_over",
+    "id_in_use",
+    "expelled",
+    "retired",
+];
+
+/// Counts the rows that need a correction, in words; `None` if there are none.
+pub fn unreadable_rows(skipped: &SkippedLines) -> Option<String> {
+    let lines = skipped.lines_except(&HARMLESS_CODES);
+    let first = lines.iter().min()?;
+    let place = if lines.len() == 1 { "in" } else { "the first in" };
+    Some(format!("{} unreadable, {place} line {first}", pluralize(&lines.len(), "row is", "rows are")))
+}
 
 /// Why the reader skips a line. The kernel has further reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     Commented,
     Inactive,
+    UnknownSwitch,
+    Heading,
     NoUrl,
     SeveralUrls,
     OtherField,
@@ -29,6 +60,11 @@ impl Reason {
         match self {
             Self::Commented => ("commented", "the URL is commented out; --include-commented reads it"),
             Self::Inactive => ("inactive", "the column `active` or `enabled` switches the row off"),
+            Self::UnknownSwitch => (
+                "unknown_switch",
+                "the column `active` or `enabled` has an unknown value; write true or false, yes or no, or 1 or 0",
+            ),
+            Self::Heading => ("heading", "the line has only words, and no address"),
             Self::NoUrl => ("no_url", "there is no URL with a scheme, such as https:// or ntp://"),
             Self::SeveralUrls => ("several_urls", "there are several URLs; give each a row of its own"),
             Self::OtherField => ("other_field", "the URL is the value of another field than `url` or `Server`"),

@@ -32,14 +32,14 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
 
     let mut rest = (1..).zip(lines.iter().copied());
     for (number, line) in rest.by_ref().take(header.at + 1) {
-        if header.has_url(line) {
-            Reason::AboveHeader.skip(number, &mut records.skipped);
+        if let Some(cells) = header.cells_with_url(line).filter(|_| !is_comment(line)) {
+            records.rows.push(Record { url: Err(Reason::AboveHeader), ..header.record(number, cells) });
         }
     }
 
     while let Some((number, line)) = rest.next() {
         let line = line.trim_start_matches(' ');
-        let is_comment = line.trim_start_matches('"').starts_with('#');
+        let is_comment = is_comment(line);
         let cells = if is_comment {
             let cells = split(&line.replacen('#', "", 1), header.separator).unwrap_or_default();
             if !cells.get(header.url_column).is_some_and(|cell| is_url(cell)) {
@@ -68,9 +68,9 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
 }
 
 impl Header {
-    fn has_url(&self, line: &str) -> bool {
-        first_cells(line, self.separator)
-            .is_some_and(|cells| cells.get(self.url_column).is_some_and(|cell| is_url(cell)))
+    /// The cells of a line, if it has a URL in the column of URLs.
+    fn cells_with_url(&self, line: &str) -> Option<Vec<String>> {
+        first_cells(line, self.separator).filter(|cells| cells.get(self.url_column).is_some_and(|cell| is_url(cell)))
     }
 
     /// Splits a row, and takes further lines while a quote is open. `None` if that quote would swallow the next row.
@@ -82,7 +82,7 @@ impl Header {
             }
 
             let next = rest.next()?;
-            if row.contains("://") && next.contains(self.separator) && self.has_url(next) {
+            if row.contains("://") && next.contains(self.separator) && self.cells_with_url(next).is_some() {
                 return None;
             }
             row = format!("{row} {next}");
@@ -159,6 +159,10 @@ fn find_header(lines: &[&str], options: &ReadingOptions) -> Result<Option<Header
 /// The cells in one line of a row that may continue on the next one.
 fn first_cells(line: &str, separator: char) -> Option<Vec<String>> {
     split(line, separator).or_else(|_| split(&format!("{line}\""), separator)).ok()
+}
+
+fn is_comment(line: &str) -> bool {
+    line.trim_start_matches([' ', '"']).starts_with('#')
 }
 
 fn has_urls(cells: &[String]) -> bool {

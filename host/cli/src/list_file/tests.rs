@@ -112,6 +112,78 @@ fn a_row_that_is_switched_off_is_skipped() {
 }
 
 #[test]
+fn a_switch_that_is_neither_yes_nor_no_keeps_the_member_of_its_row() {
+    for value in ["FALSCH", "WAHR", "nein", "disabled", "2"] {
+        let text = format!("id,url,enabled\na,http://a.example,{value}\n,http://b.example/x/,{value}\n");
+        let list = parse(&text, &ReadingOptions::default(), &labels("none")).unwrap();
+        assert!(list.rows.is_empty());
+        assert_eq!(list.unreadable_ids, ["a", "b.example/x"]);
+    }
+    assert_eq!(
+        read("url,enabled\nhttp://a.example,1.0\nhttp://b.example,0.0"),
+        ["2 http://a.example enabled=1.0", "3 inactive"]
+    );
+    assert_eq!(read(r#"[{"url": "http://a.example", "enabled": {"value": false}}]"#), ["1 unknown_switch"]);
+}
+
+#[test]
+fn a_row_above_the_header_keeps_its_member_and_a_comment_there_is_no_row() {
+    let text = "# source,https://example.org\na,http://a.example\nid,url\nb,http://b.example\n";
+    let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+    assert_eq!(list.unreadable_ids, ["a"]);
+    assert_eq!(unreadable_rows(&list.skipped).as_deref(), Some("1 row is unreadable, in line 2"));
+}
+
+#[test]
+fn only_mistakes_count_as_unreadable() {
+    let skipped =
+        |text: &str| parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().into_members().1;
+    let table =
+        |row| skipped(&format!("id,url,weight,enabled\na,https://a.example,1,\nz,https://z.example,1,\n{row}\n"));
+    let lines = |line| skipped(&format!("https://a.example\n\n\n{line}\n"));
+
+    let bad_rows = [
+        "b,htps://b.example",
+        "b,b.example",
+        "b,",
+        "b,http://b.example/?x",
+        "b,http://b.example/f$release",
+        "b,http://b.example http://c.example",
+        "b,http://b.example,heavy",
+        "b,http://b.example,1,FALSCH",
+        "b,http://b.example,1,yes,x",
+        "a,https://b.example",
+    ];
+    let bad_lines = ["https:/b.example", "b.example", "mirror:8080", "Sever = https://b.example"];
+    for skipped in bad_rows.map(table).into_iter().chain(bad_lines.map(lines)) {
+        assert_eq!(unreadable_rows(&skipped).as_deref(), Some("1 row is unreadable, in line 4"), "{skipped:?}");
+    }
+
+    let left_out = [
+        "b,rsync://b.example,1,FALSCH",
+        "b,wss://b.example/v$KEY",
+        "b,htps://b,1,no",
+        "a,http://a.example",
+        "#b,http://b",
+    ];
+    for skipped in left_out.map(table).into_iter().chain(["Europe:", "https://a.example/"].map(lines)) {
+        assert!(!skipped.is_empty() && unreadable_rows(&skipped).is_none(), "{skipped:?}");
+    }
+}
+
+#[test]
+fn a_cut_variable_gets_a_note_and_an_international_host_its_ascii_form() {
+    let text = "https://Spiegel.München.example:8443/x\nhttps://a.example/v3/${KEY}\n";
+    let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+    assert!(list.notes.concat().contains("first variable, as in line 2"), "{:?}", list.notes);
+    assert!(list.into_members().1.text().contains("spiegel.xn--mnchen-3ya.example"));
+
+    for url in ["http://a.example/ü", "http://mu\u{308}nchen.example", "http://ü_.example"] {
+        assert_eq!(ascii_host_hint(url), None, "{url}");
+    }
+}
+
+#[test]
 fn a_row_without_a_readable_url_keeps_its_id() {
     let ids = |text| parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
     let text =
@@ -144,7 +216,7 @@ fn lines_are_read_with_what_people_write_around_urls() {
     }
 
     let text = "URL\nntp://a.example\nhttp://[::1]:81\nntp://c.example\nEurope\ngpgkey=https://a.example/key\n";
-    let expected = ["2 ntp://a.example", "3 http://[::1]:81", "4 ntp://c.example", "5 no_url", "6 other_field"];
+    let expected = ["2 ntp://a.example", "3 http://[::1]:81", "4 ntp://c.example", "5 heading", "6 other_field"];
     assert_eq!(read(text), expected);
 }
 

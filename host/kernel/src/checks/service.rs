@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
@@ -54,7 +55,10 @@ pub struct Spelling {
 pub enum ServiceError {
     Port,
     Path,
+    /// The path has `+` or `%`, which supers of earlier releases refuse.
+    PathNeedsUpgrade,
     Name,
+    Host,
     Endpoint,
     Scheme,
     Url,
@@ -66,7 +70,13 @@ impl fmt::Display for ServiceError {
             Self::Port => f.write_str("the port must be from 1 to 65535"),
             Self::Path => write!(
                 f,
-                "the path must be like /debian, with at most {PATH_BYTES} letters, digits and `/-._~`, and without `..`"
+                "the path must be like /debian, with at most {PATH_BYTES} letters, digits and `/-._~+`, and without `..`; \
+                 write a space as %20"
+            ),
+            Self::PathNeedsUpgrade => f.write_str("a path can have `+` or `%` only after all supers are upgraded"),
+            Self::Host => f.write_str(
+                "the host must be an IP address, or a DNS name with only `a-z`, `0-9`, `-` and dots; write an international \
+                 name in its xn-- form",
             ),
             Self::Name => f.write_str("the name must be a DNS name such as mirror.example.org"),
             Self::Endpoint => f.write_str("write HOST:PORT, HOST:PORT/PATH or a URL, and an IPv6 address in brackets"),
@@ -106,7 +116,6 @@ impl Service {
 
     /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
     pub fn check(&self) -> Result<(), ServiceError> {
-        let is_segment = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(is_unreserved);
         let is_path = self.path.strip_prefix('/').is_some_and(|path| path.split('/').all(is_segment));
         if self.port == 0 {
             Err(ServiceError::Port)
@@ -118,6 +127,35 @@ impl Service {
             Ok(())
         }
     }
+
+    /// Checks that all supers of a feature level accept a valid service.
+    pub fn check_level(&self, level: FeatureLevel) -> Result<(), ServiceError> {
+        if self.path.contains(['+', '%']) && !level.has(Feature::CombinedChecks) {
+            return Err(ServiceError::PathNeedsUpgrade);
+        }
+        Ok(())
+    }
+}
+
+/// Servers decode a path before they resolve it, so no escape may hide a separator, a `..` or a further escape.
+fn is_segment(segment: &str) -> bool {
+    let is_safe = |byte: &u8| !byte.is_ascii_control() && !b"/\\%".contains(byte);
+    segment.bytes().all(|byte| is_unreserved(byte) || b"+%".contains(&byte))
+        && percent_decode(segment)
+            .is_some_and(|bytes| !matches!(*bytes, [] | [b'.'] | [b'.', b'.']) && bytes.iter().all(is_safe))
+}
+
+/// `None` if a `%` is not followed by two hex digits.
+fn percent_decode(text: &str) -> Option<Vec<u8>> {
+    let digit = |byte: Option<u8>| char::from(byte?).to_digit(16);
+    let mut decoded = Vec::new();
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
+        let byte =
+            if byte == b'%' { u8::try_from(digit(bytes.next())? * 16 + digit(bytes.next())?).ok()? } else { byte };
+        decoded.push(byte);
+    }
+    Some(decoded)
 }
 
 fn normal_name(name: &str) -> String {
@@ -229,7 +267,7 @@ impl Endpoint {
             None => return Err(ServiceError::Port),
         };
 
-        let as_url_error = |error| if error == ServiceError::Endpoint { ServiceError::Url } else { error };
+        let as_url_error = |error| if error == ServiceError::Endpoint { ServiceError::Host } else { error };
         let mut endpoint = Self::parse(&format!("{address}/{path}"), name).map_err(as_url_error)?;
         endpoint.service.scheme = Some(*transport);
         Ok(endpoint)

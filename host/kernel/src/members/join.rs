@@ -147,7 +147,9 @@ impl State {
         if !join.rest.as_ref().is_none_or(|rest| is_printable(rest, PONG_ADDRESS_CHARS)) {
             return Err(Rejection::Malformed { what: "the REST address: use at most 64 printable characters".into() });
         }
-        if let Some(Err(error)) = join.service_at(self.meta.level).as_ref().map(Service::check) {
+        if let Some(service) = join.service_at(self.meta.level)
+            && let Err(error) = service.check().and_then(|()| service.check_level(self.meta.level))
+        {
             return Err(Rejection::Malformed { what: alloc::format!("the service: {error}") });
         }
 

@@ -122,7 +122,7 @@ pub struct Service {
     /// 1 to 65,535.
     #[prost(uint32, tag = "1")]
     pub port: u32,
-    /// The prefix of HTTP paths: empty, or such as `/debian`. At most 128 letters, digits and `/-._~`.
+    /// The prefix of HTTP paths: empty, or such as `/debian`. At most 128 letters, digits and `/-._~+%`.
     #[prost(string, tag = "2")]
     pub path: ::prost::alloc::string::String,
     /// A DNS name in lower case for the header `Host` and for TLS; may be empty. Supers never resolve it.

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use super::report::{redirect_hint, redirect_target, result_json, time_hint};
 use super::url::{default_component, own_transport};
 use super::{admit, prepare, random_seed};
-use crate::list_file::{ListFile, SkippedLines};
+use crate::list_file::{ListFile, SkippedLines, unreadable_rows};
 use crate::progress_bar::ProgressBar;
 
 /// How to check the services of a list.
@@ -58,6 +58,7 @@ struct Row {
 
 impl ListCheck {
     pub fn run(&self, file: ListFile, output: OutputOptions) -> Result<ExitCode, Failure> {
+        file.notes.iter().for_each(|text| note(&format!("note: {text}")));
         let (members, mut skipped) = file.into_members();
         let services: Vec<(usize, Endpoint)> = members.into_iter().map(|(line, row)| (line, row.endpoint)).collect();
         let checks = self.admit_checks(&services)?;
@@ -82,6 +83,9 @@ impl ListCheck {
         output.print(&report_json(&rows, &skipped), |_| report_text(&rows, &skipped))?;
         hints(&rows).iter().for_each(|hint| note(hint));
 
+        if let Some(message) = unreadable_rows(&skipped) {
+            return Err(Failure::new(message, "correct or remove the skipped rows"));
+        }
         let have_all_passed = rows.iter().all(|row| row.outcome == CheckOutcome::Passed);
         Ok(if have_all_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }

@@ -4,6 +4,8 @@ use commands::failure::Failure;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::{Endpoint, ServiceError};
 
+use crate::list_file::ascii_host_hint;
+
 pub const HTTP_CHECK: &str = "builtin:check-http";
 pub const TCP_CHECK: &str = "builtin:check-tcp";
 const NTP_CHECK: &str = "builtin:check-ntp";
@@ -59,14 +61,15 @@ fn explain(error: ServiceError, url: &str) -> Failure {
             let hint = "set a header in the check's config instead, such as {\"headers\":{\"authorization\":\"…\"}}";
             Failure::usage("the URL has a user name", hint)
         }
-        ServiceError::Url | ServiceError::Endpoint => {
-            Failure::usage("the URL's host is neither a DNS name nor an IP address", FORM)
+        ServiceError::Url | ServiceError::Endpoint | ServiceError::Host => {
+            let hint = ascii_host_hint(url).unwrap_or_else(|| FORM.into());
+            Failure::usage("the URL's host is neither a DNS name nor an IP address", hint)
         }
         ServiceError::Port if !rest.contains(':') => {
             Failure::usage("the URL has no port", format!("write {scheme}://HOST:PORT"))
         }
         ServiceError::Port => Failure::usage(error.to_string(), FORM),
-        ServiceError::Path => Failure::usage(error.to_string(), OWN_PATH),
+        ServiceError::Path | ServiceError::PathNeedsUpgrade => Failure::usage(error.to_string(), OWN_PATH),
         ServiceError::Name => Failure::usage(error.to_string(), "correct --name, or leave it out"),
     }
 }

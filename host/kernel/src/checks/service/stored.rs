@@ -166,7 +166,8 @@ impl Profile {
 impl State {
     /// Checks that an endpoint is valid, approved for no other member, and not the server of another claimed one.
     pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
-        endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+        let validity = endpoint.check().and_then(|()| endpoint.service.check_level(self.meta.level));
+        validity.map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
 
         // One server can be several members, each with its own path.
         let conflicts = |own: &Endpoint| {

@@ -40,8 +40,21 @@ fn a_url_has_a_scheme_that_decides_about_tls() {
 
     assert_eq!(parse("rsync://a.org/debian"), Err(ServiceError::Scheme));
     assert_eq!(parse("tcp://a.org"), Err(ServiceError::Port));
-    for text in ["http://", "http://user@a.org", "http://a.org/?x", "http://a b.org"] {
+    for text in ["http://user@a.org", "http://a.org/?x"] {
         assert_eq!(parse(text), Err(ServiceError::Url), "{text}");
+    }
+    for text in ["http://", "http://a b.org", "http://a_b.org", "http://ü.org"] {
+        assert_eq!(parse(text), Err(ServiceError::Host), "{text}");
+    }
+}
+
+#[test]
+fn a_path_keeps_its_escapes_unless_they_hide_another_path() {
+    for text in ["http://a.org/my%20files/c++/", "http://a.org/%7Eann/m%c3%bcnchen"] {
+        assert_eq!(Endpoint::parse(text, "").unwrap().to_string(), text);
+    }
+    for path in ["/%", "/a%2", "/%zz", "/%+1", "/.%2E", "/%2e", "/a%2Fb", "/a%5cb", "/%252e", "/a%0d%0a", "/a%00"] {
+        assert_eq!(Service::new(80, path, ""), Err(ServiceError::Path), "{path}");
     }
 }
 

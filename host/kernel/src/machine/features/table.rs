@@ -378,7 +378,7 @@ features! {
     // Release 0.14.0
     /// Time does not end a [`hold`](crate::settlement::hold), and only exclusions in force use the guardrails' limit.
     LastingHolds = 13,
-    /// Checks add up over supers and mirrors: [`damping`](crate::checks::damping) counts shares, a file that most mirrors lack costs no place, and a failure stays known at other supers.
+    /// Checks add up over supers and mirrors: [`damping`](crate::checks::damping) counts shares, a file that most mirrors lack costs no place, and a failure stays known at other supers. A service's path can have `+` and `%20`.
     CombinedChecks = 13,
     /// Followers get time to adapt to shorter rounds. See [`shortening`](crate::round::shortening).
     RoundLengthGrace = 13,

@@ -127,7 +127,7 @@ impl State {
         let ids: BTreeSet<&str> = rows.iter().map(|row| row.id.as_str()).collect();
         if change.size() > limit
             || ids.len() < rows.len()
-            || !rows.iter().all(|row| row.is_valid() && row.labels.check_level(self.meta.level).is_ok())
+            || !rows.iter().all(|row| row.is_valid() && row.check_level(self.meta.level).is_ok())
         {
             return Err(Rejection::Malformed { what: "the rows of the list".into() });
         }

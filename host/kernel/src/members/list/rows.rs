@@ -1,6 +1,7 @@
 //! Turns the rows of a file into the members that it names. This needs no state, so a list can be tried without a cluster.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
@@ -8,6 +9,7 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::is_member_name;
+use crate::FeatureLevel;
 use crate::base::plain;
 use crate::checks::exchange::Transport;
 use crate::checks::service::{Endpoint, Host, NAME_BYTES, PATH_BYTES, ServiceError};
@@ -17,7 +19,13 @@ use crate::members::labels::{LabelError, Labels};
 pub const ID_CHARS: usize = NAME_BYTES + ":65535".len() + PATH_BYTES;
 
 /// Lists have rows with these schemes on purpose. Any other unknown scheme is taken for a typo.
-const UNCHECKED_SCHEMES: [&str; 4] = ["rsync", "ftp", "ftps", "sftp"];
+const UNCHECKED_SCHEMES: [&str; 6] = ["rsync", "ftp", "ftps", "sftp", "ws", "wss"];
+
+/// Whether a list leaves this URL out on purpose, whatever else its row has.
+pub fn has_unchecked_scheme(url: &str) -> bool {
+    let Some((scheme, _)) = url.trim().split_once("://") else { return false };
+    UNCHECKED_SCHEMES.iter().any(|known| known.eq_ignore_ascii_case(scheme))
+}
 
 /// A row as it is in the file.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -33,9 +41,13 @@ impl InputRow {
         self.id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map(Into::into)
     }
 
-    fn has_unchecked_scheme(&self) -> bool {
-        let Some((scheme, _)) = self.url.trim().split_once("://") else { return false };
-        UNCHECKED_SCHEMES.iter().any(|known| known.eq_ignore_ascii_case(scheme))
+    /// The id of the member that an invalid row stands for. The default id does not depend on the scheme, so it survives a
+    /// typo there.
+    pub fn intended_id(&self) -> Option<String> {
+        self.own_id().or_else(|| {
+            let (_, rest) = self.url.trim().split_once("://")?;
+            Some(Endpoint::parse_url(&format!("http://{rest}"), "").ok()?.place())
+        })
     }
 }
 
@@ -53,6 +65,8 @@ pub struct ListRow {
 /// Why a row changes no member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Skip {
+    /// See [`has_unchecked_scheme`].
+    UncheckedScheme,
     Url(ServiceError),
     Id,
     Label(LabelError),
@@ -74,7 +88,7 @@ impl Skip {
     /// The name in the API.
     pub const fn code(self) -> &'static str {
         match self {
-            Self::Url(ServiceError::Scheme) => "other_scheme",
+            Self::UncheckedScheme => "other_scheme",
             Self::Url(_) => "bad_url",
             Self::Id => "bad_id",
             Self::Label(_) => "bad_label",
@@ -95,6 +109,8 @@ impl Skip {
 impl fmt::Display for Skip {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::UncheckedScheme => ServiceError::Scheme.fmt(f),
+            Self::Url(ServiceError::Scheme) => write!(f, "the URL's scheme is unknown; {}", ServiceError::Scheme),
             Self::Url(error) => error.fmt(f),
             Self::Id => write!(f, "an id is one line of at most {ID_CHARS} characters"),
             Self::Label(error) => error.fmt(f),
@@ -140,6 +156,12 @@ impl ListRow {
             && self.labels.is_valid()
     }
 
+    /// Checks that all supers of a feature level accept a valid row.
+    pub(super) fn check_level(&self, level: FeatureLevel) -> Result<(), Skip> {
+        self.endpoint.service.check_level(level).map_err(Skip::Url)?;
+        self.labels.check_level(level).map_err(Skip::Label)
+    }
+
     /// The name of its member: the id if that is a name, and otherwise the host.
     pub fn name(&self) -> String {
         let host = match &self.endpoint.host {
@@ -167,11 +189,10 @@ pub fn prepare(input: &[InputRow]) -> Prepared {
                 prepared.skipped.push((at, Skip::Label(error)));
                 prepared.kept_ids.insert(row.id);
             }
+            (Err(_), _) if has_unchecked_scheme(&row.url) => prepared.skipped.push((at, Skip::UncheckedScheme)),
             (Err(skip), _) => {
                 prepared.skipped.push((at, skip));
-                if !row.has_unchecked_scheme() {
-                    prepared.kept_ids.extend(row.own_id());
-                }
+                prepared.kept_ids.extend(row.intended_id());
             }
         }
     }

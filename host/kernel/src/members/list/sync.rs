@@ -155,7 +155,7 @@ impl<'a> Neighbours<'a> {
             Ok(()) => {}
         }
 
-        row.labels.check_level(self.state.meta.level).map_err(Skip::Label)?;
+        row.check_level(self.state.meta.level)?;
         if member.is_some_and(|member| member.is_claimed() && !self.claim_covers(member, &row.endpoint)) {
             return Err(Skip::MovesClaimed);
         }

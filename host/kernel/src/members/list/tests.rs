@@ -107,7 +107,7 @@ fn a_list_has_one_member_for_each_host_and_path_and_counts_what_it_skips() {
         [(1, "a.org/linux", "a.org"), (2, "a.org/other", "a.org"), (5, "x", "x"), (8, "time.org", "time.org")];
     assert_eq!(ids, expected.map(|(at, id, name)| (at, id, name.into())));
 
-    let scheme = Skip::Url(ServiceError::Scheme);
+    let scheme = Skip::UncheckedScheme;
     let weight = Skip::Label(LabelError::Weight);
     assert_eq!(
         prepared.skipped,

@@ -45,6 +45,8 @@ impl Supernode {
             // A follower with two supers gets its service from either of them.
             self.services.uncommitted.retain(|node, service| state.needs_service(node, Some(service)));
             let join = |(node, service): (&NodeId, &Service)| {
+                // The service waits here until all supers accept its path.
+                service.check_level(state.meta.level).ok()?;
                 let last = state.members.get(node)?.join(*node, now_ms);
                 Some(Command::Join(Join { service: Some(service.clone()), ..last }))
             };

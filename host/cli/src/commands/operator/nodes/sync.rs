@@ -16,12 +16,14 @@ use http::Method;
 use kernel::base::plain;
 use serde_json::Value;
 
-use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names};
+use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names, unreadable_rows};
 
 /// Most changes of each kind in a preview. A dry run shows all.
 const SHOWN_CHANGES: usize = 10;
 /// Most bytes of a label's value that serves as an example.
 const EXAMPLE_BYTES: usize = 40;
+const PUBLIC_URLS: &str =
+    "the URLs of a list become public, unless the supers set `rest.public = false`; put no provider's key into them";
 
 /// Make the nodes of a list equal to a file of URLs
 ///
@@ -34,7 +36,8 @@ const EXAMPLE_BYTES: usize = 40;
 ///
 /// Without --labels, the list keeps its labels. The command fails if the column of one is missing or unusable.
 ///
-/// A node whose row is skipped, for example for a typo, stays as it is. The other rows apply, and the exit code is 1.
+/// If a row is unreadable, for example by a typo, the node with its id stays as it is. The other rows apply, and the exit
+/// code is 1.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes sync mirrors.csv
@@ -75,6 +78,7 @@ pub struct SyncList {
 struct Outcome {
     synced: ListSynced,
     skipped: SkippedLines,
+    notes: Vec<String>,
     json: Value,
 }
 
@@ -114,7 +118,7 @@ impl SyncList {
         }
         if self.dry_run || !has_changes(&preview.synced) {
             output.print(&preview.json, |_| text + &summary(&preview.synced))?;
-            return check_complete(&preview.synced);
+            return check_complete(&preview);
         }
 
         self.confirm.preview(output, &text)?;
@@ -138,7 +142,7 @@ impl SyncList {
         }
 
         output.print(&done.json, |_| summary(&done.synced))?;
-        check_complete(&done.synced)
+        check_complete(&done)
     }
 
     /// The keys of the labels that the list has; empty for a new list, or if `--labels` chooses them.
@@ -175,17 +179,21 @@ impl SyncList {
         for group in &synced.skipped {
             // The reader has counted the unreadable rows, which come last.
             for row in group.rows.iter().map(|row| *row as usize).filter(|row| *row < file.rows.len()) {
-                skipped.add(&group.reason, &group.text, file.line(row));
+                file.add_skipped_row(&mut skipped, row, &group.reason, &group.text);
             }
         }
+
+        let is_new_list = synced.added > 0 && synced.added == synced.members;
+        let mut notes = file.notes.clone();
+        notes.extend(is_new_list.then(|| PUBLIC_URLS.to_owned()));
 
         if let Some(fields) = json.as_object_mut() {
             fields.insert("dry_run".into(), (self.dry_run || body.dry_run && has_changes(&synced)).into());
             fields.insert("skipped".into(), skipped.json());
             fields.insert("labels".into(), file.label_keys.clone().into());
-            fields.insert("notes".into(), file.notes.clone().into());
+            fields.insert("notes".into(), notes.clone().into());
         }
-        Ok(Outcome { synced, skipped, json })
+        Ok(Outcome { synced, skipped, notes, json })
     }
 
     fn preview_text(&self, outcome: &Outcome, file: &ListFile) -> String {
@@ -195,7 +203,7 @@ impl SyncList {
         if !file.label_keys.is_empty() {
             text += &labels_text(file);
         }
-        text.extend(file.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
+        text.extend(outcome.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
         text.extend(outcome.synced.warnings.iter().map(|warning| sentence(&format!("warning: {warning}"), 2)));
         text
     }
@@ -215,16 +223,19 @@ fn check_end(preview: &ListSynced, file: &ListFile) -> Result<(), Failure> {
     ))
 }
 
-/// Fails if a node does not follow the file, so that a timer reports it.
-fn check_complete(synced: &ListSynced) -> Result<(), Failure> {
-    if synced.not_updated.is_empty() {
+/// Fails if a row is unreadable or a node does not follow the file, so that a timer reports it.
+fn check_complete(outcome: &Outcome) -> Result<(), Failure> {
+    let mut problems = Vec::from_iter(unreadable_rows(&outcome.skipped));
+    let ids = &outcome.synced.not_updated;
+    if !ids.is_empty() {
+        let nodes = pluralize(&ids.len(), "node keeps its", "nodes keep their");
+        problems.push(format!("{nodes} old URL and labels: {}", names(ids)));
+    }
+
+    if problems.is_empty() {
         return Ok(());
     }
-    let nodes = pluralize(&synced.not_updated.len(), "node keeps its", "nodes keep their");
-    Err(Failure::new(
-        format!("{nodes} old URL and labels: {}", names(&synced.not_updated)),
-        "correct or remove the skipped rows with these ids, and sync again",
-    ))
+    Err(Failure::new(problems.join("; "), "correct or remove the skipped rows, and sync again"))
 }
 
 const fn has_changes(synced: &ListSynced) -> bool {

@@ -15,6 +15,34 @@ fn a_typo_leaves_the_member_as_it_is_and_is_reported() {
 }
 
 #[test]
+fn a_typo_in_the_scheme_keeps_a_member_without_an_id() {
+    let mut world = World::with_checks("enforce", "");
+    world.sync(&["- https://a.org/pub/"]);
+    let plan = world.sync(&["- htps://a.org/pub/", "- wss://b.org"]);
+    assert_eq!(plan.skipped, [(0, Skip::Url(ServiceError::Scheme)), (1, Skip::UncheckedScheme)]);
+    assert_eq!((plan.changes, plan.not_updated), (vec![], vec!["a.org/pub".into()]));
+}
+
+#[test]
+fn a_path_with_an_escape_or_a_plus_needs_level_13() {
+    for url in ["http://a.org/my%20files", "http://a.org/c++"] {
+        let row = format!("a {url}");
+        let endpoint = Endpoint::parse(url, "").unwrap();
+        for (level, is_accepted) in [(FeatureLevel(12), false), (FeatureLevel(13), true)] {
+            let mut world = World::with_checks_at(level, "enforce", "x");
+            let join = Join { service: Some(endpoint.service.clone()), ..world.join("y") };
+            assert_eq!(world.apply(Command::Join(join)).reply.is_ok(), is_accepted);
+            assert_eq!(world.state.check_endpoint(&key("a"), &endpoint).is_ok(), is_accepted);
+            assert_eq!(world.sync(&[&row]).skipped.is_empty(), is_accepted);
+
+            let rows = prepare(&rows(&[&row])).rows.into_iter().map(|(_, row)| row).collect();
+            let change = sync::ListChange { list: "mirrors".into(), dropped: vec![], rows };
+            assert_eq!(world.operate("", Operation::ChangeList(change.into())).reply.is_ok(), is_accepted);
+        }
+    }
+}
+
+#[test]
 fn a_claimed_member_moves_only_within_its_server() {
     let mut world = World::with_list("enforce", "a");
     world.claim_listed("a");
