@@ -8,7 +8,9 @@ pub(crate) mod testing;
 pub mod wrap;
 
 use std::borrow::Cow;
+use std::fs::File;
 use std::io::{ErrorKind, Write};
+use std::os::fd::AsFd as _;
 use std::sync::OnceLock;
 
 pub use api::text::{capture_hint, format_utc};
@@ -78,6 +80,20 @@ pub fn print(text: &str) -> Result<(), Failure> {
     print_bytes(plain::lines(text).as_bytes())
 }
 
+/// Writes a result with a new token or key. Unlike [`print()`], this fails if the reader has closed the pipe, and returns
+/// only when a file has the text on its disk.
+pub fn print_new_key(text: &str) -> Result<(), Failure> {
+    print(text).map_err(|failure| {
+        if failure.output_closed { Failure::new(failure.message, "check the program that reads it") } else { failure }
+    })?;
+    sync_standard_output().map_err(|error| write_failure(&error))
+}
+
+fn sync_standard_output() -> std::io::Result<()> {
+    let output = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
+    if output.metadata()?.is_file() { output.sync_data() } else { Ok(()) }
+}
+
 /// Writes a text of this program that has colours. They are left out for pipes and with `NO_COLOR`.
 pub(crate) fn print_coloured(text: &str) -> Result<(), Failure> {
     write(&mut anstream::stdout().lock(), text.as_bytes())
@@ -90,14 +106,14 @@ pub fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
 
 fn write(out: &mut dyn Write, bytes: &[u8]) -> Result<(), Failure> {
     // Standard output has a buffer. Without a flush, an error such as a full disk would be lost when the process ends.
-    match out.write_all(bytes).and_then(|()| out.flush()) {
-        Ok(()) => Ok(()),
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Failure::output_closed()),
-        Err(error) => Err(Failure::new(
-            format!("cannot write to standard output: {error}"),
-            "free some space, or redirect the output",
-        )),
+    out.write_all(bytes).and_then(|()| out.flush()).map_err(|error| write_failure(&error))
+}
+
+fn write_failure(error: &std::io::Error) -> Failure {
+    if error.kind() == ErrorKind::BrokenPipe {
+        return Failure::output_closed();
     }
+    Failure::new(format!("cannot write to standard output: {error}"), "free some space, or redirect the output")
 }
 
 /// Writes a note and a newline to standard error.

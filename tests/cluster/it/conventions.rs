@@ -4,6 +4,7 @@
 mod exit_codes;
 mod files;
 mod lists;
+mod new_keys;
 mod outputs;
 mod values;
 

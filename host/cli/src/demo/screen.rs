@@ -27,7 +27,7 @@ use view::{Request, View};
 use super::cluster::{ADMIN_TOKEN, FOUNDER};
 use super::console::{self, Commands, ConsoleCommand};
 use crate::failure::Failure;
-use crate::text::print;
+use crate::text::{print, print_new_key};
 
 /// The state of the cluster at one moment.
 #[derive(Clone, Debug, Default)]
@@ -66,7 +66,7 @@ pub fn print_url(url: &str, data_dir: Option<&Path>) -> Result<(), Failure> {
         Some(folder) => format!("the operator's token is in {}", token_file(&folder.join(FOUNDER)).display()),
         None => format!("the operator's token is {}", ADMIN_TOKEN.as_deref().unwrap_or("missing")),
     };
-    print(&format!("{url}\nopen it in a browser for the console; {token}\n"))
+    print_new_key(&format!("{url}\nopen it in a browser for the console; {token}\n"))
 }
 
 /// Standard output and input. Dropping this value restores the terminal.

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::client::decode;
 use crate::failure::Failure;
-use crate::text::{print, write_note};
+use crate::text::{print, print_new_key, write_note};
 
 /// The format of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -42,6 +42,11 @@ impl OutputOptions {
     /// Prints a result of this program as JSON, or as the text that `table` returns.
     pub fn print(self, value: &Value, table: impl FnOnce(&Value) -> String) -> Result<(), Failure> {
         print(&self.render(value, table))
+    }
+
+    /// Like [`Self::print`], for a result with a new token or key; see [`print_new_key`].
+    pub fn print_new_key(self, value: &Value, table: impl FnOnce(&Value) -> String) -> Result<(), Failure> {
+        print_new_key(&self.render(value, table))
     }
 
     pub(crate) fn render(self, value: &Value, table: impl FnOnce(&Value) -> String) -> String {

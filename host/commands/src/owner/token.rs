@@ -56,6 +56,6 @@ impl PrintToken {
         let token = key_token(&key, &cluster.to_string(), Scope::Everything, expires_ms);
 
         let facts = json!({ "token": token, "key": key.id().to_string(), "expires_ms": expires_ms });
-        source.output.print(&facts, |_| format!("{token}\n"))
+        source.output.print_new_key(&facts, |_| format!("{token}\n"))
     }
 }

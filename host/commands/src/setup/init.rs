@@ -216,7 +216,7 @@ pub fn print_files(config: &Config, output: OutputOptions) -> Result<(), Failure
     let key_file = config.key_file.display().to_string();
 
     let answer = json!({ "config": file, "key": key_file, "node": node });
-    output.print(&answer, |_| pairs(&[("config", file), ("key", key_file), ("node", node)]))
+    output.print_new_key(&answer, |_| pairs(&[("config", file), ("key", key_file), ("node", node)]))
 }
 
 impl NewNode {

@@ -1,10 +1,10 @@
 //! `key`: creates and shows a node's key.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use net::keys::NodeKey;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
@@ -19,7 +19,7 @@ pub enum Key {
 
 impl Key {
     pub fn run(self) -> Result<(), Failure> {
-        let (key, file, output) = match self {
+        match self {
             Self::New(NewKey { file, output }) => {
                 let key = NodeKey::generate().map_err(anyhow::Error::new)?;
                 key.save(&file).map_err(anyhow::Error::new)?;
@@ -27,14 +27,18 @@ impl Key {
                     "wrote {}; keep it secret: anyone with this file can sign with this key",
                     file.display()
                 ));
-                (key, file, output)
+                output.print_new_key(&key_json(&key, &file), |_| format!("{}\n", key.id()))
             }
-            Self::Show(ShowKey { file, output }) => (NodeKey::load(&file).map_err(anyhow::Error::new)?, file, output),
-        };
-
-        let answer = json!({ "node": key.id().to_string(), "file": file.display().to_string() });
-        output.print(&answer, |_| format!("{}\n", key.id()))
+            Self::Show(ShowKey { file, output }) => {
+                let key = NodeKey::load(&file).map_err(anyhow::Error::new)?;
+                output.print(&key_json(&key, &file), |_| format!("{}\n", key.id()))
+            }
+        }
     }
+}
+
+fn key_json(key: &NodeKey, file: &Path) -> Value {
+    json!({ "node": key.id().to_string(), "file": file.display().to_string() })
 }
 
 /// Create a key file (ed25519, PKCS#8 PEM, mode 0600); existing files are never overwritten

@@ -10,14 +10,15 @@ use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
+use commands::options::output::Format;
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, format_utc, note, pairs, pluralize, time};
+use commands::text::{Columns, NONE, field, format_utc, note, pairs, pluralize, print, print_new_key, time};
 use http::Method;
 use kernel::base::text::trim_copied;
 use kernel::operator::names::OperatorRole;
 use kernel::{Digest, is_name};
 use rest::access::generate_token;
-use serde_json::json;
+use serde_json::Value;
 
 const OPERATORS: &str = "/v1/operators";
 
@@ -88,23 +89,50 @@ impl Add {
         let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
         let digest = Digest::of(token.as_bytes()).to_string();
         let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
-        let mut answer = match api.send(Method::POST, OPERATORS, &body).await {
-            Ok(answer) => answer,
-            Err(failure) if is_renewal => return Err(renewal_failure(failure, token.as_str(), &connection)?),
-            Err(failure) => return Err(failure),
-        };
-
-        note(&added_text(&decode(&answer)?));
         if is_renewal {
-            note("your old token is no longer valid");
+            return renew(&api, &body, &token, connection.output.output).await;
         }
+
+        let mut answer = api.send(Method::POST, OPERATORS, &body).await?;
+        note(&added_text(&decode(&answer)?));
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("token".into(), token.as_str().into());
         }
         let hint = "the token is lost; on a super's machine, revoke the name and add it again, with --config";
-        let printed = connection.output.print(&answer, |_| format!("{token}\n"));
+        let printed = connection.output.print_new_key(&answer, |_| format!("{token}\n"));
         printed.map_err(|failure| Failure { hint: Some(hint.into()), ..failure })
     }
+}
+
+/// Prints the new token before the request that ends the old one, so that a lost output locks nobody out.
+async fn renew(api: &ApiClient, body: &AddOperator, token: &str, format: Format) -> Result<(), Failure> {
+    // The JSON object stays open for the fields of the answer.
+    let start = match format {
+        Format::Table => format!("{token}\n"),
+        Format::Json => format!("{{\n  \"token\": {}", Value::from(token)),
+    };
+    print_new_key(&start).map_err(|failure| Failure {
+        message: format!("{}, so your token was not renewed", failure.message),
+        ..failure
+    })?;
+
+    let sent = api.send(Method::POST, OPERATORS, body).await;
+    let printed = match format {
+        Format::Table => Ok(()),
+        Format::Json => print(&json_end(sent.as_ref().ok())),
+    };
+
+    note(&added_text(&decode(&sent.map_err(renewal_failure)?)?));
+    note("your old token is no longer valid");
+    printed
+}
+
+/// Continues an open JSON object with the fields of an answer, and closes it.
+fn json_end(answer: Option<&Value>) -> String {
+    let fields = answer.and_then(Value::as_object).into_iter().flatten();
+    let lines: Vec<String> =
+        fields.map(|(name, value)| format!(",\n  {}: {value}", Value::from(name.as_str()))).collect();
+    lines.concat() + "\n}\n"
 }
 
 async fn is_own_name(api: &ApiClient, name: &str) -> Result<bool, Failure> {
@@ -112,21 +140,21 @@ async fn is_own_name(api: &ApiClient, name: &str) -> Result<bool, Failure> {
     Ok(client.name.as_deref() == Some(name))
 }
 
-/// Adds advice that locks nobody out. If the renewal may have been applied, this prints the new token.
-fn renewal_failure(failure: Failure, token: &str, connection: &ConnectionOptions) -> Result<Failure, Failure> {
+/// Says which of the two tokens is valid, and adds advice that locks nobody out.
+fn renewal_failure(mut failure: Failure) -> Failure {
     // After a lost answer, the repeated request still has the old token.
-    let may_be_applied = is_outcome_unknown(&failure) || failure.has_code(Code::BadToken);
-    let hint = if may_be_applied {
-        connection.output.print(&json!({ "token": token }), |_| format!("{token}\n"))?;
-        "the renewal may have been applied, so the new token was printed. Keep both tokens, and do not repeat the command \
-         before `pingward operators whoami --token-file FILE` has shown which one works"
-    } else if failure.has_code(Code::OperatorExists) {
-        "a renewal keeps the role, and needs all supers upgraded. Otherwise, revoke and add the name on a super's machine, \
-         with --config"
-    } else {
-        return Ok(failure);
-    };
-    Ok(Failure { hint: Some(hint.into()), ..failure })
+    if is_outcome_unknown(&failure) || failure.has_code(Code::BadToken) {
+        let hint = "the renewal may have been applied. Keep both tokens, and do not repeat the command before \
+                    `pingward operators whoami --token-file FILE` has shown which one works";
+        return Failure { hint: Some(hint.into()), ..failure };
+    }
+
+    if failure.has_code(Code::OperatorExists) {
+        let hint = "a renewal keeps the role, and needs all supers upgraded. Otherwise, revoke and add the name on a \
+                    super's machine, with --config";
+        failure.hint = Some(hint.into());
+    }
+    Failure { message: format!("the printed token is not valid, so keep your old one: {}", failure.message), ..failure }
 }
 
 /// Make an operator's token invalid on all supers

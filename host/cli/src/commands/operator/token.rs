@@ -164,7 +164,7 @@ impl Create {
             "token": token.to_string(), "role": role.name(), "expires_ms": token.expires_ms,
             "id": permit.as_ref().map(|permit| id_of(&permit.digest)), "uses": permit.and_then(|permit| permit.uses),
         });
-        connection.output.print(&answer, |_| format!("{token}\n"))
+        connection.output.print_new_key(&answer, |_| format!("{token}\n"))
     }
 }
 

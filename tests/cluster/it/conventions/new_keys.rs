@@ -1,0 +1,101 @@
+//! A command that prints a new token or key fails if that output is lost.
+
+use std::fs::{self, File};
+use std::process::{Output, Stdio};
+
+use cluster::kit::{Site, repeat_during_elections, start_super};
+use serde_json::Value;
+
+use super::{Leaf, assert_none, errors, leaves, process};
+
+/// A line for each such command. `@` stands for a new name, and `JOIN` for a join token.
+const LINES: [&str; 7] = [
+    "demo --validators=0 --for=1s --rest=127.0.0.1:0",
+    "init --role=super --dir=@",
+    "join JOIN --no-run --dir=@",
+    "key new @",
+    "operators add @ --role=auditor",
+    "owner token owner.key",
+    "token create validator",
+];
+
+/// Their summaries sound like those of [`LINES`], but they print only keys that exist already.
+const OTHERS: [&str; 1] = ["validators keys"];
+
+/// A full disk, and a pipe whose reader has gone.
+fn lost_outputs() -> [(&'static str, Stdio); 2] {
+    let full = File::options().write(true).open("/dev/full").unwrap();
+    let (_, pipe) = std::io::pipe().unwrap();
+    [("full", full.into()), ("pipe", pipe.into())]
+}
+
+fn run(site: &Site, token: &str, line: &str, output: Stdio) -> Output {
+    let words: Vec<String> = line.split(' ').map(String::from).collect();
+    process(&site.folder, &site.api, &words).env("PINGWARD_TOKEN", token.trim()).stdout(output).output().unwrap()
+}
+
+fn is_output_failure(output: &Output) -> bool {
+    output.status.code() == Some(1) && errors(output).contains("standard output")
+}
+
+fn may_print_a_new_key(leaf: &Leaf) -> bool {
+    let summary = leaf.command.get_about().map(ToString::to_string).unwrap_or_default().to_lowercase();
+    let has_any = |words: &[&str]| summary.split(|c: char| !c.is_alphabetic()).any(|word| words.contains(&word));
+    has_any(&["token", "tokens", "key", "keys"]) && has_any(&["print", "create", "write", "generate"])
+}
+
+#[test]
+fn every_command_with_a_new_key_has_a_line() {
+    let has_line = |leaf: &Leaf| LINES.iter().any(|line| line.starts_with(&format!("{} ", leaf.name)));
+    let is_missing =
+        |leaf: &Leaf| may_print_a_new_key(leaf) && !has_line(leaf) && !OTHERS.contains(&leaf.name.as_str());
+    let missing = leaves().into_iter().filter(is_missing);
+    assert_none(&missing.map(|leaf| format!("`{}` needs a line in `LINES`", leaf.name)).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_command_fails_if_its_new_key_is_lost() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let admin = fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let join_token = site.run_ok(&["token", "create", "follower"]);
+    cluster::kit::run_ok(&site.folder, &["key", "new", "owner.key"]);
+
+    let mut findings = Vec::new();
+    for (number, line) in LINES.iter().enumerate() {
+        for (kind, lost) in lost_outputs() {
+            let line = line.replace('@', &format!("{kind}-{number}")).replace("JOIN", join_token.trim());
+            let output = run(&site, &admin, &line, lost);
+            if !is_output_failure(&output) {
+                findings.push(format!("`{line}` ({kind}) ends with {}: {}", output.status, errors(&output)));
+            }
+        }
+    }
+    assert_none(&findings);
+}
+
+#[test]
+fn a_renewal_leaves_its_admin_a_token_that_works() {
+    const RENEWAL: &str = "operators add alice --role=admin";
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let old = site.run_ok(&["operators", "add", "alice", "--role", "admin"]);
+    let works = |token: &str| run(&site, token, "operators list", Stdio::piped()).status.success();
+    let printed = |output: &Output| serde_json::from_slice::<Value>(&output.stdout).unwrap();
+
+    for line in [RENEWAL, &format!("{RENEWAL} --json")] {
+        for (kind, lost) in lost_outputs() {
+            let output = run(&site, &old, line, lost);
+            assert!(is_output_failure(&output) && works(&old), "{line} ({kind}): {}", errors(&output));
+        }
+    }
+
+    let refused = run(&site, &old, "operators add alice --role=auditor --json", Stdio::piped());
+    assert!(errors(&refused).contains("keep your old one"), "{}", errors(&refused));
+    assert!(works(&old) && !works(printed(&refused)["token"].as_str().unwrap()));
+
+    let renew = || run(&site, &old, &format!("{RENEWAL} --json"), Stdio::piped());
+    let renewed = printed(&repeat_during_elections(renew, |output| (!output.status.success()).then(|| errors(output))));
+    assert!(renewed["name"] == "alice" && renewed["role"] == "admin", "{renewed}");
+    assert!(works(renewed["token"].as_str().unwrap()) && !works(&old));
+}
