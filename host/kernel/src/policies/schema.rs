@@ -78,6 +78,16 @@ impl MemorySchema {
         names.skip(1).any(|name| name == older.name())
     }
 
+    /// Whether the names look like versions of one schema, such as `credit` and `credit/2`. This is a guess, for advice only.
+    pub(super) fn resembles(&self, other: &Self) -> bool {
+        self.name_without_version() == other.name_without_version()
+    }
+
+    fn name_without_version(&self) -> &str {
+        let start = self.name().split(|c: char| c == '/' || c.is_ascii_digit()).next().unwrap_or_default();
+        start.trim_end_matches('v').trim_end_matches(['-', '_', '.', ' '])
+    }
+
     /// Whether the declaration names any older layout.
     pub(super) fn has_predecessor(&self) -> bool {
         self.name() != self.declaration

@@ -51,6 +51,18 @@ fn a_larger_memory_without_the_declaration_warns_and_names_it() {
 }
 
 #[test]
+fn only_a_schema_with_a_similar_name_is_advised_to_append() {
+    let warning = |name| slot(schema("credit/1", 4), []).activate(name, 8).warnings().concat();
+
+    for name in ["credit/2", "credit", "credit-v2"] {
+        assert!(warning(name).ends_with(" adds to credit/1`"), "{}", warning(name));
+    }
+    for name in ["streak/1", "credit-limit/1", "2"] {
+        assert!(warning(name).ends_with("which is saved for later"), "{}", warning(name));
+    }
+}
+
+#[test]
 fn a_larger_memory_with_the_old_name_is_told_to_choose_another() {
     let warnings = slot(schema("v1", 4), []).activate("v1", 8).warnings();
     assert!(warnings.concat().ends_with("set its memory schema to `NEW_NAME adds to v1`"), "{warnings:?}");

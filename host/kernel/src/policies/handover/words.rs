@@ -109,7 +109,8 @@ impl Handover {
         if let Some(older) = present.layout.schemas().find(is_too_large) {
             return Some(format!("a layout cannot shrink, so give it at least the size of {older}"));
         }
-        if self.source() != IncomingMemory::Empty || incoming.bytes < present.schema.bytes {
+        let may_append = incoming.bytes >= present.schema.bytes && incoming.resembles(&present.schema);
+        if self.source() != IncomingMemory::Empty || !may_append {
             return None;
         }
 
