@@ -789,7 +789,6 @@ groups:
       - alert: PingwardFollowerBanned
         expr: |-
           pingward_follower_standing{standing="banned"} == 1
-          unless on (cluster, instance) ALERTS{alertname=~"PingwardFollowerSuspended|PingwardFollowerUnhealthy|PingwardFollowerNotAttached", alertstate="firing"}
           or on (cluster, instance) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardFollowerBanned", alertstate="firing"})
             unless on (cluster, instance) ((
@@ -879,8 +878,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} is attached to no super."
-          description: "Its log names the reason, what to do, and the time of the next attempt."
+          summary: "The follower {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `name` }}{{ else }}NAME{{ end }} at {{ $labels.instance }} was attached to no super, and has not recovered since."
+          description: "Its log names the reason, what to do, and the time of the next attempt. If it has attached again, `pingward explain {{ with printf `last_over_time(pingward_identity{cluster=%q, instance=%q}[1h])` $labels.cluster $labels.instance | query }}{{ . | first | label `node` }}{{ else }}NODE{{ end }}` shows what it still lacks."
       - alert: PingwardFollowerServiceFails
         expr: |-
           pingward_follower_check_result{result="failed"} == 1

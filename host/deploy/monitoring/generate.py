@@ -32,7 +32,7 @@ the problem end. So an unreachable node or a lost leader resolves nothing.
 `critical` needs action at once, `warning` on the same day, and `info` can wait.
 
 A failing follower gets one of the alerts `PingwardFollower…`, which lasts until the node works again.
-A second one fires only if it is more severe.
+A second one fires only if it is more severe, or if the node is banned.
 
 Only the leader sends [notifications](../monitoring.md#get-notifications) about the supers' own alerts, with these exceptions.
 Each super sends {of_each_super} itself.
@@ -148,7 +148,8 @@ def rule_query(alert: Alert, row: list[Alert]) -> str:
     subject = "on (cluster, instance)" if is_about_node(alert) else "on (cluster)"
     query: str = alert["expr"]
 
-    if alert.get("exclusive"):
+    # Nothing holds back the first exclusive alert of a row, which is the worst.
+    if alert.get("exclusive") and alert is not next(other for other in row if other.get("exclusive")):
         severe = SEVERITIES[SEVERITIES.index(alert["severity"]) :]
         rivals = [other["name"] for other in row if other.get("exclusive") and other["severity"] in severe]
         rivals.remove(alert["name"])
