@@ -5,9 +5,9 @@ groups:
       - alert: PingwardRoundsStalled
         expr: |-
           min by (cluster) (pingward_alerts{code="no_rounds"}) > 0
-          or on (cluster) (
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRoundsStalled", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="no_rounds"})
+            unless on (cluster) (pingward_alerts{code="no_rounds"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -19,10 +19,10 @@ groups:
           description: "`pingward cluster members` shows who leads. Look for errors in the leader's log, and at its disk."
       - alert: PingwardSuspectRounds
         expr: |-
-          max by (cluster) (pingward_alerts{code="rounds_suspect"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="rounds_suspect"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuspectRounds", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="rounds_suspect"})
+            unless on (cluster) (pingward_alerts{code="rounds_suspect"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -110,9 +110,9 @@ groups:
       - alert: PingwardNoLeader
         expr: |-
           min by (cluster) (pingward_alerts{code="no_majority"}) > 0
-          or on (cluster) (
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNoLeader", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="no_majority"})
+            unless on (cluster) (pingward_alerts{code="no_majority"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -157,9 +157,9 @@ groups:
       - alert: PingwardSuperDistant
         expr: |-
           max without (code) (pingward_alerts{code="super_distant"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperDistant", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="super_distant"})
+            unless on (cluster, instance) (pingward_alerts{code="super_distant"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -172,9 +172,9 @@ groups:
       - alert: PingwardSuperOverloaded
         expr: |-
           max without (code) (pingward_alerts{code="super_overloaded"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperOverloaded", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="super_overloaded"})
+            unless on (cluster, instance) (pingward_alerts{code="super_overloaded"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -234,10 +234,10 @@ groups:
           description: "Check the load and the disks of the supers. Also check the network between them."
       - alert: PingwardStateDiverged
         expr: |-
-          max by (cluster) (pingward_alerts{code="state_diverged"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="state_diverged"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStateDiverged", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="state_diverged"})
+            unless on (cluster) (pingward_alerts{code="state_diverged"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -266,9 +266,9 @@ groups:
       - alert: PingwardLinkDoubted
         expr: |-
           max without (code) (pingward_alerts{code="link_doubted"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLinkDoubted", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="link_doubted"})
+            unless on (cluster, instance) (pingward_alerts{code="link_doubted"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -280,10 +280,10 @@ groups:
           description: "`pingward status` on that super names the path. If the nodes are really down, run `pingward rounds accept`."
       - alert: PingwardMembersRefused
         expr: |-
-          max by (cluster) (pingward_alerts{code="members_refused"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="members_refused"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMembersRefused", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="members_refused"})
+            unless on (cluster) (pingward_alerts{code="members_refused"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -295,10 +295,10 @@ groups:
           description: "`pingward status` names them, the reason and the cure."
       - alert: PingwardRestoreUnconfirmed
         expr: |-
-          max by (cluster) (pingward_alerts{code="restore_unconfirmed"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="restore_unconfirmed"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestoreUnconfirmed", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="restore_unconfirmed"})
+            unless on (cluster) (pingward_alerts{code="restore_unconfirmed"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -311,9 +311,9 @@ groups:
       - alert: PingwardOtherCluster
         expr: |-
           max without (code) (pingward_alerts{code="other_cluster"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardOtherCluster", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="other_cluster"})
+            unless on (cluster, instance) (pingward_alerts{code="other_cluster"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -341,9 +341,9 @@ groups:
       - alert: PingwardClockOff
         expr: |-
           max without (code) (pingward_alerts{code="clock_off"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardClockOff", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="clock_off"})
+            unless on (cluster, instance) (pingward_alerts{code="clock_off"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -355,10 +355,10 @@ groups:
           description: "`pingward status` shows which time is wrong; correct it (in the manual: page \"operations\", section \"correct a clock\")."
       - alert: PingwardTimeJumped
         expr: |-
-          max by (cluster) (pingward_alerts{code="time_jumped"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="time_jumped"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTimeJumped", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="time_jumped"})
+            unless on (cluster) (pingward_alerts{code="time_jumped"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -370,10 +370,10 @@ groups:
           description: "If `date -u` shows the right time: `pingward cluster time confirm`. Otherwise correct the clock (in the manual: page \"operations\", section \"correct a clock\")."
       - alert: PingwardTokenExpiring
         expr: |-
-          max by (cluster) (pingward_alerts{code="token_expiring"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="token_expiring"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTokenExpiring", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="token_expiring"})
+            unless on (cluster) (pingward_alerts{code="token_expiring"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -401,10 +401,10 @@ groups:
           description: "`pingward policy list` shows which policy failed, and why. Raise the limit that it exceeds, activate a corrected policy, or run `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPayStopped
         expr: |-
-          max by (cluster) (pingward_alerts{code="pay_stopped"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="pay_stopped"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPayStopped", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="pay_stopped"})
+            unless on (cluster) (pingward_alerts{code="pay_stopped"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -462,10 +462,10 @@ groups:
           description: "`pingward status` on that super says what is missing. Approvers run `pingward policy approve`; nodes that are down must start."
       - alert: PingwardConfigNotApplied
         expr: |-
-          max by (cluster) (pingward_alerts{code="config_not_applied"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="config_not_applied"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotApplied", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="config_not_applied"})
+            unless on (cluster) (pingward_alerts{code="config_not_applied"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 15m
@@ -478,9 +478,9 @@ groups:
       - alert: PingwardConfigNotLoaded
         expr: |-
           max without (code) (pingward_alerts{code="config_not_loaded"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotLoaded", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="config_not_loaded"})
+            unless on (cluster, instance) (pingward_alerts{code="config_not_loaded"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 15m
@@ -494,10 +494,10 @@ groups:
     rules:
       - alert: PingwardCheckMissing
         expr: |-
-          max by (cluster) (pingward_alerts{code="check_missing"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="check_missing"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckMissing", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="check_missing"})
+            unless on (cluster) (pingward_alerts{code="check_missing"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -509,10 +509,10 @@ groups:
           description: "Activate a check (in the manual: page \"pool\", section \"turn checks on\"), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
       - alert: PingwardChecksVoid
         expr: |-
-          max by (cluster) (pingward_alerts{code="checks_void"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="checks_void"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksVoid", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="checks_void"})
+            unless on (cluster) (pingward_alerts{code="checks_void"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -524,10 +524,10 @@ groups:
           description: "`pingward status` names the super or the nodes, the reason and the cure."
       - alert: PingwardChecksDisagree
         expr: |-
-          max by (cluster) (pingward_alerts{code="checks_disagree"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="checks_disagree"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksDisagree", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="checks_disagree"})
+            unless on (cluster) (pingward_alerts{code="checks_disagree"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -539,10 +539,10 @@ groups:
           description: "`pingward status` names it. The cause is its clock or firewall, or services that lack IPv4 or IPv6."
       - alert: PingwardChecksExcused
         expr: |-
-          max by (cluster) (pingward_alerts{code="checks_excused"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="checks_excused"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksExcused", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="checks_excused"})
+            unless on (cluster) (pingward_alerts{code="checks_excused"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -554,10 +554,10 @@ groups:
           description: "If `pingward status` names a file, remove it from the check's config. Otherwise check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
       - alert: PingwardCheckFaults
         expr: |-
-          max by (cluster) (pingward_alerts{code="check_faults"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="check_faults"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckFaults", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="check_faults"})
+            unless on (cluster) (pingward_alerts{code="check_faults"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -569,10 +569,10 @@ groups:
           description: "The logs of the supers have the fault. Correct the component."
       - alert: PingwardPoolEmpty
         expr: |-
-          max by (cluster) (pingward_alerts{code="pool_empty"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="pool_empty"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolEmpty", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="pool_empty"})
+            unless on (cluster) (pingward_alerts{code="pool_empty"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 2m
@@ -584,10 +584,10 @@ groups:
           description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows why it is not in the pool."
       - alert: PingwardPoolOld
         expr: |-
-          max by (cluster) (pingward_alerts{code="pool_old"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="pool_old"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolOld", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="pool_old"})
+            unless on (cluster) (pingward_alerts{code="pool_old"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 2m
@@ -646,11 +646,11 @@ groups:
           description: "`pingward validators list` names the missing ones. Start them again, or `pingward validators remove NODE`."
       - alert: PingwardBatchStuck
         expr: |-
-          max by (cluster) (pingward_alerts{code="batch_stuck"}) > 0
+          max by (cluster, about) (pingward_alerts{code="batch_stuck"}) > 0
           unless on (cluster) pingward_alerts{code="validators_missing", quorum="lost"}
-          or on (cluster) (
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBatchStuck", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="batch_stuck"})
+            unless on (cluster) (pingward_alerts{code="batch_stuck"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 2m
@@ -662,10 +662,10 @@ groups:
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
       - alert: PingwardValidatorDiskLow
         expr: |-
-          max by (cluster) (pingward_alerts{code="validator_disk_low"}) > 0
-          or on (cluster) (
+          max by (cluster, about) (pingward_alerts{code="validator_disk_low"}) > 0
+          or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorDiskLow", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="validator_disk_low"})
+            unless on (cluster) (pingward_alerts{code="validator_disk_low"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -757,9 +757,9 @@ groups:
       - alert: PingwardHistoryShort
         expr: |-
           max without (code) (pingward_alerts{code="history_short"}) > 0
-          or on (cluster, instance) (
+          or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardHistoryShort", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="history_short"})
+            unless on (cluster, instance) (pingward_alerts{code="history_short"} == 0)
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 10m

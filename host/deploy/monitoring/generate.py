@@ -112,7 +112,10 @@ def read_rows():
                 check_keys(alert, required | {"expr"}, optional)
             else:
                 check_keys(alert, required | {"code"}, optional | {"labels", "unless", "unanimous"})
-                alert.setdefault("until", f'pingward_alerts{{code="{alert["code"]}"}}')
+                alert["reads_alerts"] = True
+                # Only the 0 shows that all other subjects are fine. Beside an open alert, they can be unknown.
+                end = 'pingward_alerts{{code="{}"}}' + (" == 0" if has_subjects(alert) else "")
+                alert.setdefault("until", end.format(alert["code"]))
                 alert["expr"] = open_alert_query(alert)
         for panel in row["panels"]:
             check_keys(panel, {"title", "queries"}, {"unit", "stat"})
@@ -128,6 +131,16 @@ def labels_of(alert: Alert) -> list[str]:
     return sorted(set(LABEL.findall(alert["when"] + alert["action"])) - IDENTITY.keys())
 
 
+def has_subjects(alert: Alert) -> bool:
+    """Whether the label `about` tells the alerts of this rule apart, as it does for hooks."""
+    return alert.get("reads_alerts", False) and "labels" not in alert and set(labels_of(alert)) <= {"instance"}
+
+
+def identity_of(alert: Alert) -> str:
+    """The labels that tell the alerts of a rule apart."""
+    return ", ".join(["cluster", *labels_of(alert), *(["about"] if has_subjects(alert) else [])])
+
+
 def open_alert_query(alert: Alert) -> str:
     """The query for an alert that the supers decide."""
     matchers = ", ".join(filter(None, [f'code="{alert["code"]}"', alert.get("labels")]))
@@ -137,7 +150,7 @@ def open_alert_query(alert: Alert) -> str:
         aggregation = "min by (cluster)"
     else:
         # Any further label could be one of the leader's target, which changes with the leader.
-        aggregation = f"max by ({', '.join(['cluster', *labels_of(alert)])})"
+        aggregation = f"max by ({identity_of(alert)})"
 
     query = f"{aggregation} (pingward_alerts{{{matchers}}}) > 0"
     return f"{query}\nunless on (cluster) {alert['unless']}" if "unless" in alert else query
@@ -172,8 +185,7 @@ and {subject} (up{{JOB}} or ALERTS{{alertname="PingwardNodeGone"}})"""
 
     # `ALERTS` also has the labels that an operator adds to the rule. Without `on`, both halves would give the same alert,
     # and Prometheus would refuse the result.
-    identity = ", ".join(["cluster", *labels_of(alert)])
-    return f"{expand(query)}\nor on ({identity}) (\n{textwrap.indent(expand(continued), '  ')}\n)"
+    return f"{expand(query)}\nor on ({identity_of(alert)}) (\n{textwrap.indent(expand(continued), '  ')}\n)"
 
 
 def alerts_of(rows):

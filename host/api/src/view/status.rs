@@ -456,12 +456,22 @@ pub struct Alert {
     /// The labels of its series in `pingward_alerts`, beside `code`.
     #[serde(skip)]
     pub labels: Vec<(&'static str, String)>,
+    /// Orders the degrees of one problem, from 0 for the mildest. Each degree is an alert of its own.
+    #[serde(skip)]
+    pub degree: u8,
 }
 
 impl Alert {
     /// An alert that is the only one of its kind.
     pub fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { code: code.into(), summary: summary.into(), hint: hint.into(), about: String::new(), labels: Vec::new() }
+        Self {
+            code: code.into(),
+            summary: summary.into(),
+            hint: hint.into(),
+            about: String::new(),
+            labels: Vec::new(),
+            degree: 0,
+        }
     }
 
     /// Whether both alerts report the same problem. The summary of a problem can change while it lasts.
@@ -480,5 +490,11 @@ impl Alert {
     pub fn label(mut self, name: &'static str, value: impl ToString) -> Self {
         self.labels.push((name, value.to_string()));
         self
+    }
+
+    /// Sets the degree together with the label that names it, so that hooks and Prometheus tell the same alerts apart.
+    #[must_use]
+    pub fn graded(self, degree: u8, label: &'static str, value: &'static str) -> Self {
+        Self { degree, ..self }.label(label, value)
     }
 }

@@ -48,7 +48,7 @@ def alert_series(texts: dict[str, str], changes: dict[str, str], minutes: int) -
         code, _, labels = key.partition(",")
         values = []
         for minute, value in enumerate(samples(text, minutes)):
-            rivals = [other for other in changes if other.startswith(f"{code},") and "name=" not in other]
+            rivals = [other for other in changes if other.startswith(f"{code},") and not re.search("name=|about=", other)]
             is_sender = SCOPES[code] == "EachSuper" or leading[minute] == "1"
             is_absent = not labels and all(samples(changes[other], minutes)[minute] != "1" for other in rivals)
             is_known_zero = value == "0" and has_leader[minute] == "1" and (is_absent or labels.startswith("name="))

@@ -79,9 +79,14 @@ pub fn changed_file(verdict: Verdict, reasons: &[String]) -> Option<&str> {
     replaced_file(reason_text(verdict, reasons)?)
 }
 
-/// The number of files among which a check with these reasons chooses.
+/// The paths of the files among which a check with these reasons chooses.
+pub fn checked_files(reasons: &[String]) -> impl Iterator<Item = &str> {
+    reasons.iter().filter_map(|text| text.strip_prefix(STATUS_REASON))
+}
+
+/// The number of those files.
 pub fn count_files(reasons: &[String]) -> usize {
-    reasons.iter().filter(|text| text.starts_with(STATUS_REASON)).count()
+    checked_files(reasons).count()
 }
 
 fn replaced_file(text: &str) -> Option<&str> {

@@ -26,6 +26,24 @@ pub struct Stamp {
     pub off_ms: Option<i64>,
 }
 
+/// How this machine's clock relates to the cluster's time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OwnClock {
+    /// It is off by more than [`CLOCK_OFF_MS`]: the deviation, ms, positive if the clock is ahead.
+    Off(i64),
+    Right,
+    /// This super has no current cluster time to compare it with.
+    #[default]
+    Unknown,
+}
+
+impl OwnClock {
+    /// The deviation of a clock that is known to be off, ms.
+    pub const fn off_ms(self) -> Option<i64> {
+        if let Self::Off(off_ms) = self { Some(off_ms) } else { None }
+    }
+}
+
 /// The part of the state that a [`Clock`] follows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateTime {
@@ -105,10 +123,15 @@ impl Clock {
         }
     }
 
-    /// [`Stamp::off_ms`], if it justifies an alert. A correct clock seems to be ahead while its super catches up.
-    pub fn certain_off_ms(&self, clock_ms: u64, now_us: u64) -> Option<i64> {
-        let off_ms = self.stamp(clock_ms, now_us).off_ms?;
-        if off_ms > 0 && self.catching_up.is_some() { None } else { Some(off_ms) }
+    /// Judges this machine's clock. The known time lags after a start and while the super catches up, so only a clock
+    /// that is behind it is certain then.
+    pub fn judge(&self, clock_ms: u64, now_us: u64) -> OwnClock {
+        let is_current = (self.is_running || self.compared_us.is_some()) && self.catching_up.is_none();
+        match self.stamp(clock_ms, now_us).off_ms {
+            Some(off_ms) if is_current || off_ms < 0 => OwnClock::Off(off_ms),
+            None if is_current => OwnClock::Right,
+            Some(_) | None => OwnClock::Unknown,
+        }
     }
 
     /// The stamp of a new command. `clock_ms` is this machine's clock, which is used only if it agrees with the last
@@ -238,13 +261,13 @@ mod tests {
         settle(&mut clock, 0, 0);
         settle(&mut clock, 100, 1_000);
         clock.note_snapshot();
-        assert_eq!(clock.certain_off_ms(1_000_000, 1_000_000_000), None);
-        assert_eq!(clock.certain_off_ms(0, 1_000_000_000), Some(-100_000), "no delay explains a clock that is behind");
+        assert_eq!(clock.judge(1_000_000, 1_000_000_000), OwnClock::Unknown);
+        assert_eq!(clock.judge(0, 1_000_000_000), OwnClock::Off(-100_000), "no delay explains a clock that is behind");
 
         for (stamp_s, now_s) in [(101, 1_001), (400, 1_020), (800, 1_040), (1_050, 1_050), (1_060, 1_060)] {
             settle(&mut clock, stamp_s, now_s);
-            assert_eq!(clock.certain_off_ms(now_s * 1_000, now_s * 1_000_000), None, "{now_s}");
+            assert_eq!(clock.judge(now_s * 1_000, now_s * 1_000_000).off_ms(), None, "{now_s}");
         }
-        assert_eq!(clock.certain_off_ms(1_120_000, 1_060_000_000), Some(60_000), "the super has caught up");
+        assert_eq!(clock.judge(1_120_000, 1_060_000_000), OwnClock::Off(60_000), "the super has caught up");
     }
 }

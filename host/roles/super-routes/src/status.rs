@@ -69,7 +69,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                     .into_iter()
                     .filter_map(|slot| state.slot(slot).row.limiting_setting.clone())
                     .collect(),
-                clock_off_ms: health.clock_off_ms,
+                clock_off_ms: health.clock.off_ms(),
                 settings_version: meta.settings_version,
                 validators: state.validators.set.len(),
                 quorum: state.quorum(),

@@ -4,20 +4,23 @@
 //! cluster with its expected state. It logs each problem when it begins and when it ends, and lists the open ones in
 //! `/v1/status`. [`api::view::AlertCode`] is the table of all alerts.
 
+mod attention;
 mod clock;
 mod copies;
 mod decisions;
 pub(crate) mod divergence;
 mod expiry;
+pub(crate) mod findings;
 mod forgeries;
 mod health;
 mod history;
 mod hold;
-mod knowledge;
 mod link;
 mod load;
 mod other_cluster;
 mod outages;
+#[cfg(test)]
+mod tests;
 mod tracker;
 
 use std::path::Path;
@@ -25,16 +28,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::Alert;
+pub(crate) use attention::{Attention, Leader};
 use clock::TimeHealth;
 use copies::CopiesHealth;
 pub(crate) use decisions::suspect_hint;
+pub use findings::Findings;
 use forgeries::SuperForgeries;
 pub use health::Health;
 use history::HistoryWatch;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId, State};
-pub(crate) use knowledge::Leader;
 pub use link::LinkWatch;
 pub use load::LoadWatch;
 use local::json_file::JsonFile;
@@ -227,12 +231,9 @@ impl Alerts {
             let report = |node: &NodeId| self.audit_reports.of_term(node, term).filter(|_| leader == Some(self.node));
             let reports = checking.clone().filter_map(|row| Some((row.display_name(), report(&row.node)?)));
             let unreported = checking.filter(|row| report(&row.node).is_none());
-            let unsealed = &state.record_index.pending;
 
             Health {
-                settled_round: state.meta.settled,
                 settled_ago,
-                interval: Duration::from_millis(state.meta.settings.interval_ms),
                 low_disks: set
                     .clone()
                     .filter(|row| is_disk_low.get(&row.node) == Some(&true))
@@ -240,32 +241,15 @@ impl Alerts {
                     .collect(),
                 has_unknown_disk: set.clone().any(|row| !is_disk_low.contains_key(&row.node)),
                 validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
-                quorum: state.quorum(),
                 copies: CopiesHealth::of(state, &count_copies(state)),
-                time: TimeHealth::of(&state.meta),
-                payout_hold: hold::alert(state),
                 other_cluster: self.other_cluster.alert(state),
-                has_answering_follower: state.members.values().any(|it| !it.is_listed() && it.has_answered()),
-                level: state.meta.level,
-                has_lost_history: state.has_lost_history(),
                 audit_reports: reports.collect(),
                 unreported_validators: unreported.map(|row| row.display_name()).collect(),
-                unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
-                held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
                 large_outages,
-                suspect_rounds: decisions::suspect_rounds(state, causes),
-                unready_policies: decisions::unready_policies(state, self.node),
-                failing_policies: decisions::failing_policies(state),
-                stopped_pay: decisions::stopped_pay(state),
                 refused_members: self.refused_members.alert(state),
-                forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },
-                expiring_tokens: state
-                    .operators()
-                    .filter_map(|operator| expiry::token_alert(operator, now_ms))
-                    .collect(),
-                ..Health::default()
+                ..Health::of_state(state, self.node, causes, now_ms)
             }
         });
 
@@ -274,10 +258,11 @@ impl Alerts {
             leads: leader == Some(self.node),
             config_files: self.policies.file_alerts(),
             distant_member: self.group.distant_member(),
-            overload: self.load_watch.alert(),
-            doubted_paths: self.link_watch.alerts(),
+            overload: self.load_watch.findings(),
+            doubted_paths: self.link_watch.findings(),
             stuck_batches: self.hub.stuck(),
-            clock_off_ms: self.group.clock_off_ms(),
+            clock: self.group.own_clock(),
+            is_history_judged: self.history.is_judged(),
             diverged: self.diverged.get(),
             is_disputed: self.group.is_disputed(),
             has_wrong_state: self.group.divergence().is_some(),
@@ -327,8 +312,7 @@ impl Alerts {
                 let outages = self.lock().outages.open().to_vec();
                 outages_file.store(&outages).await;
 
-                let problems = health.alerts();
-                let (begun, resolved) = self.lock().firing.update(Instant::now(), &health, problems);
+                let (begun, resolved) = self.lock().firing.update(Instant::now(), &health);
 
                 for Alert { code, summary, hint, .. } in begun {
                     tracing::warn!(alert = code.as_ref(), hint, "{summary}");
@@ -348,5 +332,34 @@ impl Alerts {
         };
 
         stop.run_until_cancelled(async { tokio::join!(watching, measuring) }).await;
+    }
+}
+
+impl Health {
+    /// What the replicated state alone shows to this super. `causes` are those of the last round, if it is suspect.
+    fn of_state(state: &State, node: NodeId, causes: u8, now_ms: u64) -> Self {
+        let followers = || state.members.values().filter(|member| !member.is_listed());
+        let unsealed = &state.record_index.pending;
+
+        Self {
+            settled_round: state.meta.settled,
+            interval: Duration::from_millis(state.meta.settings.interval_ms),
+            quorum: state.quorum(),
+            time: TimeHealth::of(&state.meta),
+            payout_hold: hold::alert(state),
+            has_answering_follower: followers().any(|member| member.has_answered()),
+            has_silent_follower: followers().any(|member| !member.has_answered()),
+            level: state.meta.level,
+            has_lost_history: state.has_lost_history(),
+            unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
+            held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
+            suspect_rounds: decisions::suspect_rounds(state, causes),
+            unready_policies: decisions::unready_policies(state, node),
+            failing_policies: decisions::failing_policies(state),
+            stopped_pay: decisions::stopped_pay(state),
+            forgeries: SuperForgeries::of_all(state),
+            expiring_tokens: state.operators().filter_map(|operator| expiry::token_alert(operator, now_ms)).collect(),
+            ..Self::default()
+        }
     }
 }

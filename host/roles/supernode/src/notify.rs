@@ -4,7 +4,7 @@
 //! and nothing is replicated for this. A leader that stops delivers the rest when it starts again. Each super resolves
 //! the alerts that it has sent, see [`open_alerts`].
 
-mod open_alerts;
+pub(crate) mod open_alerts;
 #[cfg(test)]
 mod tests;
 

@@ -12,11 +12,13 @@ use kernel::members::{HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
 use parking_lot::RwLock;
 
+use crate::alerts::Attention;
+
 /// A refused member gets this many rounds to answer at another super, before it counts as without a place.
 const PLACEMENT_ROUNDS: u64 = 3;
 /// A super that has started raises the alert within this many rounds. A member without a place has the longest wait, to
 /// which it adds up to a tenth, and its attempt can come just after a settlement.
-pub(crate) const NOTICE_ROUNDS: u64 = FULL_RETRY_ROUNDS + FULL_RETRY_ROUNDS.div_ceil(10) + 1 + PLACEMENT_ROUNDS;
+const NOTICE_ROUNDS: u64 = FULL_RETRY_ROUNDS + FULL_RETRY_ROUNDS.div_ceil(10) + 1 + PLACEMENT_ROUNDS;
 /// A follower that waits for an operator tries again within a minute. After this time, it has stopped trying, ms.
 const RETRY_MS: u64 = 150_000;
 /// Most keys of non-members. This also bounds the lines that they cause in the log.
@@ -175,6 +177,11 @@ impl RefusedMembers {
 
         let count = all.clone().count();
         (count > 0).then(|| view::Refusals { count, nodes: all.take(NAMED).map(view).collect() })
+    }
+
+    /// Whether each refused member has had the time to try again. A member that answers is not refused.
+    pub(crate) const fn is_complete(attention: &Attention, has_silent_follower: bool) -> bool {
+        !has_silent_follower || (attention.rounds >= NOTICE_ROUNDS && attention.time.as_millis() >= RETRY_MS as u128)
     }
 
     /// The number of members that wait for the operator, and the alert about them.

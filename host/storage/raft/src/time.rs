@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kernel::Meta;
 use kernel::time::AdjustTime;
-use kernel::time::clock::{Clock, Reading, Stamp, StateTime};
+use kernel::time::clock::{Clock, OwnClock, Reading, Stamp, StateTime};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -56,9 +56,9 @@ impl ClusterClock {
         self.clock.lock().stamp(self.machine_ms(), self.now_us())
     }
 
-    /// See [`Clock::certain_off_ms`].
-    pub(crate) fn certain_off_ms(&self) -> Option<i64> {
-        self.clock.lock().certain_off_ms(self.machine_ms(), self.now_us())
+    /// See [`Clock::judge`].
+    pub(crate) fn own_clock(&self) -> OwnClock {
+        self.clock.lock().judge(self.machine_ms(), self.now_us())
     }
 
     /// See [`Clock::note_snapshot`].

@@ -157,7 +157,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         validators: vec![("a".into(), true), ("b".into(), false)],
         quorum: 2,
         settled_ago: Duration::from_millis(2_500),
-        clock_off_ms: Some(-90_000),
+        clock: kernel::time::clock::OwnClock::Off(-90_000),
         ..Health::default()
     };
 

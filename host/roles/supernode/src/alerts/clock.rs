@@ -2,7 +2,10 @@
 
 use api::view::{Alert, AlertCode};
 use kernel::base::format::format_duration;
+use kernel::time::clock::OwnClock;
 use kernel::{Feature, Meta};
+
+use super::Findings;
 
 /// What the supers know about the cluster's time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,12 +38,15 @@ impl TimeHealth {
         Self { clocks, jump_ms: meta.large_jump_ms() }
     }
 
-    /// `off_ms` is the deviation of this machine's clock, and `voters` the size of the group.
-    pub fn alerts(&self, off_ms: Option<i64>, voters: usize) -> Vec<Alert> {
-        let clock_off = off_ms.map(|off_ms| self.clock_off(off_ms, voters));
+    /// `voters` is the size of the group.
+    pub(super) fn findings(&self, clock: OwnClock, voters: usize) -> Findings {
+        let mut findings = Findings::default();
+        findings.extend(clock.off_ms().map(|off_ms| self.clock_off(off_ms, voters)));
+        findings.rule_out_others(AlertCode::ClockOff, clock != OwnClock::Unknown);
+
         // In a group, several clocks have confirmed the jump.
-        let jumped = self.jump_ms.filter(|_| voters == 1).map(time_jumped);
-        clock_off.into_iter().chain(jumped).collect()
+        findings.report_all(AlertCode::TimeJumped, self.jump_ms.filter(|_| voters == 1).map(time_jumped));
+        findings
     }
 
     fn clock_off(&self, off_ms: i64, voters: usize) -> Alert {
@@ -90,7 +96,8 @@ mod tests {
             (Clocks::Behind(7_200_000), 1, "if `date -u` shows the right time, the cluster's time is wrong"),
             (Clocks::Undecided, 2, "no majority"),
         ] {
-            let alerts = TimeHealth { clocks, jump_ms: None }.alerts(Some(-7_200_000), voters);
+            let alerts =
+                TimeHealth { clocks, jump_ms: None }.findings(OwnClock::Off(-7_200_000), voters).alerts().to_vec();
             assert!(alerts.len() == 1 && alerts[0].hint.starts_with(start), "{alerts:?}");
         }
     }
@@ -99,8 +106,8 @@ mod tests {
     fn only_a_single_super_reports_a_jump_and_does_so_in_both_directions() {
         for (jump_ms, text) in [(7_200_000, "forward by 2 h"), (-7_200_000, "back by 2 h")] {
             let health = TimeHealth { clocks: Clocks::Agree, jump_ms: Some(jump_ms) };
-            assert!(health.alerts(None, 1)[0].summary.contains(text));
-            assert!(health.alerts(None, 3).is_empty());
+            assert!(health.findings(OwnClock::Right, 1).alerts()[0].summary.contains(text));
+            assert!(health.findings(OwnClock::Right, 3).alerts().is_empty());
         }
     }
 }

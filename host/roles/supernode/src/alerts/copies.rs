@@ -9,6 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
 
+use super::Findings;
 use crate::metrics::{ByNode, gauge_value};
 
 #[derive(Clone, Debug, Default)]
@@ -16,7 +17,7 @@ pub struct CopiesHealth {
     /// Records without a copy.
     lost: u64,
     /// Whether some records have no known copy. That raises no alert while a validator may have them, but ends none either.
-    pub(super) may_be_lost: bool,
+    may_be_lost: bool,
     /// Records with fewer than `wanted` copies, but at least one.
     scarce: u64,
     wanted: usize,
@@ -36,8 +37,17 @@ impl CopiesHealth {
         }
     }
 
-    /// Lost and scarce records share one alert, which lasts while a lost record becomes a scarce one.
-    pub(super) fn alert(&self) -> Option<Alert> {
+    /// Only the leader raises the alert, but validators report their copies to all supers.
+    pub(super) fn findings(&self, leads: bool) -> Findings {
+        let alert = self.alert();
+        let mut findings = Findings::default();
+        findings.rule_out_others(AlertCode::RecordsFewCopies, !self.may_be_lost && (leads || alert.is_none()));
+        findings.extend(alert.filter(|_| leads));
+        findings
+    }
+
+    /// Scarce and lost records are two degrees of one problem.
+    fn alert(&self) -> Option<Alert> {
         let records = |count: &u64| pluralize(count, "sealed record", "sealed records");
         if self.lost > 0 {
             let hint = if self.validators.is_empty() {
@@ -47,7 +57,7 @@ impl CopiesHealth {
                  still have them. If no copy is left, `pingward record accept-loss --reason TEXT` ends this alert"
             };
             let alert = AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint);
-            return Some(alert.label("copies", "none"));
+            return Some(alert.graded(1, "copies", "none"));
         }
         if self.scarce == 0 {
             return None;
@@ -65,7 +75,7 @@ impl CopiesHealth {
             "running validators copy them, so remove and stop none meanwhile; `pingward validators list` shows the \
              progress. If there is none, read the logs of the incomplete validators",
         );
-        Some(alert.label("copies", "few"))
+        Some(alert.graded(0, "copies", "few"))
     }
 
     pub(crate) fn add_to(&self, series: &mut Series) {
@@ -91,6 +101,13 @@ mod tests {
     use kernel::NodeId;
 
     use super::*;
+
+    impl CopiesHealth {
+        /// The copies of one record. No validator stores it, or has reported yet.
+        pub(in crate::alerts) fn missing(is_reported: bool) -> Self {
+            Self { lost: is_reported.into(), may_be_lost: true, ..Self::default() }
+        }
+    }
 
     #[test]
     fn the_alert_names_lost_records_first_and_then_the_incomplete_validators() {

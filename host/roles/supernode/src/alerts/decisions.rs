@@ -10,7 +10,7 @@ use kernel::round::cause;
 use kernel::round::facts::Observation;
 use kernel::{Digest, NodeId, State};
 
-use super::Health;
+use super::{Findings, Health};
 
 /// The advice for suspect rounds in which most checks fail.
 const FAILED_CHECKS_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
@@ -162,7 +162,7 @@ impl StoppedPay {
 }
 
 impl Health {
-    pub(super) fn decision_alerts(&self) -> Vec<Alert> {
+    pub(super) fn decision_findings(&self) -> Findings {
         let suspect = self.suspect_rounds.map(|SuspectRounds { count, hint }| {
             let summary = format!("the last {count} rounds were suspect, so nodes that are down are not judged");
             AlertCode::RoundsSuspect.alert(summary, hint)
@@ -175,13 +175,12 @@ impl Health {
             alert.label("slot", slot).label("name", node_name)
         });
 
-        let failing = self.failing_policies.iter().map(FailingPolicy::alert);
-        suspect
-            .into_iter()
-            .chain(unready)
-            .chain(failing)
-            .chain(self.stopped_pay.iter().map(StoppedPay::alert))
-            .collect()
+        let mut findings = Findings::default();
+        findings.report_all(AlertCode::RoundsSuspect, suspect);
+        findings.report_all(AlertCode::PolicyCannotRun, unready);
+        findings.report_all(AlertCode::PolicyFailing, self.failing_policies.iter().map(FailingPolicy::alert));
+        findings.report_all(AlertCode::PayStopped, self.stopped_pay.iter().map(StoppedPay::alert));
+        findings
     }
 }
 
@@ -206,7 +205,7 @@ mod tests {
             failing_policies: failing_policies(state),
             ..Health::default()
         };
-        health.decision_alerts()
+        health.decision_findings().alerts().to_vec()
     }
 
     fn cluster() -> State {

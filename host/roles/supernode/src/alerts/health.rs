@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::view::{Alert, AlertCode, LOST_HISTORY_HINT};
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
+use kernel::time::clock::OwnClock;
 use kernel::{FeatureLevel, NodeId, RoundId};
 use raft::{DistantMember, Member};
 use wire::statements::AuditReport;
@@ -14,10 +15,11 @@ use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
-use super::{ALERT_DELAY, Leader, history};
+use super::{ALERT_DELAY, Attention, Findings, Leader, OtherCluster, history};
 use crate::checks::health::CheckHealth;
 use crate::policy_manager::FileAlerts;
 use crate::records::hub::stuck_hint;
+use crate::refused_members::RefusedMembers;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
@@ -30,7 +32,7 @@ pub struct Health {
     /// The supers of the group.
     pub members: Vec<Member>,
     pub distant_member: Option<DistantMember>,
-    pub overload: Option<Alert>,
+    pub overload: Findings,
     /// The leader; `None` if there is none, or if it does not answer.
     pub leader: Option<NodeId>,
     /// Whether this super leads.
@@ -63,9 +65,7 @@ pub struct Health {
     pub audit_reports: Vec<(String, AuditReport)>,
     /// The display names of the other validators that check rounds.
     pub unreported_validators: Vec<String>,
-    /// Difference between this machine's clock and the cluster's time, ms; negative = the clock is behind. `None` =
-    /// within the tolerance.
-    pub clock_off_ms: Option<i64>,
+    pub clock: OwnClock,
     /// What the supers know about the cluster's time.
     pub time: TimeHealth,
     /// Why payouts wait for an admin.
@@ -73,6 +73,8 @@ pub struct Health {
     pub other_cluster: Option<Alert>,
     /// Whether a member that is not from a list answered in the last round.
     pub has_answering_follower: bool,
+    /// Whether such a member did not answer.
+    pub has_silent_follower: bool,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
@@ -98,10 +100,12 @@ pub struct Health {
     /// The number of members that are refused, and the alert about them.
     pub refused_members: Option<(usize, Alert)>,
     /// One alert for each path of this super's link that is in doubt.
-    pub doubted_paths: Vec<Alert>,
+    pub doubted_paths: Findings,
     pub checks: CheckHealth,
     /// How far back history reaches; `None` until this super has a cluster and has measured its history.
     pub history: Option<Reach>,
+    /// Whether this super can tell if the limit of its history is too low.
+    pub is_history_judged: bool,
     pub expiring_certificate: Option<Alert>,
     pub expiring_tokens: Vec<Alert>,
 }
@@ -135,29 +139,62 @@ impl Health {
 
     /// All problems that exist now.
     pub fn alerts(&self) -> Vec<Alert> {
-        let mut all = Vec::new();
+        self.findings(&Attention::default()).alerts().to_vec()
+    }
+
+    /// The answers of all sources.
+    pub(super) fn findings(&self, attention: &Attention) -> Findings {
+        let mut all = Findings::default();
         self.push_super_alerts(&mut all);
-        self.push_group_alerts(&mut all);
+        self.push_group_alerts(&mut all, attention);
         all.extend(self.divergence_alerts());
-        all.extend(self.forgeries.iter().filter_map(SuperForgeries::alert));
-        self.push_validator_alerts(&mut all);
-        all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
+        // The supers compare their states in each round, and a dispute stops the rounds.
+        all.rule_out_others(AlertCode::StateDiverged, attention.has_leader_settled_round());
+        all.report_all(AlertCode::ForgedCommand, self.forgeries.iter().filter_map(SuperForgeries::alert));
+        self.push_validator_alerts(&mut all, attention);
+        all.merge(&self.time.findings(self.clock, self.voters().0));
         self.push_approval_alerts(&mut all);
 
-        all.extend(self.large_outages.iter().cloned());
-        all.extend(self.decision_alerts());
-        all.extend(self.doubted_paths.iter().cloned());
+        all.report_all(AlertCode::LargeOutage, self.large_outages.iter().cloned());
+        all.merge(&self.decision_findings());
+        all.merge(&self.doubted_paths);
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
+        all.rule_out_others(
+            AlertCode::MembersRefused,
+            RefusedMembers::is_complete(attention, self.has_silent_follower),
+        );
         all.extend(self.other_cluster.clone());
-        all.extend(self.config_files.alerts());
-        all.extend(self.checks.alerts.iter().cloned());
+        all.rule_out_others(AlertCode::OtherCluster, OtherCluster::is_complete(attention, self.has_answering_follower));
+
+        all.merge(&self.config_files.findings());
+        all.merge(&self.checks.findings());
         all.extend(self.history.as_ref().and_then(history::alert));
-        all.extend(self.expiring_certificate.iter().chain(&self.expiring_tokens).cloned());
+        all.rule_out_others(AlertCode::HistoryShort, self.is_history_judged);
+        all.report_all(AlertCode::TokenExpiring, self.expiring_tokens.iter().cloned());
+        // The sender of notifications raises this alert for the moment in which it loses events.
+        all.rule_out_others(AlertCode::ChangesLost, true);
+
+        // The sources above rely on the state. A super that waits to be added to a group has none that could be old.
+        if !attention.is_steady() {
+            all.doubt_absences();
+            all.rule_out_others(AlertCode::ConfigNotLoaded, self.members.is_empty());
+        }
+        all.rule_out_others(AlertCode::NoMajority, self.leadership() != Leader::Unknown);
+        all.report_all(AlertCode::CertificateExpiring, self.expiring_certificate.clone());
         all
     }
 
     /// Adds the alerts about other supers that are silent, behind or distant.
-    fn push_super_alerts(&self, all: &mut Vec<Alert>) {
+    fn push_super_alerts(&self, all: &mut Findings) {
+        all.rule_out_others(AlertCode::SuperSilent, true);
+        all.rule_out_others(AlertCode::SuperBehind, true);
+        for member @ Member { replica, reachable, .. } in &self.members {
+            // A silent super that has diverged gets the worse alert.
+            let is_judged = reachable.is_some_and(|answers| answers || !member.diverged);
+            all.note_node(AlertCode::SuperSilent, replica, member.display_name(), is_judged);
+            all.note_node(AlertCode::SuperBehind, replica, member.display_name(), *reachable == Some(true));
+        }
+
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
             if member.copying {
                 all.extend(copying_alert(member));
@@ -192,6 +229,8 @@ impl Health {
             }
         }
 
+        // Only a super that answers has a round trip.
+        all.rule_out_others(AlertCode::SuperDistant, self.members.iter().all(|member| member.reachable == Some(true)));
         if let Some(DistantMember { replica, round_trip, needed_heartbeat }) = &self.distant_member {
             let address = &replica.address;
             let ms = round_trip.as_millis();
@@ -206,8 +245,10 @@ impl Health {
     }
 
     /// Adds the alerts about this super's part in its group.
-    fn push_group_alerts(&self, all: &mut Vec<Alert>) {
-        all.extend(self.overload.clone());
+    fn push_group_alerts(&self, all: &mut Findings, attention: &Attention) {
+        all.merge(&self.overload);
+        all.rule_out_others(AlertCode::SuperExcluded, self.exclusion.is_none());
+        all.rule_out_others(AlertCode::NoRounds, attention.has_leader_settled_round());
 
         // A wrong state has its own alert.
         if !self.has_wrong_state
@@ -236,16 +277,17 @@ impl Health {
         }
     }
 
-    fn push_validator_alerts(&self, all: &mut Vec<Alert>) {
+    fn push_validator_alerts(&self, all: &mut Findings, attention: &Attention) {
         // Validators connect to all supers, but only the leader needs them.
         let missing: Vec<&str> =
             self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
+        all.rule_out_others(AlertCode::ValidatorsMissing, self.leads || missing.is_empty());
         if self.leads && !missing.is_empty() {
             let connected = self.validators.len() - missing.len();
-            let (quorum, effect) = match connected.cmp(&self.quorum) {
-                Ordering::Less => ("lost", "no record is signed"),
-                Ordering::Equal => ("at_risk", "records are still signed"),
-                Ordering::Greater => ("safe", "records are still signed"),
+            let (degree, quorum, effect) = match connected.cmp(&self.quorum) {
+                Ordering::Less => (2, "lost", "no record is signed"),
+                Ordering::Equal => (1, "at_risk", "records are still signed"),
+                Ordering::Greater => (0, "safe", "records are still signed"),
             };
             let alert = AlertCode::ValidatorsMissing.alert(
                 format!(
@@ -255,9 +297,10 @@ impl Health {
                 ),
                 "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
             );
-            all.push(alert.label("quorum", quorum));
+            all.push(alert.graded(degree, "quorum", quorum));
         }
 
+        all.rule_out_others(AlertCode::ValidatorDiskLow, !self.has_unknown_disk && self.low_disks.is_empty());
         if self.leads && !self.low_disks.is_empty() {
             all.push(AlertCode::ValidatorDiskLow.alert(
                 format!("validators are running out of disk space: {}", self.low_disks.join(", ")),
@@ -265,8 +308,16 @@ impl Health {
                  records instead, lower its records.keep_bytes and restart it",
             ));
         }
-        all.extend(self.copies.alert().filter(|_| self.leads));
+        all.merge(&self.copies.findings(self.leads));
 
+        for code in [AlertCode::StatementRefused, AlertCode::StatementUnchecked] {
+            all.rule_out_others(code, true);
+            // A validator reports only one problem, which can hide the other.
+            for (name, report) in &self.audit_reports {
+                all.note_node(code, name, name.clone(), report.problem.is_none());
+            }
+            self.unreported_validators.iter().for_each(|name| all.note_unknown(code, name));
+        }
         for (name, report) in &self.audit_reports {
             let Some(problem) = &report.problem else { continue };
             let (code, hint) = if report.is_difference {
@@ -286,6 +337,9 @@ impl Health {
             all.push(alert.about(name).label("name", name));
         }
 
+        // A batch that was stuck under the former leader is not stuck under this one until it has failed again.
+        let has_tried_all = self.unsealed_batches.is_none_or(|(oldest, _)| attention.is_batch_of_this_leader(oldest));
+        all.rule_out_others(AlertCode::BatchStuck, has_tried_all);
         if let Some(first) = self.stuck_batches.first() {
             let message = format!("records do not get enough signatures; the oldest are in batch {first}");
             all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, self.has_lost_history, *first)));
@@ -293,8 +347,10 @@ impl Health {
     }
 
     /// Adds the alerts about decisions that wait for an operator.
-    fn push_approval_alerts(&self, all: &mut Vec<Alert>) {
-        all.extend(self.payout_hold.clone());
+    fn push_approval_alerts(&self, all: &mut Findings) {
+        all.report_all(AlertCode::RestoreUnconfirmed, self.payout_hold.clone());
+
+        all.rule_out_others(AlertCode::MovesHeld, true);
         for slot in &self.held_slots {
             let hint = format!(
                 "`pingward policy accept {slot}` approves them, up to the guardrails' limit; if a new policy is the cause, \
@@ -412,8 +468,12 @@ pub(super) mod tests {
         );
         assert_eq!(codes(&Health { leads: false, ..health }), [""; 0], "only the leader reports missing validators");
 
-        let held =
-            Health { held_slots: vec![Slot::Ban], stuck_batches: vec![7, 8], clock_off_ms: Some(-90_000), ..healthy() };
+        let held = Health {
+            held_slots: vec![Slot::Ban],
+            stuck_batches: vec![7, 8],
+            clock: OwnClock::Off(-90_000),
+            ..healthy()
+        };
         assert_eq!(codes(&held), ["batch_stuck", "clock_off", "moves_held"]);
         assert!(held.alerts()[1].summary.contains("1 min 30 s behind"), "{:?}", held.alerts());
     }

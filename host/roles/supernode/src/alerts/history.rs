@@ -22,7 +22,8 @@ struct Latest {
     usage: Option<HistoryUsage>,
     /// The last settled round and [`Store::history_bytes`] before the measurement.
     measured_at: Option<(RoundId, u64)>,
-    is_limit_too_low: bool,
+    /// `None` while the answer depends on the one before the start, which is lost.
+    is_limit_too_low: Option<bool>,
 }
 
 impl HistoryWatch {
@@ -49,9 +50,19 @@ impl HistoryWatch {
     /// `None` before the first measurement.
     pub fn reach(&self, demand: &HistoryDemand) -> Option<Reach> {
         let mut latest = self.latest.lock();
-        let reach = Reach::of(&latest.usage?, demand, self.store.history_max_bytes(), latest.is_limit_too_low);
-        latest.is_limit_too_low = reach.is_limit_too_low();
+        let usage = latest.usage?;
+        let reach_after = |was_too_low| Reach::of(&usage, demand, self.store.history_max_bytes(), was_too_low);
+
+        let reach = reach_after(latest.is_limit_too_low == Some(true));
+        if latest.is_limit_too_low.is_some() || reach.is_limit_too_low() == reach_after(true).is_limit_too_low() {
+            latest.is_limit_too_low = Some(reach.is_limit_too_low());
+        }
         Some(reach)
+    }
+
+    /// Whether the last [reach](Self::reach) can tell if the limit is too low.
+    pub fn is_judged(&self) -> bool {
+        self.latest.lock().is_limit_too_low.is_some()
     }
 }
 

@@ -8,6 +8,7 @@ use api::view::{Alert, AlertCode};
 use kernel::round::link::{Doubts, Path, PathState};
 use parking_lot::Mutex;
 
+use super::Findings;
 use crate::checks::health::LASTING_ROUNDS;
 
 /// Rounds in a row without a doubt that end the alert. A bad link does not cause a silence in every round.
@@ -15,7 +16,14 @@ const QUIET_ROUNDS: u32 = 3;
 
 /// The paths that were in doubt lately. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct LinkWatch(Arc<Mutex<BTreeMap<Path, Trouble>>>);
+pub struct LinkWatch(Arc<Mutex<Link>>);
+
+#[derive(Debug, Default)]
+struct Link {
+    paths: BTreeMap<Path, Trouble>,
+    /// The rounds that this process has walked.
+    rounds: u32,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Trouble {
@@ -26,7 +34,10 @@ struct Trouble {
 
 impl LinkWatch {
     pub(crate) fn note_round(&self, doubts: &Doubts) {
-        let mut paths = self.0.lock();
+        let mut link = self.0.lock();
+        link.rounds = link.rounds.saturating_add(1);
+
+        let paths = &mut link.paths;
         paths.values_mut().for_each(|trouble| trouble.quiet_rounds += 1);
         for (path, state) in doubts.iter() {
             let doubted_rounds = paths.get(&path).map_or(1, |before| before.doubted_rounds.saturating_add(1));
@@ -35,10 +46,20 @@ impl LinkWatch {
         paths.retain(|_, trouble| trouble.quiet_rounds < QUIET_ROUNDS);
     }
 
-    pub(super) fn alerts(&self) -> Vec<Alert> {
-        let paths = self.0.lock();
-        let lasting = paths.iter().filter(|(_, trouble)| trouble.doubted_rounds >= LASTING_ROUNDS);
-        lasting.map(|(path, trouble)| alert(*path, trouble.state)).collect()
+    pub(super) fn findings(&self) -> Findings {
+        let link = self.0.lock();
+        let mut findings = Findings::default();
+        findings.rule_out_others(AlertCode::LinkDoubted, link.rounds >= QUIET_ROUNDS);
+
+        for (path, trouble) in &link.paths {
+            let alert = alert(*path, trouble.state);
+            if trouble.doubted_rounds >= LASTING_ROUNDS {
+                findings.push(alert);
+            } else {
+                findings.note_unknown(AlertCode::LinkDoubted, alert.about);
+            }
+        }
+        findings
     }
 }
 
@@ -80,7 +101,7 @@ mod tests {
                 doubts.add(Path::Ipv6, PathState::Silent);
             }
             watch.note_round(&doubts);
-            watch.alerts().len().to_string()
+            watch.findings().alerts().len().to_string()
         });
         assert_eq!(alerts.collect::<String>(), "0000001111110");
     }

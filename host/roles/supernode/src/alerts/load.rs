@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
-use api::view::{Alert, AlertCode};
+use api::view::AlertCode;
 use parking_lot::Mutex;
+
+use super::Findings;
 
 /// The advice for a super that lags. Longer rounds spread the pings, and may wait longer for each.
 const OVERLOAD_HINT: &str = "give its machine more processor time, or make the rounds longer with \
@@ -18,9 +20,11 @@ pub struct LoadWatch(Arc<Mutex<Load>>);
 
 #[derive(Debug, Default)]
 struct Load {
-    is_overloaded: bool,
-    /// Rounds in a row that contradict `is_overloaded`.
-    contrary_rounds: u32,
+    /// `None` until enough rounds in a row have agreed.
+    is_overloaded: Option<bool>,
+    /// Whether the latest round had lag, and how many rounds in a row were like it.
+    has_lag: bool,
+    same_rounds: u32,
     /// The delay in the latest round with lag, ms.
     lag_ms: u64,
 }
@@ -30,17 +34,24 @@ impl LoadWatch {
     pub(crate) fn note_round(&self, lag_ms: Option<u64>) {
         let mut load = self.0.lock();
         load.lag_ms = lag_ms.unwrap_or(load.lag_ms);
-        load.contrary_rounds = if lag_ms.is_some() == load.is_overloaded { 0 } else { load.contrary_rounds + 1 };
-        if load.contrary_rounds >= ROUNDS {
-            (load.is_overloaded, load.contrary_rounds) = (!load.is_overloaded, 0);
+        load.same_rounds = if lag_ms.is_some() == load.has_lag { load.same_rounds.saturating_add(1) } else { 1 };
+        load.has_lag = lag_ms.is_some();
+        if load.same_rounds >= ROUNDS {
+            load.is_overloaded = Some(load.has_lag);
         }
     }
 
-    pub(super) fn alert(&self) -> Option<Alert> {
+    pub(super) fn findings(&self) -> Findings {
         let load = self.0.lock();
         let summary =
             format!("this super is overloaded: its pings are {} ms late, so it cannot judge nodes", load.lag_ms);
-        load.is_overloaded.then(|| AlertCode::SuperOverloaded.alert(summary, OVERLOAD_HINT))
+
+        let mut findings = Findings::default();
+        if let Some(is_overloaded) = load.is_overloaded {
+            let code = AlertCode::SuperOverloaded;
+            findings.report_all(code, is_overloaded.then(|| code.alert(summary, OVERLOAD_HINT)));
+        }
+        findings
     }
 }
 
@@ -53,7 +64,7 @@ mod tests {
         let watch = LoadWatch::default();
         let alert_after = |round: char| {
             watch.note_round((round == 'L').then_some(900));
-            if watch.alert().is_some() { 'A' } else { '.' }
+            if watch.findings().alerts().is_empty() { '.' } else { 'A' }
         };
         assert_eq!("LL.LLL..L...L".chars().map(alert_after).collect::<String>(), ".....AAAAAA..");
     }

@@ -7,14 +7,20 @@ use std::time::Duration;
 
 use api::view::{Alert, AlertCode};
 use kernel::base::format::pluralize;
+use kernel::base::limits::REFUSED_WAIT_MS;
 use kernel::{ClusterId, NodeId, State};
 use parking_lot::Mutex;
 use tokio::time::Instant;
+
+use super::Attention;
 
 /// Anybody can make keys, so their number is limited.
 const MAX_NODES: usize = 100;
 /// A refused node tries again within this time.
 const RETRY_WITHIN: Duration = Duration::from_secs(1_800);
+
+/// The longest time between two attempts: the node's wait, and the time to connect.
+const RETRY_PERIOD: Duration = Duration::from_millis(REFUSED_WAIT_MS + 10_000);
 
 /// Each such node with its cluster and its last attempt. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +41,12 @@ impl OtherCluster {
     /// Forgets a node that names this super's cluster. It has followed a restore, even if it may not join yet.
     pub(crate) fn forget(&self, node: &NodeId) {
         self.0.lock().remove(node);
+    }
+
+    /// Whether each refused node has had the time to try again. Followers that answer show that this is their cluster, so
+    /// the right restore needs no long wait.
+    pub(super) fn is_complete(attention: &Attention, has_answering_follower: bool) -> bool {
+        has_answering_follower || attention.time >= RETRY_PERIOD
     }
 
     /// Once the cluster has more followers of its own, strangers cannot raise this alert.

@@ -1,6 +1,6 @@
 //! Tracks when problems begin and end. The log, the status, the hooks and the metrics all follow this tracker.
 //!
-//! Invariant: an alert ends only when its problem is absent, and this super [would notice it](super::knowledge).
+//! Invariant: an alert ends only when its source [answers](super::findings) that the problem is absent.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,7 +12,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
 
 use super::Health;
-use super::knowledge::{Knowledge, Leader};
+use super::attention::{Attention, Leader};
+use super::findings::{Answer, Findings};
 
 /// Problems that last for less than this time cause no alert, such as a change of leader or a restart.
 pub(super) const ALERT_DELAY: Duration = Duration::from_secs(4);
@@ -21,12 +22,15 @@ pub(super) const ALERT_DELAY: Duration = Duration::from_secs(4);
 pub(crate) struct AlertTracker {
     /// The problems that have not ended, by their code and what they are about.
     active: BTreeMap<(Cow<'static, str>, String), Tracked>,
-    knowledge: Knowledge,
+    attention: Attention,
+    /// The answers at the last check.
+    findings: Findings,
 }
 
 #[derive(Clone, Debug)]
 struct Tracked {
-    since: Instant,
+    /// Since when the problem, or a worse degree than that of `alert`, waits to be reported.
+    waiting_since: Option<Instant>,
     is_reported: bool,
     /// Whether the last check found the problem. Otherwise it is unknown whether the problem lasts.
     is_present: bool,
@@ -48,76 +52,107 @@ impl AlertTracker {
 
     /// Whether it is this super's job to announce alerts with this code.
     pub fn is_sender(&self, code: &str) -> bool {
-        self.knowledge.leader == Leader::This || is_of_each_super(code)
+        self.attention.leader == Leader::This || is_of_each_super(code)
     }
 
-    /// Whether this super knows that there is no such problem.
-    pub fn has_ended(&self, code: &str, about: &str) -> bool {
-        self.knowledge.covers(code, about) && !self.active.keys().any(|key| key.0 == code && key.1 == about)
-    }
-
-    /// Updates the tracker with the current problems. Returns the alerts that begin and those that end.
-    pub fn update(&mut self, now: Instant, health: &Health, problems: Vec<Alert>) -> (Vec<Alert>, Vec<Alert>) {
-        self.knowledge.update(now, health);
-
-        let mut before = std::mem::take(&mut self.active);
-        let mut begun = Vec::new();
-        for alert in problems {
-            let key = (alert.code.clone(), alert.about.clone());
-            let (since, reported) =
-                before.remove(&key).map_or((now, false), |problem| (problem.since, problem.is_reported));
-            let is_due = now.duration_since(since) >= ALERT_DELAY;
-            if is_due && !reported {
-                begun.push(alert.clone());
-            }
-            self.active.insert(key, Tracked { since, is_reported: is_due || reported, is_present: true, alert });
+    /// Whether this super knows that the problem does not exist in this degree, nor in a worse one.
+    pub fn has_ended(&self, code: &str, about: &str, degree: u8) -> bool {
+        match AlertCode::parse(code) {
+            Some(_) => self.findings.answer(code, about, degree) == Answer::Absent,
+            // The file of the open alerts can be from a later release, whose source is gone.
+            None => self.attention.is_steady(),
         }
+    }
 
+    /// Asks all sources. Returns the alerts that begin and those that end.
+    pub fn update(&mut self, now: Instant, health: &Health) -> (Vec<Alert>, Vec<Alert>) {
+        self.attention.update(now, health);
+        self.findings = health.findings(&self.attention);
+        self.follow_findings(now)
+    }
+
+    fn follow_findings(&mut self, now: Instant) -> (Vec<Alert>, Vec<Alert>) {
+        let mut begun = Vec::new();
         let mut resolved = Vec::new();
-        for (key, problem) in before.into_iter().filter(|(_, problem)| problem.is_reported) {
-            // A former leader may never learn of the end, so it leaves the alert to its successor.
-            let is_handed_over = self.knowledge.has_other_leader() && !is_of_each_super(&key.0);
-            if self.knowledge.covers(&key.0, &key.1) {
-                resolved.push(problem.alert);
-            } else if !is_handed_over {
-                self.active.insert(key, Tracked { is_present: false, ..problem });
+
+        // A former leader may never learn of the end, so it leaves the alert to its successor.
+        let has_successor = self.attention.is_steady() && self.attention.leader == Leader::Other;
+        let mut improved = Vec::new();
+        self.active.retain(|key, problem| {
+            let answer = self.findings.answer(&key.0, &key.1, problem.alert.degree);
+            problem.is_present = answer == Answer::Present;
+            if !problem.is_reported {
+                return self.findings.answer(&key.0, &key.1, 0) == Answer::Present;
+            }
+
+            if answer == Answer::Absent {
+                resolved.push(problem.alert.clone());
+                improved.push(key.clone());
+                return false;
+            }
+            problem.waiting_since = problem.waiting_since.filter(|_| problem.is_present);
+            problem.is_present || !has_successor || is_of_each_super(&key.0)
+        });
+
+        for alert in self.findings.alerts() {
+            let key = (alert.code.clone(), alert.about.clone());
+            // What remains of a worse problem has lasted long enough.
+            let has_lasted = improved.contains(&key);
+            let new = || Tracked { waiting_since: None, is_reported: false, is_present: true, alert: alert.clone() };
+            let problem = self.active.entry(key).or_insert_with(new);
+
+            if !problem.is_reported || alert.degree > problem.alert.degree {
+                let since = *problem.waiting_since.get_or_insert(now);
+                if has_lasted || now.duration_since(since) >= ALERT_DELAY {
+                    *problem = Tracked { is_reported: true, ..new() };
+                    begun.push(alert.clone());
+                }
+            } else if alert.degree == problem.alert.degree {
+                *problem = Tracked { is_reported: true, ..new() };
             }
         }
         (begun, resolved)
     }
 
     /// Adds the announced alerts, and a 0 for each problem that this super knows to be absent. For a code whose alerts
-    /// have the label `name`, the 0 without that label stands for all other nodes, including the removed ones.
+    /// have the label `name` or `about`, the 0 without that label stands for all other subjects, including removed ones.
     pub fn add_to(&self, series: &mut Series) {
         let open = Family::<Vec<(&'static str, String)>, Gauge>::default();
         let announced = self.announced();
-        let has_named_series =
-            |alert: &Alert| announced.contains(alert) && alert.labels.iter().any(|(label, _)| *label == "name");
+        let has_named_series = |alert: &Alert| {
+            announced.contains(alert) && labels(alert).iter().any(|(label, _)| matches!(*label, "name" | "about"))
+        };
 
         // Only hooks get `changes_lost`.
         for code in AlertCode::ALL.iter().copied().filter(|code| *code != AlertCode::ChangesLost) {
             let mut alerts = self.active.values().map(|problem| &problem.alert);
             let has_no_other = alerts.all(|alert| alert.code != code.name() || has_named_series(alert));
-            if has_no_other && self.knowledge.covers_all(code) && self.is_sender(code.name()) {
+            if has_no_other && self.findings.is_complete(code) && self.is_sender(code.name()) {
                 open.get_or_create(&vec![("code", code.name().to_owned())]).set(0);
             }
         }
 
-        for subject in self.knowledge.subjects() {
-            let code = subject.code.name();
-            if self.is_sender(code) && self.has_ended(code, &subject.about) {
-                open.get_or_create(&vec![("code", code.to_owned()), ("name", subject.name.clone())]).set(0);
-            }
+        for (code, name) in self.findings.absent_by_node().filter(|(code, _)| self.is_sender(code.name())) {
+            open.get_or_create(&vec![("code", code.name().to_owned()), ("name", name.to_owned())]).set(0);
         }
 
-        for alert in announced {
-            let labels = [vec![("code", alert.code.into_owned())], alert.labels].concat();
-            open.get_or_create(&labels).inc();
+        for alert in &announced {
+            open.get_or_create(&labels(alert)).inc();
         }
 
         let help = "Open alerts by code; missing if this super cannot tell, or if only the leader reports the code";
         series.add("alerts", help, open);
     }
+}
+
+/// The labels of an alert's series. Hooks tell alerts apart by their subjects, so the subject is a label unless others name it.
+fn labels(alert: &Alert) -> Vec<(&'static str, String)> {
+    let mut labels = vec![("code", alert.code.to_string())];
+    labels.extend_from_slice(&alert.labels);
+    if alert.labels.is_empty() && !alert.about.is_empty() {
+        labels.push(("about", alert.about.clone()));
+    }
+    labels
 }
 
 fn is_of_each_super(code: &str) -> bool {

@@ -21,6 +21,7 @@ use rest::metrics::{Label, Series};
 
 use super::changed_files::ChangedFiles;
 use super::super_name;
+use crate::alerts::Findings;
 use crate::metrics::gauge_value;
 
 /// Rounds in a row that must have a problem before it is reported.
@@ -60,6 +61,10 @@ pub struct CheckHealth {
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
     pub alerts: Vec<Alert>,
+    /// Whether there is something to check, but the last round has no results.
+    lacks_results: bool,
+    /// The problems that the rounds so far neither confirm nor rule out: each code, and what its alert would be about.
+    unknown: Vec<(AlertCode, String)>,
 }
 
 /// Evaluates each checked round once, and counts for how many rounds each problem has lasted.
@@ -71,6 +76,8 @@ pub struct CheckWatch {
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
     problems: Vec<(Alert, u32)>,
+    /// The problems of the last round that the alerts about other problems replace.
+    hidden: Vec<Alert>,
     changed_files: ChangedFiles,
 }
 
@@ -101,7 +108,26 @@ impl CheckWatch {
         };
 
         let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
-        CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
+        let expects_results = mode != CheckMode::Off && has_component && !state.queue.is_empty();
+        let lacks_results = expects_results && latest.is_none_or(|checked| checked.checks.seats.is_empty());
+        let unknown = latest.filter(|_| expects_results).map_or_else(Vec::new, |checked| self.unknown(state, checked));
+        CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts, lacks_results, unknown }
+    }
+
+    fn unknown(&self, state: &State, checked: &CheckedRound) -> Vec<(AlertCode, String)> {
+        let recent = self.problems.iter().filter(|(_, rounds)| *rounds < LASTING_ROUNDS).map(|(alert, _)| alert);
+        let unreported = recent.chain(&self.hidden);
+        let unreported = unreported.filter_map(|alert| Some((AlertCode::parse(&alert.code)?, alert.about.clone())));
+        let files = self.changed_files.unknown().map(|about| (AlertCode::ChecksExcused, about.to_owned()));
+
+        // A super that restarts has no results, so nothing shows whether its checks work again.
+        let has_results = |seat: Seat| checked.checks.seats.iter().any(|(other, _)| *other == seat);
+        let silent = state.meta.seats.iter().filter(|row| !has_results(row.seat));
+        let of_supers = silent.flat_map(|row| {
+            [AlertCode::ChecksVoid, AlertCode::ChecksDisagree].map(|code| (code, super_name(state, row.seat)))
+        });
+
+        unreported.chain(files).chain(of_supers).collect()
     }
 
     fn note_spot_check(&mut self, state: &State) {
@@ -122,18 +148,19 @@ impl CheckWatch {
             problems.extend(many_void(state, checks, *seat, columns));
             problems.extend(disagreement(state, checked, *seat, columns));
         }
+
         // If every super has many void checks, their alerts say enough.
-        if problems.iter().filter(|alert| alert.code == AlertCode::ChecksVoid.name()).count() < checks.seats.len() {
-            problems.extend(ungraded(state, checked, &merged));
-        }
+        let mut hidden = Vec::new();
+        let void_supers = problems.iter().filter(|alert| alert.code == AlertCode::ChecksVoid.name()).count();
+        let list = if void_supers < checks.seats.len() { &mut problems } else { &mut hidden };
+        list.extend(ungraded(state, checked, &merged));
 
         // The alerts about a common cause and an old pool would come and go with the file that a round asks for.
         let has_changed_file = self.changed_files.update(state, checked);
         problems.extend(self.changed_files.alerts());
-        if !has_changed_file {
-            problems.extend(common_cause(state, checked));
-            problems.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
-        }
+        let list = if has_changed_file { &mut hidden } else { &mut problems };
+        list.extend(common_cause(state, checked));
+        list.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
 
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
@@ -145,6 +172,7 @@ impl CheckWatch {
             (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
         };
         self.problems = problems.into_iter().map(with_rounds).collect();
+        self.hidden = hidden;
 
         self.round = checked.round;
         self.spot_checked = state.meta.spot_checked;
@@ -397,6 +425,20 @@ fn commonest(verdicts: &[Verdict]) -> Option<Verdict> {
 }
 
 impl CheckHealth {
+    pub(crate) fn findings(&self) -> Findings {
+        let mut findings = Findings::default();
+        findings.extend(self.alerts.iter().cloned());
+        findings.rule_out_others(AlertCode::CheckMissing, true);
+
+        for code in ROUND_ALERTS {
+            findings.rule_out_others(code, !self.lacks_results);
+        }
+        for (code, about) in &self.unknown {
+            findings.note_unknown(*code, about);
+        }
+        findings
+    }
+
     pub fn add_to(&self, series: &mut Series) {
         let modes = CheckMode::NAMES.map(|name| (name, usize::from(name == self.mode.name())));
         series.add("checks_mode", "1 for the value of the setting checks.mode", gauges("mode", modes));

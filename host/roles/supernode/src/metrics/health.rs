@@ -1,6 +1,7 @@
 //! The series behind the alerts of a super.
 
 use kernel::policies::decide::Slot;
+use kernel::time::clock::OwnClock;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
@@ -54,7 +55,7 @@ impl Health {
         let help = "1 if the round trip to another super is too long for cluster.heartbeat_ms";
         series.add_gauge("group_too_distant", help, Some(u32::from(self.distant_member.is_some())));
         let help = "1 while this super is too slow for its rounds";
-        series.add_gauge("overloaded", help, Some(u32::from(self.overload.is_some())));
+        series.add_gauge("overloaded", help, Some(self.overload.alerts().len()));
 
         let lags = Family::<ByNode, Gauge>::default();
         let answers = Family::<ByNode, Gauge>::default();
@@ -94,7 +95,7 @@ impl Health {
         let help = "Members that this super refuses for capacity or for their port, and that answer no other super";
         series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
         let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
-        series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));
+        series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.alerts().len()));
 
         let help = "Outages of a large part of the network, or of sizeable groups of its members";
         series.add_gauge("large_outages", help, Some(self.large_outages.len()));
@@ -109,9 +110,11 @@ impl Health {
         let age = ConstGauge::new(self.settled_ago.as_secs_f64());
         series.add_seconds("settled_age", "Time since this super last received a settled round", age);
 
-        let help = "Difference between this clock and the cluster's time; 0 within the tolerance";
-        let offset = ConstGauge::new(self.clock_off_ms.unwrap_or(0) as f64 / 1_000.0);
-        series.add_seconds("clock_offset", help, offset);
+        if self.clock != OwnClock::Unknown {
+            let help = "Difference between this clock and the cluster's time; 0 within the tolerance";
+            let offset = ConstGauge::new(self.clock.off_ms().unwrap_or(0) as f64 / 1_000.0);
+            series.add_seconds("clock_offset", help, offset);
+        }
         series.add_seconds("round_interval", "Length of a round", ConstGauge::new(self.interval.as_secs_f64()));
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Invariant: the super that sent an alert sends one `resolved` for it, once it has seen the problem end. A restart or a
 //! change of leader is no such end.
+//!
+//! As in Prometheus, each degree of a problem is an alert of its own, which stays open while the problem is worse.
 
 use api::view::{Alert, AlertCode};
 use notify::Kind;
@@ -12,15 +14,18 @@ use crate::alerts::AlertTracker;
 
 /// An alert that was sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct OpenAlert {
+pub(crate) struct OpenAlert {
     code: String,
     about: String,
+    /// The file of an earlier release has none.
+    #[serde(default)]
+    degree: u8,
     /// The summary when the alert began. The `resolved` repeats it.
     summary: String,
 }
 
 /// An alert begins or ends.
-pub(super) struct Change {
+pub(crate) struct Change {
     pub kind: Kind,
     /// The same for an alert and its end.
     pub key: String,
@@ -33,16 +38,19 @@ impl OpenAlert {
     }
 
     fn key(&self) -> String {
-        format!("{} {}", self.code, self.about)
+        match self.degree {
+            0 => format!("{} {}", self.code, self.about),
+            degree => format!("{}:{degree} {}", self.code, self.about),
+        }
     }
 
     fn is(&self, alert: &Alert) -> bool {
-        self.code == alert.code && self.about == alert.about
+        self.code == alert.code && self.about == alert.about && self.degree == alert.degree
     }
 }
 
 #[derive(Debug)]
-pub(super) struct OpenAlerts {
+pub(crate) struct OpenAlerts {
     open: Vec<OpenAlert>,
 }
 
@@ -64,7 +72,9 @@ impl OpenAlerts {
     pub fn ensure_open(&mut self, key: &str) {
         if self.open.iter().all(|open| open.key() != key) {
             let (code, about) = key.split_once(' ').unwrap_or((key, ""));
-            self.open.push(OpenAlert { code: code.into(), about: about.into(), summary: code.into() });
+            let graded = code.split_once(':').and_then(|(code, degree)| Some((code, degree.parse().ok()?)));
+            let (code, degree) = graded.unwrap_or((code, 0));
+            self.open.push(OpenAlert { code: code.into(), about: about.into(), degree, summary: code.into() });
         }
     }
 
@@ -81,7 +91,7 @@ impl OpenAlerts {
     pub fn update(&mut self, firing: &[Alert], tracker: &AlertTracker) -> Vec<Change> {
         let mut changes = Vec::new();
         self.open.retain(|open| {
-            if firing.iter().any(|alert| open.is(alert)) || !tracker.has_ended(&open.code, &open.about) {
+            if firing.iter().any(|alert| open.is(alert)) || !tracker.has_ended(&open.code, &open.about, open.degree) {
                 return true;
             }
 
@@ -96,7 +106,7 @@ impl OpenAlerts {
                 let code = alert.code.to_string();
                 let about = alert.about.clone();
                 let summary = alert.summary.clone();
-                let open = OpenAlert { code, about, summary };
+                let open = OpenAlert { code, about, degree: alert.degree, summary };
                 changes.push(open.change(Kind::Alert, format!("{}; {}", alert.summary, alert.hint)));
                 self.open.push(open);
             }
@@ -127,38 +137,56 @@ mod tests {
         (OpenAlerts::new(serde_json::from_str(&stored).unwrap()), TestSuper::new(Leader::Unknown))
     }
 
+    /// Lets some seconds pass with this number of seven validators missing. Returns each kind that is sent, with its key.
+    fn miss(alerts: &mut OpenAlerts, node: &mut TestSuper, missing: usize, seconds: usize) -> Vec<String> {
+        node.set_leader(Leader::This);
+        node.health.quorum = 4;
+        node.health.validators = (0..7).map(|number| (format!("v{number}"), number >= missing)).collect();
+        let second = |_| {
+            node.check(&[]);
+            alerts.update(&node.tracker.announced(), &node.tracker)
+        };
+        (0..seconds).flat_map(second).map(|change| format!("{} {}", change.kind.name(), change.key.trim())).collect()
+    }
+
     #[test]
-    fn losing_the_leader_resolves_no_alert_and_neither_does_a_restart() {
-        for code in AlertCode::ALL.iter().map(|code| code.name()) {
-            let (alerts, node) = &mut start(&[]);
-            assert_eq!(run(alerts, node, &[code], Leader::This), [format!("alert {code}; hint")]);
-            assert_eq!(run(alerts, node, &[], Leader::Unknown), [""; 0]);
+    fn a_worse_problem_is_a_new_alert_and_the_milder_one_stays_open() {
+        let (alerts, node) = &mut start(&[]);
+        assert_eq!(miss(alerts, node, 1, 10), ["alert validators_missing"]);
+        assert_eq!(miss(alerts, node, 2, 10), [""; 0], "only a count has changed");
+        assert_eq!([miss(alerts, node, 4, 2), miss(alerts, node, 2, 10)].concat(), [""; 0], "a validator restarts");
+        assert_eq!(miss(alerts, node, 4, 10), ["alert validators_missing:2"]);
+        assert_eq!(node.tracker.alerts().len(), 1, "the status shows only the worse alert");
 
-            let (alerts, node) = &mut start(alerts.open());
-            assert_eq!(run(alerts, node, &[], Leader::Unknown), [""; 0]);
-            assert_eq!(run(alerts, node, &[code], Leader::Other), [""; 0]);
-            assert_eq!(run(alerts, node, &[code], Leader::This), [""; 0]);
+        let (alerts, node) = &mut start(alerts.open());
+        assert_eq!(miss(alerts, node, 5, 10), [""; 0]);
+        assert_eq!(miss(alerts, node, 3, 1), ["resolved validators_missing:2", "alert validators_missing:1"]);
+        assert_eq!(miss(alerts, node, 1, 10), ["resolved validators_missing:1"]);
+        assert_eq!(miss(alerts, node, 0, 10), ["resolved validators_missing"]);
+    }
 
-            let ends = run(alerts, node, &[], Leader::This);
-            assert!(matches!(&ends[..], [end] if end.starts_with("resolved ")), "{code}: {ends:?}");
-        }
+    #[test]
+    fn stored_alerts_get_their_end_with_or_without_a_degree() {
+        let without_degree = r#"[{"code":"validators_missing","about":"","summary":"records are still signed"}]"#;
+        let (alerts, node) = &mut start(&serde_json::from_str::<Vec<OpenAlert>>(without_degree).unwrap());
+        alerts.ensure_open("validators_missing:2 ");
+
+        assert_eq!(miss(alerts, node, 4, 10), [""; 0]);
+        assert_eq!(miss(alerts, node, 0, 10), ["resolved validators_missing", "resolved validators_missing:2"]);
     }
 
     #[test]
     fn a_former_leader_resolves_no_alert_that_only_the_leader_raises_while_its_cause_may_last() {
-        for code in
-            ["validators_missing", "validator_disk_low", "batch_stuck", "statement_refused", "statement_unchecked"]
-        {
-            let (alerts, node) = &mut start(&[]);
-            node.health.validators = vec![("validator".into(), false)];
-            node.health.low_disks = vec!["validator".into()];
-            node.health.unsealed_batches = Some((7, 7));
-            // The alerts of `run` are about the empty name.
-            node.health.unreported_validators = vec![String::new()];
+        let (alerts, node) = &mut start(&[]);
+        node.health.validators = vec![("validator".into(), false)];
+        node.health.low_disks = vec!["validator".into()];
+        node.health.unsealed_batches = Some((7, 7));
+        // The alerts of `run` are about the empty name.
+        node.health.unreported_validators = vec![String::new()];
 
-            assert_eq!(run(alerts, node, &[code], Leader::This), [format!("alert {code}; hint")]);
-            assert_eq!(run(alerts, node, &[], Leader::Other), [""; 0], "{code}");
-        }
+        let further = ["batch_stuck", "statement_refused", "statement_unchecked"];
+        assert_eq!(run(alerts, node, &further, Leader::This).len(), 5);
+        assert_eq!(run(alerts, node, &[], Leader::Other), [""; 0]);
     }
 
     #[test]
@@ -196,11 +224,12 @@ mod tests {
     fn a_former_leader_resolves_its_alert_when_it_sees_the_validator_return() {
         let (alerts, node) = &mut start(&[]);
         node.health.validators = vec![("validator".into(), false)];
-        run(alerts, node, &["validators_missing"], Leader::This);
+        run(alerts, node, &[], Leader::This);
         assert_eq!(run(alerts, node, &[], Leader::Other), [""; 0]);
         assert_eq!(node.tracker.alerts(), [], "the status leaves the alert to the new leader");
 
         node.health.validators = vec![("validator".into(), true)];
-        assert_eq!(run(alerts, node, &[], Leader::Other), ["resolved validators_missing"]);
+        let ends = run(alerts, node, &[], Leader::Other);
+        assert!(matches!(&ends[..], [end] if end.starts_with("resolved validators without")), "{ends:?}");
     }
 }

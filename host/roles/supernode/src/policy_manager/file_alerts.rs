@@ -10,6 +10,7 @@ use server::NotLoaded;
 
 use super::config_file::{LoadedFile, command_for};
 use super::{Obstacle, PolicyManager, ProposalResult, Waiting, describe_rejection};
+use crate::alerts::Findings;
 
 /// A busy machine can take this long to compile a large component.
 const STAGING_TIME: Duration = Duration::from_secs(300);
@@ -25,11 +26,22 @@ pub struct FileAlerts {
     pub not_applied: Option<Alert>,
     /// The edits that only this super knows.
     pub not_loaded: Option<Alert>,
+    /// Whether this super is still compiling a policy, and so cannot tell whether that edit applies.
+    pub is_staging: bool,
 }
 
 impl FileAlerts {
     pub fn alerts(&self) -> impl Iterator<Item = Alert> {
         self.waiting.iter().map(Waiting::alert).chain(self.not_applied.clone()).chain(self.not_loaded.clone())
+    }
+
+    pub(crate) fn findings(&self) -> Findings {
+        let mut findings = Findings::default();
+        findings.extend(self.alerts());
+        for code in [AlertCode::PolicyUnapproved, AlertCode::ConfigNotApplied, AlertCode::ConfigNotLoaded] {
+            findings.rule_out_others(code, !self.is_staging);
+        }
+        findings
     }
 }
 
@@ -47,13 +59,14 @@ impl PolicyManager {
 
         let mut waiting = Vec::new();
         let mut shared = Vec::new();
+        let mut is_staging = false;
         let mut local = load_problems(file);
         self.inner.group.read(|state| {
             let node = file.reading.node;
             for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
                 match waiting_policy(state, file, edit) {
                     Some(policy) => waiting.push(policy),
-                    None if is_being_staged(file, edit) => {}
+                    None if is_being_staged(file, edit) => is_staging = true,
                     None if edit.supers == [node] && !state.accepts_file_of(node) => {
                         local.push(describe(state, file, edit))
                     }
@@ -66,6 +79,7 @@ impl PolicyManager {
             waiting,
             not_applied: combine(AlertCode::ConfigNotApplied, &shared),
             not_loaded: combine(AlertCode::ConfigNotLoaded, &local),
+            is_staging,
         }
     }
 }

@@ -172,9 +172,8 @@ impl Supernode {
         let FinishedWalk { partial, doubts, void_pings, has_reconnected, .. } = finished;
 
         // The alert promises an excuse that earlier levels do not give.
-        if self.known.level.has(Feature::LinkDoubts) {
-            self.link_watch.note_round(doubts);
-        }
+        let no_doubts = Doubts::default();
+        self.link_watch.note_round(if self.known.level.has(Feature::LinkDoubts) { doubts } else { &no_doubts });
         if *has_reconnected {
             tracing::info!(
                 "followers answer again after this super was disconnected; they have a grace period to reconnect"

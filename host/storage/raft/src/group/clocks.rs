@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kernel::base::limits::LARGE_JUMP_MS;
-use kernel::time::clock::{Reading, Stamp, StateTime};
+use kernel::time::clock::{OwnClock, Reading, Stamp, StateTime};
 use kernel::{Command, State};
 use store::Replica;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -35,9 +35,9 @@ impl Group {
         self.stamp()
     }
 
-    /// How far this machine's clock is ahead of the cluster's time, ms, if that justifies an alert.
-    pub fn clock_off_ms(&self) -> Option<i64> {
-        self.inner.time.certain_off_ms()
+    /// How this machine's clock relates to the cluster's time.
+    pub fn own_clock(&self) -> OwnClock {
+        self.inner.time.own_clock()
     }
 
     /// Lets the time follow the clock of a single super now, so that no round is settled by the time before a jump.

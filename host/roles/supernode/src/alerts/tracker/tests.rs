@@ -1,6 +1,5 @@
 //! Tests when alerts end, and a super whose time and condition a test controls.
 
-use kernel::base::limits::REFUSED_WAIT_MS;
 use kernel::{NodeId, RoundId};
 use rest::metrics::Format;
 
@@ -17,7 +16,7 @@ pub(crate) struct TestSuper {
 impl TestSuper {
     pub fn new(leader: Leader) -> Self {
         let members = (1..=3).map(|number| member(number, Some(true))).collect();
-        let health = Health { members, has_answering_follower: true, ..Health::default() };
+        let health = Health { members, ..Health::default() };
         let mut new = Self { tracker: AlertTracker::default(), health, now: Instant::now() };
         new.set_leader(leader);
         new
@@ -34,7 +33,12 @@ impl TestSuper {
         if self.health.leader.is_some() {
             self.health.settled_round = RoundId(self.health.settled_round.0 + 1);
         }
-        self.tracker.update(self.now, &self.health, problems.to_vec())
+
+        let tracker = &mut self.tracker;
+        tracker.attention.update(self.now, &self.health);
+        tracker.findings = self.health.findings(&tracker.attention);
+        tracker.findings.extend(problems.to_vec());
+        tracker.follow_findings(self.now)
     }
 
     /// Lets ten seconds pass. Returns the alerts that end.
@@ -42,17 +46,20 @@ impl TestSuper {
         (0..10).flat_map(|_| self.check(problems).1).collect()
     }
 
-    /// The exported samples with this code. The one without further labels is the last.
     fn samples(&self, code: AlertCode) -> Vec<String> {
-        let mut series = Series::default();
-        self.tracker.add_to(&mut series);
-        let start = format!("pingward_alerts{{code=\"{}\"", code.name());
-        let text = series.text(Format::OpenMetrics);
-        let mut samples: Vec<String> =
-            text.lines().filter_map(|line| line.strip_prefix(&start)).map(Into::into).collect();
-        samples.sort();
-        samples
+        samples(&self.tracker, code)
     }
+}
+
+/// The exported samples with this code. The one without further labels is the last.
+pub(crate) fn samples(tracker: &AlertTracker, code: AlertCode) -> Vec<String> {
+    let mut series = Series::default();
+    tracker.add_to(&mut series);
+    let start = format!("pingward_alerts{{code=\"{}\"", code.name());
+    let text = series.text(Format::OpenMetrics);
+    let mut samples: Vec<String> = text.lines().filter_map(|line| line.strip_prefix(&start)).map(Into::into).collect();
+    samples.sort();
+    samples
 }
 
 #[test]
@@ -74,21 +81,20 @@ fn an_alert_is_reported_when_it_lasts_and_when_it_ends() {
 
 #[test]
 fn without_a_leader_no_alert_ends_in_the_status_or_in_the_metric() {
-    for code in AlertCode::ALL.iter().copied().filter(|code| *code != AlertCode::ChangesLost) {
-        let problem = [code.alert("summary", "hint")];
-        let mut node = TestSuper::new(Leader::This);
-        node.run(&problem);
-        assert_eq!(node.samples(code).pop().unwrap(), "} 1", "{code:?}");
+    let code = AlertCode::MovesHeld;
+    let problem = [code.alert("summary", "hint")];
+    let mut node = TestSuper::new(Leader::This);
+    node.run(&problem);
+    assert_eq!(node.samples(code), ["} 1"]);
 
-        node.set_leader(Leader::Unknown);
-        assert_eq!(node.run(&[]), []);
-        assert_eq!(node.tracker.alerts(), problem);
-        assert!(node.samples(code).is_empty(), "{code:?}");
+    node.set_leader(Leader::Unknown);
+    assert_eq!(node.run(&[]), []);
+    assert_eq!(node.tracker.alerts(), problem);
+    assert!(node.samples(code).is_empty());
 
-        node.set_leader(Leader::This);
-        assert_eq!(node.run(&[]), problem);
-        assert_eq!(node.samples(code).pop().unwrap(), "} 0", "{code:?}");
-    }
+    node.set_leader(Leader::This);
+    assert_eq!(node.run(&[]), problem);
+    assert_eq!(node.samples(code), ["} 0"]);
 }
 
 #[test]
@@ -103,6 +109,25 @@ fn only_the_leader_exports_an_alert_about_the_cluster() {
 }
 
 #[test]
+fn each_subject_has_a_series_of_its_own() {
+    let code = AlertCode::ChecksExcused;
+    let mut leader = TestSuper::new(Leader::This);
+    leader.run(&["/a", "/\"b"].map(|path| code.alert("", "").about(path)));
+    assert_eq!(leader.samples(code), [r#",about="/\"b"} 1"#, r#",about="/a"} 1"#, "} 0"]);
+}
+
+#[test]
+fn a_silent_super_does_not_recover_by_being_excluded() {
+    let mut leader = TestSuper::new(Leader::This);
+    leader.health.members[2].reachable = Some(false);
+    leader.run(&[]);
+
+    leader.health.members[2].diverged = true;
+    assert_eq!(leader.run(&[]), []);
+    assert_eq!(leader.tracker.alerts().len(), 2);
+}
+
+#[test]
 fn a_super_that_is_behind_does_not_recover_by_falling_silent() {
     let problem = [AlertCode::SuperBehind.alert("", "").about(3)];
     let mut leader = TestSuper::new(Leader::This);
@@ -111,7 +136,8 @@ fn a_super_that_is_behind_does_not_recover_by_falling_silent() {
     leader.health.members[2].reachable = Some(false);
     assert_eq!(leader.run(&[]), []);
     leader.health.members[2].reachable = Some(true);
-    assert_eq!(leader.run(&[]), problem);
+    let ended: Vec<_> = leader.run(&[]).into_iter().map(|alert| alert.code).collect();
+    assert_eq!(ended, ["super_behind", "super_silent"]);
 }
 
 #[test]
@@ -120,14 +146,14 @@ fn a_new_leader_waits_for_the_batches_and_the_reports_that_it_lacks() {
     leader.health.unsealed_batches = Some((7, 8));
     leader.health.unreported_validators = vec!["silent".into()];
     leader.run(&[]);
-    assert!(!leader.tracker.has_ended("batch_stuck", ""));
-    assert!(!leader.tracker.has_ended("statement_refused", "silent"));
-    assert!(leader.tracker.has_ended("statement_refused", "another"));
+    assert!(!leader.tracker.has_ended("batch_stuck", "", 0));
+    assert!(!leader.tracker.has_ended("statement_refused", "silent", 0));
+    assert!(leader.tracker.has_ended("statement_refused", "another", 0));
     assert!(leader.samples(AlertCode::StatementRefused).is_empty());
 
     leader.health.unsealed_batches = Some((9, 9));
     leader.check(&[]);
-    assert!(leader.tracker.has_ended("batch_stuck", ""));
+    assert!(leader.tracker.has_ended("batch_stuck", "", 0));
 }
 
 #[test]
@@ -148,23 +174,6 @@ fn an_absent_validator_hides_a_repaired_disk_only_if_its_own_is_unknown() {
     for has_unknown_disk in [true, false] {
         leader.health.has_unknown_disk = has_unknown_disk;
         leader.run(&[]);
-        assert_eq!(leader.tracker.has_ended("validator_disk_low", ""), !has_unknown_disk);
+        assert_eq!(leader.tracker.has_ended("validator_disk_low", "", 0), !has_unknown_disk);
     }
-}
-
-#[test]
-fn after_a_start_a_super_waits_for_the_nodes_that_it_may_have_refused() {
-    let mut leader = TestSuper::new(Leader::This);
-    leader.health.has_answering_follower = false;
-    let ended =
-        |leader: &TestSuper| ["members_refused", "other_cluster"].map(|code| leader.tracker.has_ended(code, ""));
-
-    leader.run(&[]);
-    assert_eq!(ended(&leader), [false, false]);
-    leader.run(&[]);
-    assert_eq!(ended(&leader), [true, false]);
-
-    leader.now += Duration::from_millis(REFUSED_WAIT_MS);
-    leader.check(&[]);
-    assert_eq!(ended(&leader), [true, true]);
 }

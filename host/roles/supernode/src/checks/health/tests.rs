@@ -6,6 +6,7 @@ use kernel::round::facts::RoundFacts;
 use kernel::{Digest, Operation, Settings};
 
 use super::*;
+use crate::alerts::findings::Answer;
 use crate::test_cluster::TestCluster;
 
 const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
@@ -162,6 +163,39 @@ fn each_further_changed_file_is_a_new_problem_and_ends_no_earlier_one() {
 
     let files = (1..=10).map(|number| format!("/{number}.iso")).chain(["1 further file".into()]);
     assert_eq!(news, files.map(|file| format!("most mirrors lack or have replaced {file}")).collect::<Vec<_>>());
+}
+
+#[test]
+fn after_a_restart_only_its_own_file_ends_the_alert_about_a_changed_file() {
+    let mut state = state("enforce");
+    let mut row = state.policies.values().next().unwrap().clone();
+    row.description.reasons =
+        ["answered {number} for /old.iso", "answered {number} for /new.iso"].map(String::from).into();
+    state.policies.insert(Digest::of(b"check"), row);
+
+    let [old_file, new_file] = [1, 2].map(|reason| [Verdict { reason, ..PASSED }; 4]);
+    let mut watch = CheckWatch::default();
+    let mut answer = |number, seats: &[[Verdict; 4]]| {
+        watch.update(&state, Some(&round(&state, number, seats))).findings().answer("checks_excused", "/old.iso", 0)
+    };
+
+    assert!((1..100).all(|number| answer(number, &[]) == Answer::Unknown), "these rounds have no results");
+    assert!((100..110).all(|number| answer(number, &[new_file]) == Answer::Unknown));
+    assert_eq!(answer(110, &[old_file]), Answer::Absent);
+}
+
+#[test]
+fn a_super_without_results_may_still_have_void_checks_until_it_is_removed() {
+    let mut state = state("observe");
+    let mut checked = round(&state, 1, &[[PASSED; 4]]);
+    checked.checks.seats[0].0 = Seat(1);
+    let name = super_name(&state, Seat(0));
+    let answer =
+        |state: &State| CheckWatch::default().update(state, Some(&checked)).findings().answer("checks_void", &name, 0);
+
+    assert_eq!(answer(&state), Answer::Unknown);
+    state.meta.seats.clear();
+    assert_eq!(answer(&state), Answer::Absent);
 }
 
 #[test]

@@ -1,0 +1,71 @@
+//! For how long a super has watched its cluster without a gap, and under which leader.
+//!
+//! A source that sees only events compares this with its own period, because it has missed the events before.
+
+use std::time::{Duration, Instant};
+
+use kernel::RoundId;
+
+use super::Health;
+
+/// After a start or a change of leader, a super catches up and its peers connect within this time.
+const STEADY_AFTER: Duration = Duration::from_secs(6);
+/// A longer time between two checks means that the process was paused.
+const MAX_GAP: Duration = Duration::from_secs(10);
+
+/// Which super leads with a majority.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Leader {
+    This,
+    Other,
+    #[default]
+    Unknown,
+}
+
+/// The default is that of a super before its first check.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Attention {
+    pub leader: Leader,
+    /// The time since the start or the last pause, and the rounds seen in it.
+    pub time: Duration,
+    pub rounds: u64,
+    /// The time of the last check, and the last settled round then.
+    checked: Option<(Instant, RoundId)>,
+    /// `time`, `rounds` and the newest unsealed batch when `leader` last changed.
+    time_before_leader: Duration,
+    rounds_before_leader: u64,
+    batch_before_leader: Option<u64>,
+}
+
+impl Attention {
+    pub fn update(&mut self, now: Instant, health: &Health) {
+        match self.checked {
+            Some((checked, round)) if now.duration_since(checked) <= MAX_GAP => {
+                self.time += now.duration_since(checked);
+                self.rounds += u64::from(round != health.settled_round);
+            }
+            Some(_) | None => *self = Self::default(),
+        }
+        self.checked = Some((now, health.settled_round));
+
+        if self.leader != health.leadership() {
+            self.leader = health.leadership();
+            self.time_before_leader = self.time;
+            self.rounds_before_leader = self.rounds;
+            self.batch_before_leader = health.unsealed_batches.map(|(_, newest)| newest);
+        }
+    }
+
+    /// Whether this super has had its leader for long enough to have the current state.
+    pub fn is_steady(&self) -> bool {
+        self.leader != Leader::Unknown && self.time >= self.time_before_leader + STEADY_AFTER
+    }
+
+    pub const fn has_leader_settled_round(&self) -> bool {
+        self.rounds > self.rounds_before_leader
+    }
+
+    pub fn is_batch_of_this_leader(&self, batch: u64) -> bool {
+        Some(batch) > self.batch_before_leader
+    }
+}
