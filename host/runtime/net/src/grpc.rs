@@ -71,7 +71,7 @@ struct Route {
 pub struct NodeServices {
     routes: Vec<Route>,
     max_calls: u32,
-    time: Option<Box<dyn Fn() -> u64 + Send + Sync>>,
+    time: Option<Box<dyn Fn() -> Option<u64> + Send + Sync>>,
     /// The memory of the large messages that these services receive.
     buffers: ReceiveBuffers,
 }
@@ -102,15 +102,15 @@ impl NodeServices {
         Self { max_calls, ..self }
     }
 
-    /// Adds the cluster's time, ms since 1970, to each answer.
+    /// Adds the cluster's time, ms since 1970, to each answer while `time` knows it.
     #[must_use]
-    pub fn with_time(self, time: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
+    pub fn with_time(self, time: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
         Self { time: Some(Box::new(time)), ..self }
     }
 
-    /// The cluster's time; `None` on a node that is no super.
+    /// The cluster's time; `None` on a node that is no super, or that does not know it.
     pub fn time_ms(&self) -> Option<u64> {
-        self.time.as_ref().map(|time| time())
+        self.time.as_ref().and_then(|time| time())
     }
 
     /// Answers one call.

@@ -197,6 +197,11 @@ impl Group {
         self.stamp().now_ms
     }
 
+    /// The cluster's time for other nodes, ms since 1970; `None` while it may lag by this super's downtime.
+    pub fn certain_now_ms(&self) -> Option<u64> {
+        self.inner.time.certain_now_ms()
+    }
+
     /// The timestamp for a command that is proposed now, with the error of this machine's clock if it is above the
     /// limit. See `protocol.md#time`.
     pub fn stamp(&self) -> Stamp {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kernel::Meta;
+use kernel::base::limits::CLOCK_OFF_MS;
 use kernel::time::AdjustTime;
 use kernel::time::clock::{Clock, OwnClock, Reading, Stamp, StateTime};
 use parking_lot::Mutex;
@@ -59,6 +60,13 @@ impl ClusterClock {
     /// See [`Clock::judge`].
     pub(crate) fn own_clock(&self) -> OwnClock {
         self.clock.lock().judge(self.machine_ms(), self.now_us())
+    }
+
+    /// `None` if this machine's clock is far ahead, and may be right: the state may just be old.
+    pub(crate) fn certain_now_ms(&self) -> Option<u64> {
+        let now_ms = self.stamp().now_ms;
+        let is_ahead = self.machine_ms().saturating_sub(now_ms) > CLOCK_OFF_MS;
+        (!is_ahead || self.own_clock() != OwnClock::Unknown).then_some(now_ms)
     }
 
     /// See [`Clock::note_snapshot`].

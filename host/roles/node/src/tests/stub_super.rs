@@ -70,7 +70,7 @@ impl StubSuper {
         let stop = CancellationToken::new();
 
         let tls = tls_config(&key).unwrap();
-        let nodes = NodeServices::default().with_time(|| CLUSTER_TIME_MS);
+        let nodes = NodeServices::default().with_time(|| Some(CLUSTER_TIME_MS));
         let services = Services { followers: AttachService::new(mailbox), nodes, supers: None };
         let serving = tokio::spawn(grpc::serve(listener, Arc::clone(&gate), tls, services, stop.clone()));
         Self { address, key, gate, rejected, stop, serving, events }

@@ -68,7 +68,11 @@ pub(super) fn serve(
     let clock = group.clone();
     let services = Services {
         followers: AttachService::new(followers_tx),
-        nodes: NodeServices::default().with(records).with(statements).with(setup).with_time(move || clock.now_ms()),
+        nodes: NodeServices::default()
+            .with(records)
+            .with(statements)
+            .with(setup)
+            .with_time(move || clock.certain_now_ms()),
         supers: Some(super_services(group, connector, supers_tx)),
     };
 

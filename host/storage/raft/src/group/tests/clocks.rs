@@ -59,7 +59,13 @@ async fn the_time_follows_the_majority_and_not_the_leader() {
         set(ahead);
         for (setup, clock) in setups.iter().zip(&clocks) {
             nodes.push(Node::start_with_clock(&network, setup, false, |_| {}, clock.clone()).await);
+            if let [alone] = &nodes[..] {
+                assert_eq!(alone.group.certain_now_ms(), None, "its time lags by the downtime");
+            }
         }
-        assert_eq!(hours(&nodes[leader(&nodes).await]), expected, "{ahead:?}");
+
+        let leader = &nodes[leader(&nodes).await];
+        assert_eq!(hours(leader), expected, "{ahead:?}");
+        assert_eq!(leader.group.certain_now_ms().map(|ms| (ms - START_MS) / HOUR_MS), Some(expected), "{ahead:?}");
     }
 }
