@@ -142,7 +142,9 @@ fn an_old_disk_orders_no_record_until_it_is_restored() {
     until("the stop of records", || alerts(&site).find("orders no record"));
     fs::write(validator.folder.join("new.txt"), "new").unwrap();
     until("the refusal of a record", || {
-        run_err(&validator.folder, &words("record submit new.txt --config node.toml")).1.find("--replace")
+        run_err(&validator.folder, &words("record submit new.txt --config node.toml"))
+            .1
+            .find("tell the cluster's operator")
     });
 
     running.stop();

@@ -316,7 +316,16 @@ impl From<&HelloRejection> for Problem {
 impl From<RecordRejection> for Problem {
     fn from(rejection: RecordRejection) -> Self {
         let code = match rejection.code {
-            RejectionCode::LostHistory => return Self::from(Rejection::LostHistory),
+            // The author of a record cannot restore the cluster.
+            RejectionCode::LostHistory => {
+                return Self::from(Rejection::LostHistory)
+                    .hint("tell the cluster's operator, and submit the record again after the restore");
+            }
+            RejectionCode::WrongCluster => {
+                return Self::new(Code::WrongCluster, rejection.detail).hint(
+                    "submit the record again; if you sign it yourself, sign it for the cluster that GET /v1/status names",
+                );
+            }
             RejectionCode::Busy => Code::Busy,
             RejectionCode::Stopping => Code::Stopping,
             RejectionCode::OutcomeUnknown => Code::OutcomeUnknown,
@@ -326,7 +335,6 @@ impl From<RecordRejection> for Problem {
             RejectionCode::NotANode | RejectionCode::NoSuper => Code::NoSuper,
             RejectionCode::Refused
             | RejectionCode::Internal
-            | RejectionCode::WrongCluster
             | RejectionCode::NotAValidator
             | RejectionCode::Malformed
             | RejectionCode::Other(_) => Code::Internal,

@@ -93,7 +93,8 @@ impl CauseKind {
             Self::FailedCheck => {
                 ("failed its check", "Repair the node's service, and then let a super check it again.")
             }
-            Self::Stopped => ("was stopped", "Start the node."),
+            // A restored cluster knows only the stop until the follower has reconnected.
+            Self::Stopped => ("was stopped", "Start the node. If it runs, check that it reaches a super."),
             Self::Banned => ("was banned", "Wait until the ban ends, or object to it."),
             Self::Outdated => ("had an outdated version", "Install the release of the supers."),
             Self::RunsAgain => ("runs again", "Keep the node running: it connects when the ban ends."),

@@ -315,7 +315,11 @@ impl SuperLink {
     /// Returns the open stream, or opens one to the next super.
     async fn open(&self) -> Result<Arc<SubmitStream>, OpenError> {
         let mut current = self.current.lock().await;
-        if let Some(open) = current.as_ref().filter(|open| !open.broken.is_cancelled()) {
+        // A stream to a restored super may have opened before this node learned of the restore.
+        let cluster = self.dialer.known.cluster();
+        let is_usable =
+            |open: &&Arc<SubmitStream>| !open.broken.is_cancelled() && cluster.as_ref() == Some(&open.cluster);
+        if let Some(open) = current.as_ref().filter(is_usable) {
             return Ok(Arc::clone(open));
         }
         *current = None;

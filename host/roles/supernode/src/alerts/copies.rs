@@ -50,12 +50,9 @@ impl CopiesHealth {
     fn alert(&self) -> Option<Alert> {
         let records = |count: &u64| pluralize(count, "sealed record", "sealed records");
         if self.lost > 0 {
-            let hint = if self.validators.is_empty() {
-                "add a validator that has them: `pingward validators add`"
-            } else {
-                "add a validator that has them, or give one an export with `pingward record import FILE`; a follower may \
-                 still have them. If no copy is left, `pingward record accept-loss --reason TEXT` ends this alert"
-            };
+            let hint = "add a validator that has them with `pingward validators add`, or give one an export with `pingward \
+                        record import FILE`; a follower may still have them. If no copy is left, `pingward record \
+                        accept-loss --reason TEXT` ends this alert";
             let alert = AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint);
             return Some(alert.graded(1, "copies", "none"));
         }

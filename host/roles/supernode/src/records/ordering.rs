@@ -8,10 +8,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::header;
+use api::header::{self, BadRecord};
 use api::problem::Problem;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
-use kernel::records::record::Forward;
+use kernel::records::record::{Forward, ForwardError};
 use kernel::{Command, NodeId, Rejection, Reply};
 use local::batching::{BatchLimits, Batcher};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -163,9 +163,16 @@ impl RecordOrderer {
             let _permit = permit;
             let ForwardedRecords { forward, records, .. } = forwarded_records;
             let forged = |why: String| RecordRejection::new(RejectionCode::Forged, why);
+            // A restore begins a new incarnation, also while records are in flight.
+            let wrong_cluster = || {
+                let why = format!("the record is not for the cluster {cluster}, which may just have been restored");
+                RecordRejection::new(RejectionCode::WrongCluster, why)
+            };
 
             let all: Vec<_> = records.iter().collect();
-            let forwarded = forward.check(&cluster, &all).map_err(|why| forged(why.to_string()))?;
+            let forwarded = forward
+                .check(&cluster, &all)
+                .map_err(|why| if why == ForwardError::Cluster { wrong_cluster() } else { forged(why.to_string()) })?;
             if forwarded.expires_ms <= now_ms {
                 return Err(RecordRejection::new(
                     RejectionCode::Expired,
@@ -174,7 +181,9 @@ impl RecordOrderer {
             }
 
             let submitted = records.into_iter().map(|record| {
-                let header = header::read(&record, &cluster).map_err(|why| forged(why.to_string()))?;
+                let header = header::read(&record, &cluster).map_err(|why| {
+                    if matches!(why, BadRecord::OtherCluster(_)) { wrong_cluster() } else { forged(why.to_string()) }
+                })?;
                 Ok(SubmittedRecord { record, forward: 0, expires_ms: header.expires_ms })
             });
             Ok((forward, submitted.collect::<Result<_, RecordRejection>>()?))

@@ -86,7 +86,7 @@ function Totals({ points, records, status }) {
     }
     ${
       records &&
-      html`<${Stat} label=${html`<a href="#/records">Records sealed</a>`} value=${number(records.signed)}
+      html`<${Stat} label=${html`<a href="#/records">Records sealed</a>`} value=${number(records.copies?.sealed)}
       note="signed by ${number(status.quorum)} of ${count(status.validators, "validator")}" />`
     }
   </div>`;

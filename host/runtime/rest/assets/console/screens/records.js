@@ -25,14 +25,15 @@ function Flow({ status }) {
   const [set, flow] = [validators.data, summary.data];
   const unsealed = set?.unsealed[0];
   const note = (text) => html`<span class="muted">${text}</span>`;
+  const period = set?.copies?.sealed > set?.last_sequence ? "since the restore" : "in all";
   return html`
     ${status.alerts.filter(({ code }) => RECORD_ALERTS.includes(code)).map(alertNotice)}
     ${unsealed && html`<${Notice} tone="warn" title="Batch ${unsealed.batch} is not sealed yet" quote=${unsealed.reason} />`}
     <div class="stats">
       <${Stat} label="Waiting" value=${number(flow?.waiting)} note="in ${count(set?.pending_batches, "batch", "batches")}" />
       <${Stat} label="Sealed per second" value=${number(flow?.sealed_per_second)} note="over up to a minute" />
-      <${Stat} label="Signed" value=${number(set?.signed)} note="in all" />
-      <${Stat} label="Refused" value=${number(set?.refused)} note="in all" />
+      <${Stat} label="Signed" value=${number(set?.signed)} note=${period} />
+      <${Stat} label="Refused" value=${number(set?.refused)} note=${period} />
     </div>
     <div class="columns">
       <${Refusals} summary=${summary} />
