@@ -76,7 +76,7 @@ pub use decisions::{
 pub use differences::{ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
-pub use health::{Conditions, HealthState, MembersByActivity, NetworkHealth, PoolHealth, Stoppage};
+pub use health::{Conditions, HealthState, MembersByActivity, NetworkHealth, PoolHealth, Stoppage, tolerated_failures};
 pub use history::{
     BanView, Bans, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart, cause_names,
 };

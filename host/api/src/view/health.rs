@@ -21,7 +21,8 @@ kernel::named_enum! {
     pub enum HealthState {
         /// At least 90 % of the nodes serve.
         Healthy = "healthy",
-        /// At least half of them serve, the pool is old, or pay or records have stopped.
+        /// At least half of them serve, the pool is old, pay or records have stopped, or a group of supers tolerates no
+        /// failure.
         Degraded = "degraded",
         /// Less than half of them serve, or no node has served for a day.
         Down = "down",
@@ -99,6 +100,11 @@ pub struct PoolHealth {
     pub is_enforced: bool,
 }
 
+/// How many more supers may fail before the group loses its majority. If `answering` is unknown, all voters count.
+pub fn tolerated_failures(voters: usize, answering: Option<usize>) -> usize {
+    answering.unwrap_or(voters).saturating_sub(voters / 2 + 1)
+}
+
 /// Work that the network does not do, however many of its nodes are up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stoppage {
@@ -110,6 +116,8 @@ pub enum Stoppage {
     Sealing,
     /// The signing policy fails, and has accepted none of the latest records.
     Signing,
+    /// No super stands in for the next one that fails, although the cluster has several.
+    Failover,
 }
 
 impl Stoppage {
@@ -118,6 +126,7 @@ impl Stoppage {
             Self::Pay | Self::IdlePay => "nobody is paid",
             Self::Sealing => "records cannot be sealed",
             Self::Signing => "a failing policy refuses records",
+            Self::Failover => "the supers tolerate no failure",
         }
     }
 
@@ -130,8 +139,9 @@ impl Stoppage {
 /// it is up and, while checks are enforced, in the pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NetworkHealth {
-    /// `healthy` from 90 % of the observed nodes serving, `degraded` from 50 %, with an old pool, or if pay or records
-    /// have stopped; else `down`; `unknown` without current data; `empty` without nodes.
+    /// `healthy` from 90 % of the observed nodes serving, `degraded` from 50 %, with an old pool, if pay or records
+    /// have stopped, or if a group of supers tolerates no failure; else `down`; `unknown` without current data;
+    /// `empty` without nodes.
     pub state: HealthState,
     /// One sentence for people.
     pub text: String,
@@ -413,7 +423,7 @@ mod tests {
     #[test]
     fn the_sentence_names_the_work_that_has_stopped() {
         use HealthState::{Degraded, Empty, Healthy};
-        use Stoppage::{IdlePay, Pay, Sealing, Signing};
+        use Stoppage::{Failover, IdlePay, Pay, Sealing, Signing};
 
         let check = |active: &[(Condition, u64)], stoppages: &[Stoppage], state: HealthState, part: &str| {
             let members = MembersByActivity { active: counts(active), ..MembersByActivity::default() };
@@ -425,6 +435,7 @@ mod tests {
         check(&[(Up, 2)], &[IdlePay], Healthy, "is healthy, but nobody is paid: 2 of 2 nodes are up.");
         check(&[(Up, 2)], &[IdlePay, Signing], Degraded, "nobody is paid and a failing policy refuses records");
         check(&[(Up, 2), (Down, 1)], &[Sealing], Degraded, "2 of 3 nodes are up. Also, records cannot be sealed.");
+        check(&[(Up, 2)], &[Failover], Degraded, "is degraded: the supers tolerate no failure, although 2 of 2");
         check(&[], &[Sealing], Empty, "has no nodes. Also, records cannot be sealed.");
     }
 

@@ -192,6 +192,9 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
 fn super_rows(group: &GroupStatus) -> Rows {
     let voters = field(&group.voters);
     let mut supers = group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters);
+    if group.voters.is_some_and(|voters| voters > 0 && view::tolerated_failures(voters, group.voters_answering) == 0) {
+        supers += "; tolerates no failure";
+    }
     if group.voters_outside_rounds > 0 {
         supers += &format!("; {} no part in rounds", pluralize(&group.voters_outside_rounds, "takes", "take"));
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use api::view::Stoppage;
+use api::view::{Stoppage, tolerated_failures};
 use kernel::State;
 use kernel::policies::decide::Slot;
 use supernode::alerts::Health;
@@ -105,6 +105,12 @@ pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
         | RecordsState::Stuck { .. } => {
             all.push(Stoppage::Sealing);
         }
+    }
+
+    // A single super is a choice, which would otherwise keep the network degraded forever.
+    let (voters, answering) = health.voters();
+    if voters > 1 && tolerated_failures(voters, answering) == 0 {
+        all.push(Stoppage::Failover);
     }
     all
 }
