@@ -5,9 +5,9 @@ use std::fs;
 use std::net::Ipv4Addr;
 
 use cluster::kit::{
-    Content, Process, Site, Website, get, if_present, last_round, member_key, run, run_err, seal_record,
-    start_followers, start_group, until, wait_for_move, wait_for_round, wait_for_rounds, wait_until_paid,
-    wait_until_paid_again,
+    Content, Process, Site, Website, find_leader, get, if_present, last_round, member_key, replace_super, run, run_err,
+    seal_record, start_followers, start_group, try_get, until, wait_for_move, wait_for_round, wait_for_rounds,
+    wait_until_paid, wait_until_paid_again,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -130,6 +130,29 @@ fn claim_only_with_the_owner_key(supers: &[Site; 3], follower: &Site) {
         ask(follower, site, "submit claim.json");
         assert_eq!(get(&site.api, &format!("/v1/accounts/{}", owner.trim()))["wallet"], 5);
     }
+}
+
+#[test]
+fn a_replacement_that_does_not_know_the_leader_makes_the_network_healthy_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let (supers, mut running) = start_group(folder.path(), "");
+    let leader = find_leader(&supers);
+    let lost = (leader + 1) % 3;
+    let working = &supers[(leader + 2) % 3];
+    let _follower = start_followers(working, folder.path(), 1);
+    let wait_for_status =
+        |text: &str| until(text, || Some(working.run_ok(&["status"])).filter(|status| status.contains(text)));
+
+    running.remove(lost).kill();
+    wait_for_status("The network is degraded: the supers tolerate no failure");
+    wait_for_status("2 of 3 answer; tolerates no failure");
+
+    let _replacement = replace_super(&supers[lost], working);
+    until("three voters", || {
+        let status = try_get(&supers[lost].api, "/v1/status")?;
+        (status["voters"] == 3 && status["voters_answering"] == 3).then_some(())
+    });
+    wait_for_status("The network is healthy");
 }
 
 #[test]

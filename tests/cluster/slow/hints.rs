@@ -14,7 +14,7 @@ use cluster::kit::{Site, run, try_get, until};
 fn test_of(code: AlertCode) -> Option<fn()> {
     use AlertCode::*;
     Some(match code {
-        SuperSilent => supers::a_lost_super_is_removed,
+        SuperSilent => supers::a_lost_super_is_replaced,
         SuperBehind | NoRounds => supers::a_super_behind_a_faulty_link_catches_up,
         SuperOverloaded => supers::an_overloaded_super_gets_longer_rounds,
         ClockOff | TimeJumped => supers::a_jump_of_the_time_is_confirmed_or_taken_back,

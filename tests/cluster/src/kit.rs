@@ -8,6 +8,7 @@ pub mod ban_policy;
 pub mod browser;
 mod files;
 pub mod formats;
+mod group;
 mod http;
 mod pauses;
 mod process;
@@ -21,6 +22,7 @@ mod wait;
 mod web_server;
 
 pub use self::files::*;
+pub use self::group::*;
 pub use self::http::*;
 pub use self::pauses::*;
 pub use self::process::*;

@@ -9,8 +9,8 @@ use anyhow::anyhow;
 use api::text::format_utc;
 use api::view::AlertCode;
 use cluster::kit::{
-    Process, Site, get, program, repeat_if_paused, start_followers, start_group, start_super, try_get, until,
-    wait_for_rounds, wait_for_trusted_round, wait_until_paid_again,
+    Process, Site, get, program, repeat_if_paused, replace_super, start_followers, start_group, start_super, try_get,
+    until, wait_for_rounds, wait_for_trusted_round, wait_until_paid_again,
 };
 use cluster::supers::FAKETIME;
 use net::cluster_time::system_time_ms;
@@ -19,16 +19,27 @@ use super::relay::Relay;
 use super::{alerts, command, operate, wait_for, wait_for_end, wait_for_hint, wait_for_voters};
 
 #[test]
-pub fn a_lost_super_is_removed() {
+pub fn a_lost_super_is_replaced() {
     let folder = tempfile::tempdir().unwrap();
-    let ([site, ..], mut running) = start_group(folder.path(), "");
+    let ([site, _, lost], mut running) = start_group(folder.path(), "");
     running.pop().unwrap().kill();
     let alert = until("the alert about super-3", || {
         Some(wait_for(&site, AlertCode::SuperSilent)).filter(|alert| alert.summary.contains("super-3"))
     });
     assert!(operate(&site, &command(&alert, "cluster members", &[])).contains("super-3"));
-    operate(&site, &command(&alert, "cluster remove", &[]));
+    assert!(alert.hint.contains("Replace a super"), "{alert:?}");
+    let replacement = replace_super(&lost, &site);
+    wait_for_voters(&site, 3);
     wait_for_end(&site, AlertCode::SuperSilent);
+
+    // The second loss includes the key.
+    replacement.kill();
+    operate(&site, &command(&alert, "cluster remove", &[]));
+    for file in ["node.key", "node.key.cluster"] {
+        fs::remove_file(lost.folder.join(file)).unwrap();
+    }
+    let _replacement = replace_super(&lost, &site);
+    wait_for_voters(&site, 3);
 }
 
 #[test]

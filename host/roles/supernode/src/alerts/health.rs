@@ -203,8 +203,12 @@ impl Health {
 
             let name = member.display_name();
             let if_lost = match self.lost_majority() {
-                Some(_) => "it cannot be removed without a majority".to_owned(),
-                None => format!("if it is lost permanently, `pingward cluster remove {name}`"),
+                Some(_) => "it cannot be replaced without a majority".to_owned(),
+                None => format!(
+                    "if its data is lost, follow \"Replace a super\" in the manual: start it with an empty data folder, \
+                     and run the two commands that it logs. Only if its key is lost too, first run `pingward cluster \
+                     remove {name}`"
+                ),
             };
             let hint = format!(
                 "start it again; if it runs, its log says how to repair it; {if_lost}. `pingward cluster members` shows all"

@@ -72,6 +72,12 @@ impl SuperConnector {
         }
     }
 
+    /// The key of each configured or learned super, with each of its addresses.
+    pub(crate) fn supers(&self) -> Vec<(NodeId, String)> {
+        let configured = self.configured.read();
+        configured.iter().flat_map(|(key, addresses)| addresses.iter().map(|at| (*key, at.clone()))).collect()
+    }
+
     /// Changes when another key may belong to a super.
     pub(crate) fn learned(&self) -> watch::Receiver<()> {
         self.learned.subscribe()
