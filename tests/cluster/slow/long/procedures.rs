@@ -2,9 +2,11 @@
 //! follower must then find and verify each record that a client saw signed. It must do so again after all data folders
 //! are lost, and the cluster is rebuilt from the files that the manual says to keep. No point may be in two [`payouts`].
 //!
-//! `SEEDS=all` runs it with 20,000 records and three supers. `PROCEDURES_SEED` chooses another order.
+//! `SEEDS=all` runs it with 20,000 records and three supers. `PROCEDURES_SEED` chooses another order, and for each step
+//! another leader and another super to lose.
 
 mod clients;
+mod group;
 mod lost_history;
 mod mistakes;
 mod operator;
@@ -23,7 +25,9 @@ use operator::{Operator, Step};
 use test_support::seeds;
 
 /// Each kind of step at least once.
-const STEPS: [Step; 24] = [
+const STEPS: [Step; 26] = [
+    Step::ReplaceSuper,
+    Step::ReplaceSuper,
     Step::Add,
     Step::Replace,
     Step::Replace,
@@ -82,6 +86,7 @@ fn no_order_of_the_manuals_procedures_loses_a_signed_record() {
     check_new_follower(&operator, "before-the-loss", &signed);
 
     operator.take(Step::Export);
+    operator.draw_roles();
     operator.lose_all_data_and_rebuild();
     check_new_follower(&operator, "after-the-loss", &signed);
 }
@@ -98,6 +103,7 @@ fn take_all_steps(operator: &mut Operator, clients: &Clients, records: usize) {
         clients.target.store(target, Ordering::Relaxed);
 
         let step = steps.swap_remove(operator.random.index(steps.len()));
+        operator.draw_roles();
         // A seal that has reached no validator yet would be lost with the newer disks.
         let pause = matches!(step, Step::OldDisks(_)).then(|| clients.pause.write());
         operator.take(step);

@@ -91,7 +91,7 @@ impl Operator {
             restore.extend([NEWEST_BACKUP, "--no-previous"]);
         }
 
-        self.running.drain(..).for_each(Process::kill);
+        self.stop_for_restore();
         let (first, others) = self.supers.split_first().unwrap();
         first.run_ok(&restore);
         self.running.push(first.start());

@@ -26,6 +26,7 @@ pub const KEYS: &str = "../keys.json";
 pub enum Step {
     Add,
     Replace,
+    ReplaceSuper,
     Wipe,
     Backup,
     /// Appends the records since the last export.
@@ -86,6 +87,7 @@ impl Operator {
         match step {
             Step::Add => self.add_validator(),
             Step::Replace => self.replace_validator(),
+            Step::ReplaceSuper => self.replace_first_super(),
             Step::Wipe => {
                 let wiped = self.random.index(self.validators.len());
                 self.restart_validator(wiped, delete_data);
@@ -239,7 +241,7 @@ impl Operator {
     }
 
     pub fn restore(&mut self, backup: &str, keeps_files: bool, times: usize) {
-        self.running.drain(..).for_each(Process::kill);
+        self.stop_for_restore();
         let (first, others) = self.supers.split_first().unwrap();
 
         for _ in 0..times {
