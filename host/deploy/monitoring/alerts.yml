@@ -60,7 +60,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Over a tenth of the nodes are down or banned, even by an operator. Or the pool is old, or pay or records have stopped."
+          summary: "Over a tenth of the nodes are down or banned, even by an operator. Or the pool is old, pay or records have stopped, or a group of supers tolerates no failure."
           description: "`pingward status` says why, and `pingward nodes --state not_up` lists the nodes."
       - alert: PingwardNetworkDown
         expr: |-
