@@ -321,11 +321,7 @@ impl From<RecordRejection> for Problem {
                 return Self::from(Rejection::LostHistory)
                     .hint("tell the cluster's operator, and submit the record again after the restore");
             }
-            RejectionCode::WrongCluster => {
-                return Self::new(Code::WrongCluster, rejection.detail).hint(
-                    "submit the record again; if you sign it yourself, sign it for the cluster that GET /v1/status names",
-                );
-            }
+            RejectionCode::WrongCluster => Code::WrongCluster,
             RejectionCode::Busy => Code::Busy,
             RejectionCode::Stopping => Code::Stopping,
             RejectionCode::OutcomeUnknown => Code::OutcomeUnknown,

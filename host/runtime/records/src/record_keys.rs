@@ -222,7 +222,13 @@ pub(crate) async fn order_or_find(
     node: NodeId,
     record: Record,
 ) -> Result<Result<OrderedRecord, Rejection>, Problem> {
-    match part.ingress.submit(record.clone()).await.map_err(Problem::from)? {
+    let result = part.ingress.submit(record.clone()).await.map_err(|rejection| match Problem::from(rejection) {
+        // An earlier attempt of this request may have reached the supers.
+        problem if problem.code == Code::WrongCluster => problem.hint(other_cluster_hint(&record)),
+        problem => problem,
+    })?;
+
+    match result {
         OrderResult::At { sequence, batch, fee } => Ok(Ok(OrderedRecord { record, sequence, batch, fee })),
         OrderResult::Refused(rejection) if matches!(*rejection, Rejection::Expired { .. }) => {
             // The supers forget the digest of an expired record once it is sealed.
@@ -231,6 +237,15 @@ pub(crate) async fn order_or_find(
         }
         OrderResult::Refused(rejection) => Err(refusal(*rejection, record.author)),
     }
+}
+
+/// A record for the restored cluster has another digest, so a blind repeat could be sealed a second time.
+pub(crate) fn other_cluster_hint(record: &Record) -> String {
+    format!(
+        "if you submitted it before a restore, it may be sealed: see GET /v1/records/{}. Only if it is unknown there, \
+         submit it for the cluster that GET /v1/status names",
+        record.digest()
+    )
 }
 
 /// Why the supers have not ordered a record.

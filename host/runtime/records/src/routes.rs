@@ -26,7 +26,7 @@ use utoipa::{IntoParams, ToSchema};
 use wire::records::RecordWithProof;
 
 use crate::reader::find_stored;
-use crate::record_keys::{OrderedRecord, order_or_find, submit_once, submit_signed_once};
+use crate::record_keys::{OrderedRecord, order_or_find, other_cluster_hint, submit_once, submit_signed_once};
 use crate::{RecordsPart, import};
 
 pub const ROUTES: &[Route<RecordsApp>] =
@@ -221,11 +221,7 @@ fn read_signed_record(part: &RecordsPart, headers: &HeaderMap, body: &[u8]) -> R
             Code::WrongCluster,
             format!("the record is signed for `{named}`, but this cluster is `{cluster}`"),
         )
-        .hint(format!(
-            "if you submitted it before a restore, it may be sealed: see GET /v1/records/{}. Only if it is unknown \
-             there, sign the payload for `{cluster}`",
-            record.digest()
-        ))
+        .hint(other_cluster_hint(&record))
         .with("cluster", cluster.to_string()),
         header::BadRecord::BodyTooLong(bytes) => too_large(Some(bytes)),
         why @ (header::BadRecord::NoHeader | header::BadRecord::BadHeader(_)) => {

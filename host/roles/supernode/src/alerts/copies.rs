@@ -120,7 +120,7 @@ mod tests {
         let copying = CopiesHealth { scarce: 7, ..complete };
         assert_eq!(copying.alert().unwrap().summary, "fewer than 2 validators store 7 sealed records; incomplete: new");
 
-        let lost = CopiesHealth { lost: 1, ..copying }.alert().unwrap();
+        let lost = CopiesHealth { lost: 1, validators: Vec::new(), ..copying }.alert().unwrap();
         assert_eq!(lost.summary, "no validator stores 1 sealed record");
         assert!(lost.hint.contains("record import") && lost.hint.contains("record accept-loss"), "{lost:?}");
     }

@@ -32,3 +32,23 @@ async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart()
     assert_eq!(cluster.leader().await.read(|state| state.meta.records.sequence), 1);
     stop_all(cluster, validators, followers).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_that_a_restore_overtakes_is_not_called_forged() {
+    let (cluster, validators) = start_cluster(1, 1).await;
+    let author = validators[0].node().context().node;
+    let mut records = part(validators[0].node());
+    let mut earlier = wait_for_value(records.cluster.clone()).await;
+    earlier.genesis.0[0] ^= 1;
+    records.cluster = tokio::sync::watch::channel(Some(earlier)).1;
+
+    let keys = RecordKeys::default();
+    let key = IdempotencyKey("order-7".into());
+    let now_ms = records.ingress.now_ms();
+    let refused = repeat(async || submit_once((&records, &keys), author, &key, b"hello", now_ms).await).await;
+
+    let problem = refused.unwrap_err();
+    assert_eq!(problem.code, Code::WrongCluster);
+    assert!(format!("{problem:?}").contains("it may be sealed: see GET /v1/records/"), "{problem:?}");
+    stop_all(cluster, validators, Vec::new()).await;
+}
