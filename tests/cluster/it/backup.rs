@@ -1,9 +1,11 @@
 //! Backs up a cluster to a file and restores it, also on another super.
 
+use std::io::read_to_string;
+
 use cluster::kit::strikes::{LENIENT, assert_no_strike};
 use cluster::kit::{
-    Process, Site, get, last_round, run, run_err, run_ok, seal_record, start_super, stretched, until, wait_for_round,
-    wait_until_paid, wait_until_paid_again,
+    Process, Site, get, last_round, run, run_err, run_ok, seal_record, send_request, start_super, stretched, until,
+    wait_for_round, wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -126,12 +128,19 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     // Follow the procedure in `host/docs/operations.md`. One follower is down during the restore.
     process.stop();
     running.remove(2).kill();
+    let token = std::fs::read_to_string(followers[0].folder.join("data/admin.token")).unwrap();
+    let authorization = format!("Bearer {}", token.trim());
+    let waiting_author =
+        send_request(&followers[0].api, "POST", "/v1/records", &[("authorization", &authorization)], b"meanwhile")
+            .unwrap();
     std::fs::rename(site.folder.join("data"), site.folder.join("data.old")).unwrap();
     site.run_ok(&["cluster", "restore", "lab.backup"]);
     let _process = site.start();
     let restored = last_round(&site.api);
     running[0].wait_for_line("that it restarts", |line| line.contains("restored from a backup; restarting to join it"));
     running[0].wait_for_line("that it is attached", |line| line.contains("attached") && !line.contains(&old_cluster));
+    let answer = read_to_string(waiting_author).unwrap();
+    assert!(answer.contains(" 503 ") || answer.contains("wrong_cluster"), "{answer}");
     for follower in &followers[..2] {
         wait_until_paid_again(&site.api, &follower.name);
     }

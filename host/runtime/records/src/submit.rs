@@ -162,8 +162,9 @@ async fn forward_all(link: Arc<SuperLink>, pending: mpsc::Receiver<PendingRecord
         }
 
         let link = Arc::clone(&link);
+        let stop = stop.clone();
         tokio::spawn(async move {
-            link.deliver(batch).await;
+            link.deliver(batch, &stop).await;
             drop(permit);
         });
     }
@@ -214,8 +215,8 @@ impl SuperLink {
         FORWARD_BYTES.min(FORWARD_WINDOWS * self.window.lock().bytes())
     }
 
-    /// Delivers records to a super, and retries until `RETRY_TIMEOUT` has passed.
-    async fn deliver(&self, batch: Vec<PendingRecord>) {
+    /// Delivers records to a super, and retries until `RETRY_TIMEOUT` has passed or the node stops.
+    async fn deliver(&self, batch: Vec<PendingRecord>, stop: &CancellationToken) {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let (records, answers): (Vec<Record>, Vec<_>) =
             batch.into_iter().map(|pending| (pending.record, pending.answer)).unzip();
@@ -231,7 +232,11 @@ impl SuperLink {
                 Err(why) if why.code.can_retry() => last = why,
                 Err(why) => break Err(why),
             }
-            sleep(RETRY_DELAY).await;
+
+            // More retries would delay the stop, which would then cut the submitters' requests without an answer.
+            if stop.run_until_cancelled(sleep(RETRY_DELAY)).await.is_none() {
+                break Err(last);
+            }
         };
 
         match result {
