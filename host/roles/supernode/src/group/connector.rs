@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use config::PeerAddress;
+use futures_util::future::join_all;
 use kernel::NodeId;
 use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
 use net::dial::dial;
@@ -98,31 +99,27 @@ impl SuperConnector {
     /// Asks supers without a configured key for their key, until all have answered. The first key is pinned, and
     /// another one is rejected later. See `protocol.md#identity`.
     pub async fn learn_keys(self, known: Arc<KnownPeers>, supers: Vec<PeerAddress>) {
-        let Some(key) = self.key.clone() else { return };
-        let mut remaining = supers;
+        let Some(key) = &self.key else { return };
+        // An address that does not answer must not delay the others.
+        join_all(supers.iter().map(|to| self.learn_key(key, &known, to))).await;
+    }
+
+    async fn learn_key(&self, key: &NodeKey, known: &KnownPeers, to: &PeerAddress) {
         let mut logged_errors: BTreeSet<String> = BTreeSet::new();
-        while !remaining.is_empty() {
-            let mut unanswered = Vec::new();
-            for to in remaining {
-                match dial(&key, &known, &self.network_faults, &to, LocalEndpoint::ANY, CONNECT_TIMEOUT).await {
-                    Ok((_, presented)) => {
-                        tracing::info!(address = %to, key = %presented, "learned the key of a super");
-                        self.add_address(presented, &to);
-                    }
-                    Err(error) => {
-                        let why = error.to_string();
-                        if logged_errors.insert(why.clone()) {
-                            tracing::warn!(address = %to, why, "cannot learn the key of a super yet; retrying");
-                        }
-                        unanswered.push(to);
+        loop {
+            match dial(key, known, &self.network_faults, to, LocalEndpoint::ANY, CONNECT_TIMEOUT).await {
+                Ok((_, presented)) => {
+                    tracing::info!(address = %to, key = %presented, "learned the key of a super");
+                    return self.add_address(presented, to);
+                }
+                Err(error) => {
+                    let why = error.to_string();
+                    if logged_errors.insert(why.clone()) {
+                        tracing::warn!(address = %to, why, "cannot learn the key of a super yet; retrying");
                     }
                 }
             }
-
-            remaining = unanswered;
-            if !remaining.is_empty() {
-                sleep(RETRY_INTERVAL).await;
-            }
+            sleep(RETRY_INTERVAL).await;
         }
     }
 }
