@@ -1,6 +1,7 @@
 //! Finds the leader of a group of supers, and replaces a super.
 
 use std::fs::{self, DirBuilder};
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::DirBuilderExt as _;
 
 use super::{Process, Site, run, try_get, until};
@@ -16,11 +17,13 @@ pub fn find_leader(supers: &[Site]) -> usize {
     until("a leader", || supers.iter().position(|site| leads(site) == Some(true)))
 }
 
-/// Follows "Replace a super" for a stopped super. Meanwhile its config names only `working`, and has no `auto_join`.
+/// Follows "Replace a super" for a stopped super. Meanwhile its config has no `auto_join`, and names only an address that
+/// never answers, and `working`.
 pub fn replace_super(lost: &Site, working: &Site) -> Process {
     let config = lost.config();
     let supers = config.lines().find(|line| line.starts_with("supers = ")).unwrap();
-    let only_working = format!("supers = [{:?}]", working.grpc);
+    let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let only_working = format!("supers = [\"{}\", {:?}]", silent.local_addr().unwrap(), working.grpc);
     lost.write_config(&config.replace(supers, &only_working).replace("auto_join = true", ""));
 
     let data = lost.folder.join("data");
