@@ -16,6 +16,7 @@
 //!
 //! A round writes only the members whose place changes.
 
+use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
@@ -171,7 +172,7 @@ impl State {
         let address = self.pool_address(&entry);
 
         let mut occupied = entry.endpoint.clone();
-        occupied.service.path = address.2.into();
+        occupied.service.path = address.2.as_ref().into();
         let earlier = self.rivals_for(&occupied).into_iter().take_while(|(other, _)| *other < node);
         let mut earlier = earlier.filter_map(|(other, member)| self.entry_if_in_pool(other, member));
         if earlier.any(|other| self.pool_address(&other) == address) { None } else { Some(entry) }
@@ -191,8 +192,8 @@ impl State {
     }
 
     /// The host, port and path that no two entries have in common. Only the path of an approved endpoint counts.
-    fn pool_address<'a>(&self, entry: &PoolEntry<'a>) -> (Host, u16, &'a str) {
-        let path = entry.member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
+    fn pool_address<'a>(&self, entry: &PoolEntry<'a>) -> (Host, u16, Cow<'a, str>) {
+        let path = entry.member.profile.approved_endpoint().map(|approved| approved.service.normal_path());
         let path = path.filter(|_| self.has(Feature::SharedAddresses)).unwrap_or_default();
         (entry.endpoint.host.clone(), entry.endpoint.service.port, path)
     }

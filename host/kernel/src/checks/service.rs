@@ -1,5 +1,6 @@
 //! Where a member's service is: endpoints, and how people write them.
 
+use alloc::borrow::Cow;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -105,6 +106,17 @@ impl Service {
     pub fn written_path(&self) -> String {
         let is_folder = self.path.is_empty() || self.spelling.is_none_or(|spelling| spelling.has_final_slash);
         if is_folder { format!("{}/", self.path) } else { self.path.clone() }
+    }
+
+    /// Its path with one spelling for each resource: it has only the escapes that it needs, in capitals. Servers decode a path,
+    /// so comparisons use this form. Requests use the path as it was written.
+    pub(crate) fn normal_path(&self) -> Cow<'_, str> {
+        let decoded = if self.path.contains('%') { percent_decode(&self.path) } else { None };
+        let Some(bytes) = decoded else { return Cow::Borrowed(&self.path) };
+
+        let is_plain = |byte| is_unreserved(byte) || b"/+".contains(&byte);
+        let write = |byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
+        Cow::Owned(bytes.into_iter().map(write).collect())
     }
 
     /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
@@ -213,8 +225,8 @@ const SCHEMES: [(&str, Transport, Option<u16>); 6] = [
     ("udp", Transport::Udp, None),
 ];
 
-/// Host, port and path.
-pub(crate) type EndpointKey<'a> = (&'a Host, u16, &'a str);
+/// Host, port and [normal path](Service::normal_path).
+pub(crate) type EndpointKey<'a> = (&'a Host, u16, Cow<'a, str>);
 
 /// A service with its address.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -281,7 +293,7 @@ impl Endpoint {
         self
     }
 
-    /// Whether both differ at most in their [`Spelling`].
+    /// Whether both differ at most in their [`Spelling`] and their escapes.
     pub fn is_same_service(&self, other: &Self) -> bool {
         self.key() == other.key()
             && self.service.name == other.service.name
@@ -322,12 +334,12 @@ impl Endpoint {
     pub fn place(&self) -> String {
         let is_usual = |(.., port): &(&str, Transport, Option<u16>)| *port == Some(self.service.port);
         let address = if SCHEMES.iter().any(is_usual) { self.host.to_string() } else { self.address() };
-        address + &self.service.path
+        address + self.service.normal_path().as_ref()
     }
 
     /// What no two approved endpoints have in common.
     pub(crate) fn key(&self) -> EndpointKey<'_> {
-        (&self.host, self.service.port, &self.service.path)
+        (&self.host, self.service.port, self.service.normal_path())
     }
 
     pub(crate) fn check(&self) -> Result<(), ServiceError> {

@@ -24,6 +24,26 @@ fn a_typo_in_the_scheme_keeps_a_member_without_an_id() {
 }
 
 #[test]
+fn escapes_give_a_service_no_second_identity() {
+    for paths in [["debian", "%64ebian"], ["%c3%bc", "%C3%BC"], ["c++", "c%2B%2b"]] {
+        let [one, other] = paths.map(|path| format!("http://a.org/{path}"));
+        let mut world = World::with_checks("enforce", "");
+        let plan = world.sync(&[&format!("a {one}"), &format!("b {other}")]);
+        assert_eq!(plan.skipped, [(1, Skip::RepeatedUrl)]);
+
+        let second_list = world.state.plan_sync("second", prepare(&rows(&[&format!("b {other}")]))).unwrap();
+        assert_eq!(second_list.skipped, [(0, Skip::EndpointTaken)]);
+        let approval = world.state.check_endpoint(&key("b"), &Endpoint::parse(&other, "").unwrap());
+        assert_eq!(approval, Err(Rejection::EndpointTaken { node: key("a") }));
+
+        // The default id decides whether a row is that of an expelled node.
+        let [one, other] = [one, other].map(|url| prepare(&rows(&[&format!("- {url}")])).rows.remove(0).1);
+        assert_eq!(one.id, other.id);
+        assert_ne!(one.endpoint.to_string(), other.endpoint.to_string());
+    }
+}
+
+#[test]
 fn a_path_with_an_escape_or_a_plus_needs_level_13() {
     for url in ["http://a.org/my%20files", "http://a.org/c++"] {
         let row = format!("a {url}");
