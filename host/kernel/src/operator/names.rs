@@ -67,6 +67,25 @@ impl NamedOperator {
     }
 }
 
+/// The times of a [`NamedOperator`]'s token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Validity {
+    pub added_ms: u64,
+    pub expires_ms: Option<u64>,
+}
+
+impl Validity {
+    /// The times after a renewal that asks for `valid_ms`. The creator's token ends at `latest_ms`.
+    pub fn renewed(self, now_ms: u64, valid_ms: Option<u64>, latest_ms: Option<u64>) -> Self {
+        let old_valid_ms = self.expires_ms.map(|expires_ms| expires_ms.saturating_sub(self.added_ms));
+        let asked_ms = valid_ms.into_iter().chain(old_valid_ms).min().map(|valid_ms| now_ms.saturating_add(valid_ms));
+        let expires_ms = asked_ms.into_iter().chain(latest_ms).min();
+
+        // Otherwise a renewal before that of the creator would shorten the validity of all later ones.
+        if expires_ms.is_some() && expires_ms == self.expires_ms { self } else { Self { added_ms: now_ms, expires_ms } }
+    }
+}
+
 /// Why a request of an operator, or about one, is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum OperatorError {
@@ -174,11 +193,10 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let now_ms = decision.now_ms;
-        let old_valid_ms = old.expires_ms.map(|expires_ms| expires_ms.saturating_sub(old.added_ms));
-        let asked_ms = valid_ms.into_iter().chain(old_valid_ms).min().map(|valid_ms| now_ms.saturating_add(valid_ms));
         let creator = self.operators().find(|other| Some(&other.name) == old.creator.as_ref());
-        let expires_ms = asked_ms.into_iter().chain(creator.and_then(|creator| creator.expires_ms)).min();
+        let latest_ms = creator.and_then(|creator| creator.expires_ms);
+        let validity = Validity { added_ms: old.added_ms, expires_ms: old.expires_ms };
+        let Validity { added_ms, expires_ms } = validity.renewed(decision.now_ms, valid_ms, latest_ms);
 
         // The tokens that the old one has created would outlive the new one.
         if expires_ms.unwrap_or(u64::MAX) < old.expires_ms.unwrap_or(u64::MAX) {
@@ -186,9 +204,6 @@ impl State {
                 what: "the validity: a renewed token cannot end before the old one".into(),
             });
         }
-
-        // Otherwise a renewal before that of the creator would shorten the validity of all later ones.
-        let added_ms = if expires_ms.is_some() && expires_ms == old.expires_ms { old.added_ms } else { now_ms };
 
         let role = old.role.name();
         decision.log_change(ChangeSubject::OperatorAdded(old.name.clone()), role.into(), role.into(), fx);

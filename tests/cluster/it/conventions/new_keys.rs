@@ -79,7 +79,7 @@ fn a_renewal_leaves_its_admin_a_token_that_works() {
     const RENEWAL: &str = "operators add alice --role=admin";
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");
-    let old = site.run_ok(&["operators", "add", "alice", "--role", "admin"]);
+    let old = site.run_ok(&["operators", "add", "alice", "--role", "admin", "--valid-for", "90d"]);
     let works = |token: &str| run(&site, token, "operators list", Stdio::piped()).status.success();
     let printed = |output: &Output| serde_json::from_slice::<Value>(&output.stdout).unwrap();
 
@@ -93,9 +93,17 @@ fn a_renewal_leaves_its_admin_a_token_that_works() {
     let refused = run(&site, &old, "operators add alice --role=auditor --json", Stdio::piped());
     assert!(errors(&refused).contains("keep your old one"), "{}", errors(&refused));
     assert!(works(&old) && !works(printed(&refused)["token"].as_str().unwrap()));
+    // A refusal has no fields, so these were written before the request.
+    assert!(printed(&refused)["name"] == "alice" && printed(&refused)["expires_ms"].is_u64());
 
     let renew = || run(&site, &old, &format!("{RENEWAL} --json"), Stdio::piped());
     let renewed = printed(&repeat_during_elections(renew, |output| (!output.status.success()).then(|| errors(output))));
     assert!(renewed["name"] == "alice" && renewed["role"] == "admin", "{renewed}");
     assert!(works(renewed["token"].as_str().unwrap()) && !works(&old));
+
+    let listed: Value = serde_json::from_str(&site.run_ok(&["operators", "list", "--json"])).unwrap();
+    let stored = &listed["operators"][0];
+    assert!(stored.as_object().unwrap().keys().all(|name| renewed.get(name).is_some()), "{renewed}");
+    let lifetime = |operator: &Value| operator["expires_ms"].as_u64().unwrap() - operator["added_ms"].as_u64().unwrap();
+    assert_eq!(lifetime(&renewed), lifetime(stored));
 }

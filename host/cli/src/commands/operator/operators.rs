@@ -12,13 +12,13 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::output::Format;
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, format_utc, note, pairs, pluralize, print, print_new_key, time};
+use commands::text::{Columns, NONE, field, format_utc, note, pairs, pluralize, print_new_key, time};
 use http::Method;
 use kernel::base::text::trim_copied;
-use kernel::operator::names::OperatorRole;
+use kernel::operator::names::{OperatorRole, Validity};
 use kernel::{Digest, is_name};
 use rest::access::generate_token;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const OPERATORS: &str = "/v1/operators";
 
@@ -93,46 +93,52 @@ impl Add {
             return renew(&api, &body, &token, connection.output.output).await;
         }
 
-        let mut answer = api.send(Method::POST, OPERATORS, &body).await?;
+        let answer = api.send(Method::POST, OPERATORS, &body).await?;
         note(&added_text(&decode(&answer)?));
-        if let Some(fields) = answer.as_object_mut() {
-            fields.insert("token".into(), token.as_str().into());
-        }
         let hint = "the token is lost; on a super's machine, revoke the name and add it again, with --config";
-        let printed = connection.output.print_new_key(&answer, |_| format!("{token}\n"));
+        let printed = connection.output.print_new_key(&with_token(answer, &token), |_| format!("{token}\n"));
         printed.map_err(|failure| Failure { hint: Some(hint.into()), ..failure })
     }
 }
 
 /// Prints the new token before the request that ends the old one, so that a lost output locks nobody out.
 async fn renew(api: &ApiClient, body: &AddOperator, token: &str, format: Format) -> Result<(), Failure> {
-    // The JSON object stays open for the fields of the answer.
-    let start = match format {
+    let text = match format {
         Format::Table => format!("{token}\n"),
-        Format::Json => format!("{{\n  \"token\": {}", Value::from(token)),
+        Format::Json => format!("{:#}\n", with_token(json!(preview_renewal(api, body).await?), token)),
     };
-    print_new_key(&start).map_err(|failure| Failure {
+    print_new_key(&text).map_err(|failure| Failure {
         message: format!("{}, so your token was not renewed", failure.message),
         ..failure
     })?;
 
-    let sent = api.send(Method::POST, OPERATORS, body).await;
-    let printed = match format {
-        Format::Table => Ok(()),
-        Format::Json => print(&json_end(sent.as_ref().ok())),
-    };
-
-    note(&added_text(&decode(&sent.map_err(renewal_failure)?)?));
+    let answer = api.send(Method::POST, OPERATORS, body).await.map_err(renewal_failure)?;
+    note(&added_text(&decode(&answer)?));
     note("your old token is no longer valid");
-    printed
+    Ok(())
 }
 
-/// Continues an open JSON object with the fields of an answer, and closes it.
-fn json_end(answer: Option<&Value>) -> String {
-    let fields = answer.and_then(Value::as_object).into_iter().flatten();
-    let lines: Vec<String> =
-        fields.map(|(name, value)| format!(",\n  {}: {value}", Value::from(name.as_str()))).collect();
-    lines.concat() + "\n}\n"
+/// The answer that a renewal would get at this moment, by the super's clock.
+async fn preview_renewal(api: &ApiClient, body: &AddOperator) -> Result<OperatorView, Failure> {
+    let all = api.read::<view::Operators>(OPERATORS).await?.operators;
+    let now_ms = api.read::<view::Status>("/v1/status").await?.time_ms;
+    let now_ms =
+        now_ms.ok_or_else(|| Failure::plain("the super does not tell its time, so your token was not renewed"))?;
+
+    let find = |name: &String| all.iter().find(|operator| operator.name == *name);
+    let old = find(&body.name).ok_or_else(|| Failure::plain("your token has been revoked, so it was not renewed"))?;
+    let latest_ms = old.creator.as_ref().and_then(find).and_then(|creator| creator.expires_ms);
+
+    let validity = Validity { added_ms: old.added_ms, expires_ms: old.expires_ms };
+    let Validity { added_ms, expires_ms } = validity.renewed(now_ms, body.valid_ms, latest_ms);
+    Ok(OperatorView { added_ms, expires_ms, ..old.clone() })
+}
+
+fn with_token(mut operator: Value, token: &str) -> Value {
+    if let Some(fields) = operator.as_object_mut() {
+        fields.insert("token".into(), token.into());
+    }
+    operator
 }
 
 async fn is_own_name(api: &ApiClient, name: &str) -> Result<bool, Failure> {
